@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use unum_chaos_tests::cluster::{Cluster, Setup, run};
+use unum_chaos_tests::cluster::{Cluster, Process, Setup, binary, run, until};
 use unum_chaos_tests::foreign;
+use unum_chaos_tests::host::{missing, tell};
+use unum_chaos_tests::namespace::Namespace;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_served_is_what_its_description_says() -> anyhow::Result<()> {
@@ -52,5 +54,57 @@ async fn curl_asks_over_tls_by_password_and_by_certificate() -> anyhow::Result<(
     // Probes have no certificates.
     let ready = run(Path::new("curl"), &["-sS", &format!("http://{}/readyz", cluster.member(1).http_addr)], "")?;
     assert_eq!(ready.stdout, "ready\n");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_hosts_get_probes_but_no_sql_without_authentication() -> anyhow::Result<()> {
+    // Both addresses exist only in the test's network namespace.
+    const SERVER: &str = "192.0.2.1";
+    const OTHER: &str = "192.0.2.2";
+    if let Some(why) = Namespace::unavailable().or_else(|| missing(true, &["ip", "curl"])) {
+        tell(&format!("not run: {why}"));
+        return Ok(());
+    }
+    let network = Namespace::new(&["net"])?;
+    network.sh(&["ip", "link", "set", "lo", "up"])?;
+    for address in [SERVER, OTHER] {
+        network.sh(&["ip", "address", "add", address, "dev", "lo"])?;
+    }
+    let dir = tempfile::tempdir()?;
+    let serve = |flags: &str| {
+        let mut words = network.enter();
+        words.push(binary("unumd")?.display().to_string());
+        words.extend(format!("serve --single {flags} --data-dir").split(' ').map(str::to_owned));
+        words.push(dir.path().join("data").display().to_string());
+        Process::spawn(Path::new(&words[0]), &words[1..], &dir.path().join("unumd.log"))
+    };
+    let get = |from: &str, path: &str| {
+        let url = format!("http://{SERVER}:7401{path}");
+        let args = ["-s", "--noproxy", "*", "-w", " %{http_code}", "--interface", from, &url];
+        String::from_utf8(network.command("curl").args(args).output().unwrap().stdout).unwrap()
+    };
+    let alarms = "/v1/query?sql=SELECT+*+FROM+alarms";
+
+    let replica = serve("--http-listen 0.0.0.0:7401")?;
+    until("the replica is ready", async || get(OTHER, "/readyz").ends_with(" 200").then_some(())).await?;
+    assert!(get(OTHER, "/metrics").ends_with(" 200"));
+    let rejected = get(OTHER, alarms);
+    assert!(rejected.ends_with(" 403") && rejected.contains("--certs"), "{rejected}");
+    let local = get(SERVER, alarms);
+    assert!(local.ends_with(" 200") && !local.contains("insecure"), "{local}");
+    replica.kill()?;
+
+    let replica = serve("--http-listen 0.0.0.0:7401 --insecure")?;
+    until("the replica is ready", async || get(OTHER, "/readyz").ends_with(" 200").then_some(())).await?;
+    let allowed = get(OTHER, alarms);
+    assert!(allowed.ends_with(" 200") && allowed.contains("insecure"), "{allowed}");
+    replica.kill()?;
+
+    for flag in ["--listen", "--peer-listen", "--mysql-listen"] {
+        let mut replica = serve(&format!("{flag} {SERVER}:7500"))?;
+        let (code, log) = until("the replica exits", async || replica.ended().unwrap()).await?;
+        assert!(code == Some(78) && log.contains(&format!("{flag} {SERVER}:7500")), "{log}");
+    }
     Ok(())
 }

@@ -155,8 +155,8 @@ impl Replica {
         let (founders, copied_to) = (data_dir.founders()?, data_dir.copied_to()?);
         let consensus = consensus::Options { told_of, founders, copied_to, ..options.consensus.clone() };
         let (group, group_tasks) = Group::start(&consensus, identity, data_dir.store.clone()).await?;
-        let mut served = [client_addr, peer_addr].into_iter().chain(mysql_addr);
-        if options.certificates.is_none() && !served.all(|addr| addr.ip().is_loopback()) {
+        let mut served = [client_addr, peer_addr, http_addr].into_iter().chain(mysql_addr);
+        if options.is_insecure && !served.all(|addr| addr.ip().is_loopback()) {
             tracing::warn!("started with --insecure: whoever reaches this replica may do anything");
             group.raise(AlarmKind::Insecure, Some(0));
         }
@@ -204,7 +204,8 @@ impl Replica {
         let enrolments = std::sync::Arc::new(enrolments);
         let revocations = Revocations::of(group.clone());
         tasks.spawn("revocations", revocations.clone().run());
-        let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone() };
+        let local_only = options.certificates.is_none() && !options.is_insecure;
+        let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
         let revoked = revocations.clone();
         let of_mysql = mysql::Services {
             queries: query.clone(),

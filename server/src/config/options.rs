@@ -50,6 +50,8 @@ pub struct Options {
     pub audit_copy: Option<String>,
     /// What it shows, and whom it believes. Without any, whoever reaches it may do anything.
     pub certificates: Option<Certificates>,
+    /// Whether other hosts are served without authentication (`--insecure`).
+    pub is_insecure: bool,
     /// Besides this host, who may read `/metrics` where there are certificates.
     pub metrics_from: Vec<IpNet>,
 }
@@ -238,6 +240,7 @@ pub fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
         tunables,
         file,
         is_safe: flags.safe,
+        is_insecure: flags.insecure,
         audit_copy: flags.audit_log,
         metrics_from: flags.metrics_from,
     })

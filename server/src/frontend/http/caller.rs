@@ -30,13 +30,11 @@ impl Trusted {
         if is_secured { Self::Of(networks.into()) } else { Self::All }
     }
 
-    /// Whether who asks from there, at an address of this host, is one of them.
-    fn has(&self, from: IpAddr, at: Option<IpAddr>) -> bool {
-        let from = from.to_canonical();
-        let is_own = from.is_loopback() || at.is_some_and(|at| at.to_canonical() == from);
+    /// Whether another host is trusted.
+    fn has(&self, from: IpAddr) -> bool {
         match self {
             Self::All => true,
-            Self::Of(networks) => is_own || networks.iter().any(|network| network.contains(&from)),
+            Self::Of(networks) => networks.iter().any(|network| network.contains(&from)),
         }
     }
 }
@@ -51,6 +49,8 @@ pub fn not_for_all() -> (StatusCode, &'static str) {
 pub struct Caller {
     /// His address.
     host: IpAddr,
+    /// Whether the connection comes from the replica's own host.
+    pub is_local: bool,
     /// Whether his host is one of the trusted ones.
     pub is_trusted: bool,
     /// Whether nobody else reads what he says.
@@ -63,8 +63,8 @@ impl Caller {
     /// Somebody there.
     pub fn at(socket: &TcpConnectInfo, trusted: &Trusted) -> Self {
         let host = socket.remote_addr().map_or(IpAddr::from([0, 0, 0, 0]), |from| from.ip().to_canonical());
-        let is_trusted = trusted.has(host, socket.local_addr().map(|at| at.ip()));
-        Self { host, is_trusted, is_private: host.is_loopback(), shown: None }
+        let is_local = host.is_loopback() || socket.local_addr().is_some_and(|at| at.ip().to_canonical() == host);
+        Self { host, is_local, is_trusted: is_local || trusted.has(host), is_private: host.is_loopback(), shown: None }
     }
 
     /// The same, encrypted; who he is by his certificate, if he has one.

@@ -51,6 +51,8 @@ pub struct QueryApi {
     pub queries: Arc<QueryService>,
     /// Users with a password.
     pub log_ins: LogInService,
+    /// Rejects SQL from other hosts. Set without `--certs` and `--insecure`, where the port may be open only for monitoring.
+    pub local_only: bool,
 }
 
 /// The result breaks off.
@@ -73,6 +75,11 @@ async fn ask(State(api): State<QueryApi>, Extension(caller): Extension<Caller>, 
 async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
     let admitted = match is_no_page(&head, !api.log_ins.is_needed()) {
+        _ if api.local_only && !caller.is_local => Err(Problem::forbidden(format!(
+            "SQL from {} is rejected because authentication is disabled; query from the replica's host, or start unumd with \
+             --certs DIR (or with --insecure to give every host full access)",
+            caller.host(),
+        ))),
         Ok(()) => caller.who(&head.headers, &api.log_ins).await,
         Err(page) => Err(page),
     };
