@@ -43,6 +43,10 @@ const ENDS: [&str; 11] = [
     "userpass",
 ];
 
+/// Secret names that `apply` does not know. Add new ones here: the other lists are part of the data format, see
+/// [`is_secret_value_in_apply`].
+const LATER_ENDS: [&str; 1] = ["primaryauth"];
+
 /// Two words that are one: `sasl.jaas.config`, `connection_string`.
 const PAIRS: [(&str, &str); 6] = [
     ("connection", "string"),
@@ -154,6 +158,10 @@ const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// Whether the value of a setting is a secret, as far as its name says.
 pub fn is_secret(key: &str) -> bool {
+    is_secret_name(key, &LATER_ENDS)
+}
+
+fn is_secret_name(key: &str, later_ends: &[&str]) -> bool {
     let segments: Vec<Vec<String>> =
         key.split(['.', '/', '[', ']', ':']).map(words).filter(|words| !words.is_empty()).collect();
     let all: Vec<&str> = segments.iter().flatten().map(String::as_str).collect();
@@ -170,7 +178,7 @@ pub fn is_secret(key: &str) -> bool {
     }
     let is_key = |at: usize| !(words[at] == "key" && at > 0 && NO_KEY.contains(&words[at - 1]));
     let is_word = |at: usize| WORDS.contains(&words[at]) && is_key(at);
-    let ends = |word: &str| ENDS.iter().any(|end| word.ends_with(end));
+    let ends = |word: &str| ENDS.iter().chain(later_ends).any(|end| word.ends_with(end));
     // Of the last segment any word counts: `password_2`. Of those before it, what holds secrets: `secrets.db`.
     let own = segments.iter().rev().find(|words| !words.iter().all(|word| word.chars().all(|c| c.is_ascii_digit())));
     let own = own.map_or(0, Vec::len).min(words.len());
@@ -201,11 +209,20 @@ fn words(segment: &str) -> Vec<String> {
 
 /// Whether a value is a secret, or has one in it, as far as it looks like it.
 pub fn is_secret_value(value: &str) -> bool {
+    has_secret(value, &LATER_ENDS)
+}
+
+/// [`is_secret_value`] as of feature level 1. The catalog stores and hashes the result, so this rule must not change.
+pub fn is_secret_value_in_apply(value: &str) -> bool {
+    has_secret(value, &[])
+}
+
+fn has_secret(value: &str, later_ends: &[&str]) -> bool {
     let is_pem = value.contains("-----BEGIN ") && value.contains("PRIVATE KEY");
     let is_hook = HOOKS.iter().any(|hook| value.contains(hook));
     is_pem
         || is_hook
-        || value.split(|c: char| c.is_whitespace() || ",;<>()".contains(c)).any(is_secret_word)
+        || value.split(|c: char| c.is_whitespace() || ",;<>()".contains(c)).any(|word| is_secret_word(word, later_ends))
         || has_bearer(value)
 }
 
@@ -229,10 +246,10 @@ fn has_bearer(value: &str) -> bool {
     words.next().is_some() && words.next().is_some_and(|token| token.len() >= 8)
 }
 
-fn is_secret_word(word: &str) -> bool {
+fn is_secret_word(word: &str, later_ends: &[&str]) -> bool {
     let word = word.trim_matches(QUOTES);
     let is_token = TOKENS.iter().any(|(start, length)| word.starts_with(start) && word.len() >= *length);
-    is_token || has_password_in_address(word) || has_secret_part(word)
+    is_token || has_password_in_address(word) || has_secret_part(word, later_ends)
 }
 
 /// `mysql://me:pass@host`, `me:pass@tcp`.
@@ -244,11 +261,16 @@ fn has_password_in_address(word: &str) -> bool {
 }
 
 /// `password=abc`, `--token=abc`, `?apikey=abc`: a name that says it, and something behind it.
-fn has_secret_part(word: &str) -> bool {
+fn has_secret_part(word: &str, later_ends: &[&str]) -> bool {
     word.split(['&', '?']).any(|part| {
         let Some((name, value)) = part.split_once('=') else { return false };
         let (name, value) = (name.trim_start_matches('-'), value.trim_matches(QUOTES));
-        !value.is_empty() && value != MASK && !name.is_empty() && name.len() <= 64 && name != "key" && is_secret(name)
+        !value.is_empty()
+            && value != MASK
+            && !name.is_empty()
+            && name.len() <= 64
+            && name != "key"
+            && is_secret_name(name, later_ends)
     })
 }
 
@@ -389,5 +411,13 @@ mod tests {
             redacted("curl -H 'Authorization: Bearer abcdefghij' x", []),
             "curl -H 'Authorization: Bearer ****** x"
         );
+    }
+
+    #[test]
+    fn the_valkey_replication_password_is_masked_without_changing_apply() {
+        assert!(is_secret("primaryauth") && is_secret("valkey.primaryauth") && !is_secret("primaryuser"));
+        assert!(is_secret_statement("SET CONFIG valkey primaryauth = 'x'"));
+        assert!(is_secret_value("--primaryauth=x") && !is_secret_value_in_apply("--primaryauth=x"));
+        assert!(is_secret_value_in_apply("--masterauth=x"));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use unum_proto::model::secrets::is_secret_value;
+use unum_proto::model::secrets::is_secret_value_in_apply;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, MASK, NodeKey};
 
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
@@ -216,7 +216,7 @@ impl Transition<'_> {
         let has = row.has(&value) == Some(true) && wanted.is_none_or(|wanted| is_wanted(wanted));
         Target {
             old: row.value.map(str::to_owned),
-            secret: row.secret || value.plain().is_none_or(is_secret_value),
+            secret: row.secret || value.plain().is_none_or(is_secret_value_in_apply),
             value,
             state: if has { TargetState::Decided(ConfigOutcome::Applied) } else { TargetState::Pending },
             attempts: 0,
@@ -260,7 +260,7 @@ impl Transition<'_> {
                     ));
                 }
             };
-            let is_bare = former.plain().is_some_and(|value| row.secret || is_secret_value(value));
+            let is_bare = former.plain().is_some_and(|value| row.secret || is_secret_value_in_apply(value));
             if is_bare && self.state.config.sealing_keys.contains_key(&setting.node) {
                 return refused(format!(
                     "what {} of node {} was before change {of} is a secret that was not sealed; SET CONFIG it",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey, Row};
 use unum_proto::typed_rows;
 
@@ -55,7 +56,7 @@ fn rows(view: &View) -> Vec<Row> {
         let mut keys: BTreeSet<&str> = now.keys().copied().collect();
         keys.extend(past.into_iter().flatten().map(|((key, _), _)| key.as_str()));
         for key in keys {
-            let secret = now.get(key).is_some_and(|row| row.secret);
+            let secret = is_secret(key) || now.get(key).is_some_and(|row| row.secret);
             let (mut from, mut from_us, mut by) = (since.revision, since.at_us, None);
             let (first, last) = ((key.to_owned(), 0), (key.to_owned(), u64::MAX));
             for ((_, began), span) in past.into_iter().flat_map(|past| past.range(first.clone()..=last.clone())) {
