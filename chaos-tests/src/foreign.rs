@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use crate::cluster::{Cluster, Member, Process, run, until, until_in};
+use crate::host::{skip, skip_unless};
 
 /// A program may be compiled first, beside other tests.
 const SLOW_START: Duration = Duration::from_secs(90);
@@ -29,10 +30,19 @@ pub async fn has_a_node(cluster: &Cluster) -> anyhow::Result<()> {
 
 /// Runs a script of Python, shows what it says of its parts, and fails with it. Clients that are not installed say so.
 pub fn python(script: &str, args: &[&str]) -> anyhow::Result<()> {
+    if skip_unless(&["python3", "--version"]) {
+        return Ok(());
+    }
     let asked = run(Path::new("python3"), &[&[script], args].concat(), "")?;
-    eprintln!("{}", asked.stdout);
+    show_output(&asked.stdout);
     ensure!(asked.code == Some(0), "{}{}", asked.stdout, asked.stderr);
     Ok(())
+}
+
+/// Shows a script's output with the test's, and reports the parts that the script skipped.
+pub fn show_output(output: &str) {
+    eprintln!("{output}");
+    output.lines().filter(|line| line.contains("not run: ")).for_each(|line| skip(&line.replace("not run: ", "")));
 }
 
 /// Kills the leader that a program asks, and returns what that one said: it was given HOST and PORT,PORT,…, the leader's first, says "asks" when it

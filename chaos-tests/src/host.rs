@@ -21,6 +21,21 @@ pub fn tell(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Reports that the current test, or a part of it, is skipped. The line is visible even when the test passes.
+pub fn skip(why: &str) {
+    tell(&format!("not run: {}: {why}", std::thread::current().name().unwrap_or("a test")));
+}
+
+/// Runs a command that probes for a test's prerequisites, and reports a skip if it is missing or fails.
+pub fn skip_unless(probe: &[impl AsRef<str>]) -> bool {
+    let words: Vec<&str> = probe.iter().map(AsRef::as_ref).collect();
+    let is_skipped = sh(words[0], &words[1..]).is_err();
+    if is_skipped {
+        skip(&format!("`{}` fails; .ci/run installs the prerequisites", words.join(" ")));
+    }
+    is_skipped
+}
+
 /// Whether a program is installed.
 pub fn is_there(program: &str) -> bool {
     let found = Command::new("sh").args(["-c", &format!("command -v {program}")]).output();

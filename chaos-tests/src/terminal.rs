@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::ensure;
 
 use crate::cluster::until;
+use crate::host::skip;
 
 /// A terminal of its own, ended with the test.
 #[derive(Debug)]
@@ -19,7 +20,7 @@ impl Terminal {
     pub fn is_missing() -> bool {
         let is_missing = Command::new("tmux").arg("-V").output().is_err();
         if is_missing {
-            eprintln!("not run: there is no tmux");
+            skip("there is no tmux");
         }
         is_missing
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Process, binary, until};
-use unum_chaos_tests::host::tell;
+use unum_chaos_tests::host::{skip, tell};
 use unum_chaos_tests::hung_mount::{self, HungMount};
 use unum_client::Client;
 
@@ -20,7 +20,7 @@ const BUSY: Duration = Duration::from_secs(4);
 fn hung(dir: &Path) -> anyhow::Result<Option<HungMount>> {
     match hung_mount::unavailable() {
         Some(why) => {
-            tell(&format!("not run: {why}"));
+            skip(&why);
             Ok(None)
         }
         None => Ok(Some(HungMount::make(&dir.join("hung"))?)),

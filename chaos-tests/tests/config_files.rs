@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::Value as Json;
 use unum_chaos_tests::cluster::{binary, until};
-use unum_chaos_tests::host::{is_there, tell};
+use unum_chaos_tests::host::{is_there, skip, tell};
 use unum_client::Program;
 use unum_client::config::file::{ConfigFile, Format};
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
@@ -104,7 +104,7 @@ impl Postgres {
 
     async fn start() -> anyhow::Result<Option<Self>> {
         if !Path::new(Self::BIN).exists() || !is_there("runuser") {
-            tell("not run: PostgreSQL's files, as PostgreSQL 15 is not installed");
+            skip("PostgreSQL's files, as PostgreSQL 15 is not installed");
             return Ok(None);
         }
         let mut postgres = Self { dir: tempfile::tempdir()?, server: None };
@@ -342,7 +342,7 @@ struct Count {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
     if !is_there("python3") || !Command::new("python3").args(["-c", "import yaml, tomllib"]).status()?.success() {
-        tell("not run: there is no Python with tomllib and PyYAML");
+        skip("there is no Python with tomllib and PyYAML");
         return Ok(());
     }
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
@@ -360,11 +360,7 @@ async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
             && (shipped.kind != "postgresql" || postgres.is_some())
             && (shipped.kind != "nginx" || has_crossplane);
         if !found {
-            tell(&format!(
-                "not run: {} as {}, which is not there, or its program",
-                shipped.path.display(),
-                shipped.kind
-            ));
+            skip(&format!("{} as {}, which is not there, or its program", shipped.path.display(), shipped.kind));
         }
         found
     };

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use unum_chaos_tests::cluster::{binary, until};
+use unum_chaos_tests::cluster::{binary, signal, until};
 
 #[test]
 fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
@@ -37,7 +37,7 @@ async fn a_demo_that_is_told_to_stop_removes_its_directory() -> anyhow::Result<(
     let mut child =
         Command::new(binary("unumd")?).arg("demo").env("TMPDIR", temporary.path()).stdin(Stdio::piped()).spawn()?;
     until("the demo has made its directory", async || (files() > 0).then_some(())).await?;
-    anyhow::ensure!(Command::new("kill").args(["-TERM", &child.id().to_string()]).status()?.success());
+    signal(child.id(), "TERM")?;
     let ended = until("the demo ends", async || child.try_wait().ok()?).await?;
     assert!(ended.success(), "{ended:?}");
     assert_eq!(files(), 0, "the temporary directory is not empty");

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use unum_chaos_tests::cluster::{Cluster, Setup, run};
 use unum_chaos_tests::foreign;
+use unum_chaos_tests::host::skip_unless;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/flight_clients/clients.py");
 
@@ -13,8 +14,7 @@ const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/flight_clients/ja
 /// Runs the program in Java, unless its driver is not there.
 fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {
     let driver = foreign::clients_dir().join("flight-java");
-    if !driver.exists() {
-        eprintln!("Java: not run: {} is not there; .ci/clients gets it", driver.display());
+    if skip_unless(&["java", "-version"]) || skip_unless(&["test", "-d", &driver.to_string_lossy()]) {
         return Ok(());
     }
     let endpoint = cluster.endpoints().remove(0);
@@ -51,6 +51,9 @@ async fn users_ask_over_flight_with_a_password() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_asks_over_flight_goes_on_when_the_leader_dies() -> anyhow::Result<()> {
+    if skip_unless(&["python3", "-c", "import adbc_driver_flightsql, pyarrow"]) {
+        return Ok(());
+    }
     let mut cluster = Cluster::start(3).await?;
     foreign::has_a_node(&cluster).await?;
     let command = ["python3", SCRIPT, "go-on"].map(str::to_owned);

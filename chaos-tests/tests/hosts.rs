@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Process, binary, until};
-use unum_chaos_tests::host::{make_ext4, missing, sh, tell};
+use unum_chaos_tests::host::{make_ext4, missing, sh, skip};
 use unum_chaos_tests::namespace::Namespace;
 use unum_client::{Client, FromValue};
 
@@ -54,7 +54,7 @@ async fn fact<T: FromValue>(client: &Client, id: &str, column: &str) -> anyhow::
 }
 
 fn unavailable(why: Option<String>) -> bool {
-    why.inspect(|why| tell(&format!("not run: {why}"))).is_some()
+    why.inspect(|why| skip(why)).is_some()
 }
 
 /// What `df` says of a path: total, used and available.
@@ -212,7 +212,7 @@ async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
     let groups = match v1().or_else(|_| v2()) {
         Ok(groups) => groups,
         Err(why) => {
-            tell(&format!("not run: no control group can be made here: {why:#}"));
+            skip(&format!("no control group can be made here: {why:#}"));
             return Ok(());
         }
     };

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use unum_chaos_tests::cluster::{Cluster, Process, Setup, binary, run, until};
 use unum_chaos_tests::foreign;
-use unum_chaos_tests::host::{missing, tell};
+use unum_chaos_tests::host::{missing, skip};
 use unum_chaos_tests::namespace::Namespace;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -17,7 +17,7 @@ async fn what_is_served_is_what_its_description_says() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_asks_over_tls_by_password_and_by_certificate() -> anyhow::Result<()> {
     if run(Path::new("curl"), &["--version"], "").is_err() {
-        eprintln!("not run: curl is not installed");
+        skip("curl is not installed");
         return Ok(());
     }
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
@@ -63,7 +63,7 @@ async fn other_hosts_get_probes_but_no_sql_without_authentication() -> anyhow::R
     const SERVER: &str = "192.0.2.1";
     const OTHER: &str = "192.0.2.2";
     if let Some(why) = Namespace::unavailable().or_else(|| missing(true, &["ip", "curl"])) {
-        tell(&format!("not run: {why}"));
+        skip(&why);
         return Ok(());
     }
     let network = Namespace::new(&["net"])?;

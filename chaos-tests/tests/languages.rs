@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use unum_chaos_tests::cluster::{Cluster, Setup, run};
 use unum_chaos_tests::foreign;
+use unum_chaos_tests::host::skip_unless;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mysql_clients");
 
@@ -15,53 +16,49 @@ const PAGE: &str = include_str!("../../docs/CLIENTS.md");
 struct Program {
     language: &'static str,
     command: Vec<String>,
-    needs: String,
+    probes: Vec<Vec<String>>,
 }
 
+/// The programs whose prerequisites are installed. The others are reported as skipped.
 fn programs() -> Vec<Program> {
     let clients = foreign::clients_dir().display().to_string();
-    let program = |language, command: &[&str], needs: &str| {
-        let in_place = |part: &&str| part.replace("CLIENTS", &clients).replace("SCRIPTS", SCRIPTS);
-        Program { language, command: command.iter().map(in_place).collect(), needs: needs.replace("CLIENTS", &clients) }
+    let expand = |words: &[&str]| -> Vec<String> {
+        words.iter().map(|word| word.replace("CLIENTS", &clients).replace("SCRIPTS", SCRIPTS)).collect()
     };
-    vec![
-        program("Python", &["python3", "SCRIPTS/clients.py"], ""),
-        program("Rust", &["CLIENTS/rust/debug/unum-sqlx-client"], "CLIENTS/rust/debug/unum-sqlx-client"),
-        program("Go", &["go", "-C", "SCRIPTS/go", "run", "."], ""),
-        program("Java", &["java", "-cp", "CLIENTS/java/*", "SCRIPTS/java/Clients.java"], "CLIENTS/java"),
+    let program = |language, command: &[&str], probes: &[&[&str]]| Program {
+        language,
+        command: expand(command),
+        probes: probes.iter().map(|probe| expand(probe)).collect(),
+    };
+    let rust = "CLIENTS/rust/debug/unum-sqlx-client";
+    let all = [
+        program("Python", &["python3", "SCRIPTS/clients.py"], &[&["python3", "-c", "import mysql.connector, pymysql"]]),
+        program("Rust", &[rust], &[&["test", "-x", rust]]),
+        program("Go", &["go", "-C", "SCRIPTS/go", "run", "."], &[&["go", "-C", "SCRIPTS/go", "list", "-deps", "."]]),
+        program(
+            "Java",
+            &["java", "-cp", "CLIENTS/java/*", "SCRIPTS/java/Clients.java"],
+            &[&["java", "-version"], &["test", "-d", "CLIENTS/java"]],
+        ),
         program(
             "Node",
             &["env", "NODE_PATH=CLIENTS/node/node_modules", "node", "SCRIPTS/node/clients.js"],
-            "CLIENTS/node",
+            &[&["node", "--version"], &["test", "-d", "CLIENTS/node/node_modules"]],
         ),
-        program("PHP", &["php", "SCRIPTS/clients.php"], ""),
-    ]
-}
-
-impl Program {
-    /// Says so where it cannot be run.
-    fn is_there(&self) -> anyhow::Result<bool> {
-        let is_installed = run(Path::new("sh"), &["-c", "command -v \"$0\"", &self.command[0]], "")?.code == Some(0);
-        let is_there = is_installed && (self.needs.is_empty() || Path::new(&self.needs).exists());
-        if !is_there {
-            eprintln!("{}: not run: its clients are not there; .ci/clients gets them", self.language);
-        }
-        Ok(is_there)
-    }
+        program("PHP", &["php", "SCRIPTS/clients.php"], &[&["php", "--ri", "mysqli"], &["php", "--ri", "pdo_mysql"]]),
+    ];
+    all.into_iter().filter(|program| !program.probes.iter().any(|probe| skip_unless(probe))).collect()
 }
 
 /// Runs all of them with these arguments.
 fn all_ask(args: &[&str]) -> anyhow::Result<()> {
     let mut failed = Vec::new();
     for program in programs() {
-        if !program.is_there()? {
-            continue;
-        }
         let Program { language, command, .. } = program;
         let (program, before) = command.split_first().context("a program")?;
         let before: Vec<&str> = before.iter().map(String::as_str).collect();
         let asked = run(Path::new(program), &[&before, args].concat(), "")?;
-        eprintln!("{language}\n{}", asked.stdout);
+        foreign::show_output(&format!("{language}\n{}", asked.stdout));
         if asked.code != Some(0) {
             failed.push(format!("{language}\n{}{}", asked.stdout, asked.stderr));
         }
@@ -95,9 +92,6 @@ async fn programs_go_on_when_the_leader_that_they_ask_dies() -> anyhow::Result<(
     let mut cluster = Cluster::start(3).await?;
     foreign::has_a_node(&cluster).await?;
     for program in programs() {
-        if !program.is_there()? {
-            continue;
-        }
         let told = foreign::goes_on(&mut cluster, &program.command, |member| &member.mysql_addr).await?;
         eprintln!("{}\n{told}", program.language);
     }
@@ -106,9 +100,7 @@ async fn programs_go_on_when_the_leader_that_they_ask_dies() -> anyhow::Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_program_of_the_page_speaks_our_own_protocol() -> anyhow::Result<()> {
-    let needs = "import grpc, grpc_tools, pyarrow";
-    if run(Path::new("python3"), &["-c", needs], "").is_ok_and(|asked| asked.code != Some(0)) {
-        eprintln!("not run: {needs} fails; .ci/run installs what it needs");
+    if skip_unless(&["python3", "-c", "import grpc, grpc_tools, pyarrow"]) {
         return Ok(());
     }
     let shown = PAGE.split("```").find(|part| part.starts_with("python") && part.contains("import grpc,"));

@@ -9,6 +9,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder, Row, SslOpts, Value};
 use unum_chaos_tests::cluster::{Cluster, Setup, run, until};
 use unum_chaos_tests::foreign;
+use unum_chaos_tests::host::skip;
 use unum_chaos_tests::terminal::Terminal;
 
 /// What thirty clients sent to a MariaDB, and how that answered: with rows, with nothing (done), or with an error of that number. What is known from
@@ -250,7 +251,7 @@ async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
     ];
     for (client, ways) in clients {
         if run(client, &["--version"], "").is_err() {
-            eprintln!("not run: {} is not there; .ci/clients gets it", client.display());
+            skip(&format!("{} is not there; .ci/clients gets it", client.display()));
             continue;
         }
         for way in ways {
@@ -271,7 +272,7 @@ async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_types_can_stop_what_he_asked() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mariadb"), &["--version"], "").is_err() {
-        eprintln!("not run: the client of MariaDB is not installed");
+        skip("the client of MariaDB is not installed");
         return Ok(());
     }
     let cluster = Cluster::start(1).await?;
@@ -291,7 +292,7 @@ async fn whoever_types_can_stop_what_he_asked() -> anyhow::Result<()> {
 async fn mycli_asks_in_a_terminal() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mycli"), &["--version"], "").map_or(true, |asked| asked.code != Some(0))
     {
-        eprintln!("not run: mycli is not installed");
+        skip("mycli is not installed");
         return Ok(());
     }
     let cluster = Cluster::start(1).await?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use unum_chaos_tests::cluster::{Process, binary, free_address, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::host::tell;
+use unum_chaos_tests::host::skip;
 use unum_chaos_tests::namespace::Namespace;
 use unum_client::Client;
 
@@ -23,7 +23,7 @@ async fn term(client: &Client) -> Option<u64> {
 #[tokio::test(flavor = "multi_thread")]
 async fn names_that_are_gone_end_no_connection_and_cause_no_election() -> anyhow::Result<()> {
     if let Some(why) = Namespace::unavailable() {
-        tell(&format!("not run: {why}"));
+        skip(&why);
         return Ok(());
     }
     let (dir, namespace) = (tempfile::tempdir()?, Namespace::new(&["mount"])?);

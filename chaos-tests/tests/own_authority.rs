@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Setup, run, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::host::skip_unless;
 use unum_client::{Certificates, Client, Error};
 
 const IDENTITIES: &str = r#"
@@ -87,6 +88,9 @@ impl Company {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()> {
+    if skip_unless(&["openssl", "version"]) {
+        return Ok(());
+    }
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
     let authority = cluster.authority.clone().expect("it has one");
     let company = Company::make(cluster.dir().join("company"))?;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Process, binary, run, until};
 use unum_chaos_tests::databases::{self, Database, Kind};
-use unum_chaos_tests::host::tell;
+use unum_chaos_tests::host::skip;
 use unum_client::Client;
 
 /// What each user may do, as docs/SOURCES.md has it.
@@ -26,7 +26,7 @@ impl Site {
     /// None if there are no databases here: why was told.
     async fn start() -> anyhow::Result<Option<Self>> {
         if let Some(why) = databases::unavailable() {
-            tell(&format!("not run: {why}"));
+            skip(&why);
             return Ok(None);
         }
         let cluster = Cluster::start(1).await?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Process, binary, ports, until};
-use unum_chaos_tests::host::{is_there, tell};
+use unum_chaos_tests::host::{is_there, skip};
 
 /// Which are shown; the others are only read.
 const SHOWN: [&str; 6] = ["slow_query", "statements_summary", "processlist", "memory_usage", "tidb_trx", "deadlocks"];
@@ -14,7 +14,7 @@ const SHOWN: [&str; 6] = ["slow_query", "statements_summary", "processlist", "me
 async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
     let has_server = Command::new("python3").args(["-c", "import mysql_mimic"]).stderr(Stdio::null()).status();
     if !is_there("python3") || !has_server.is_ok_and(|ended| ended.success()) {
-        tell("not run: there is no Python with mysql-mimic");
+        skip("there is no Python with mysql-mimic");
         return Ok(());
     }
     let (dir, port) = (tempfile::tempdir()?, ports::free()?);

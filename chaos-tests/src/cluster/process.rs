@@ -95,7 +95,8 @@ impl Drop for Process {
 
 /// Sends a signal by its name: STOP, CONT, TERM.
 pub fn signal(process: u32, name: &str) -> anyhow::Result<()> {
-    let sent = Command::new("kill").args([&format!("-{name}"), &process.to_string()]).stderr(Stdio::null()).status()?;
+    // The shell's built-in: minimal systems have no `kill` program.
+    let sent = Command::new("sh").args(["-c", &format!("kill -{name} {process}")]).stderr(Stdio::null()).status()?;
     anyhow::ensure!(sent.success(), "SIG{name} was not sent");
     Ok(())
 }

@@ -13,7 +13,7 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use unum_chaos_tests::cluster::{Cluster, PATIENCE, Setup, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::host::{tell, too_few_files};
+use unum_chaos_tests::host::{skip, tell, too_few_files};
 use unum_client::Certificates;
 use unum_proto::socket::{Secured, connect_lazy};
 use unum_proto::wire::query_client::QueryClient;
@@ -39,7 +39,7 @@ async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyho
 async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result<()> {
     const SILENT: usize = 1_100;
     if let Some(why) = too_few_files(FILES) {
-        tell(&format!("not run: {why}"));
+        skip(&why);
         return Ok(());
     }
     for certificates in [false, true] {
@@ -68,7 +68,7 @@ async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result
 async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<()> {
     const OF_EACH: usize = 80;
     if let Some(why) = too_few_files(FILES) {
-        tell(&format!("not run: {why}"));
+        skip(&why);
         return Ok(());
     }
     let mut cluster = with_few_files(3, "-n 300", false).await?;
@@ -121,7 +121,7 @@ async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<St
 async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
     const AGENTS: usize = 5_000;
     if let Some(why) = too_few_files(3 * AGENTS as u64) {
-        tell(&format!("not run: {why}"));
+        skip(&why);
         return Ok(());
     }
     // As systems have it, where a process may raise that; and where it may not, so that there are fewer places than agents: whoever has

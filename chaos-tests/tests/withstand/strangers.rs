@@ -8,7 +8,7 @@ use tonic::Code;
 use tonic::transport::Endpoint;
 use unum_chaos_tests::cluster::{Authority, Cluster, Setup, binary, run, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::host::tell;
+use unum_chaos_tests::host::skip;
 use unum_client::{Certificates, Change, Client, Error, Newcomers, NodeKey};
 use unum_proto::socket::{Secured, connect_lazy};
 use unum_proto::wire;
@@ -117,7 +117,7 @@ async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
     ];
     match expired(&authority)? {
         Some(certificates) => strangers.push(("a root whose certificate is over", Some(certificates), None)),
-        None => tell("not run: there is no faketime to make a certificate that is over"),
+        None => skip("there is no faketime to make a certificate that is over"),
     }
     let methods = methods()?;
     let has = |method: &str| methods.iter().any(|known| known == method);
