@@ -69,8 +69,9 @@ pub async fn admit(
         }
         Entry::Founder { founders } => founded(options, founders, data_dir, waiting).await,
         Entry::Returns => Err(Invalid::new(
-            format!("{} holds no replica, and how a new one comes into a group is not said", options.data_dir.display()),
-            "name --initial-cluster for the first voters, --join for a group that runs, or --single for one that is alone",
+            format!("data directory {} is not initialized and no cluster is specified", options.data_dir.display()),
+            "pass --initial-cluster to bootstrap a cluster, --join to join a running cluster, or --single to run one \
+             replica",
         )
         .into()),
     }
@@ -96,7 +97,11 @@ async fn founded(
     if !founders.contains_key(&id) {
         let ids: Vec<_> = founders.keys().map(ReplicaId::to_string).collect();
         let wrong = format!("--id {id} is not a member of --initial-cluster, which has {}", ids.join(", "));
-        return Err(Invalid::new(wrong, "use one of those ids, add this one, or --join a group that runs").into());
+        return Err(Invalid::new(
+            wrong,
+            "use one of those ids, add this id to the list, or pass --join to join a running cluster",
+        )
+        .into());
     }
     let founder = founder(options, founders);
     let tasks = TaskGroup::default();
@@ -125,6 +130,6 @@ async fn founded(
     let identity = data_dir.claim(group.cluster_id, id, &group.founders).await?;
     founder.kept(&group).await;
     tasks.stop().await;
-    tracing::info!(cluster = %group.cluster_id, "the group is there");
+    tracing::info!(cluster = %group.cluster_id, "cluster bootstrapped");
     Ok((identity, group.members))
 }

@@ -12,9 +12,13 @@ use crate::storage::DataDir;
 
 /// What is in the directory, one fact a line.
 pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
-    anyhow::ensure!(path.is_dir(), "{} is not a directory; name a replica's --data-dir", path.display());
+    anyhow::ensure!(
+        path.is_dir(),
+        "{} is not a directory; set --data-dir to a replica's data directory",
+        path.display()
+    );
     let dir = DataDir::open_to_read(path, key_file).await?;
-    let identity = dir.identity().with_context(|| format!("{} holds no replica yet", path.display()))?;
+    let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
     let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
     dir.close().await?;
     Ok(format!("cluster {}\nreplica {}\n{contents}", identity.cluster_id, identity.replica))

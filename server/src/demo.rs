@@ -31,7 +31,7 @@ pub async fn run(statements: &[String], format: Format, telemetry: Telemetry, pr
     let prompt = statements.is_empty() && std::io::stdin().is_terminal();
     // At the prompt Ctrl-C ends a query, and not the cluster.
     let stop = if prompt { signal::stop_but_interrupt().boxed() } else { signal::stop().boxed() };
-    let dir = tempfile::Builder::new().prefix("unum-demo-").tempdir().context("no temporary directory")?;
+    let dir = tempfile::Builder::new().prefix("unum-demo-").tempdir().context("cannot create a temporary directory")?;
     let mut listeners = Vec::new();
     for _ in 0..REPLICAS {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -76,7 +76,10 @@ async fn use_cluster(
     if !statements.is_empty() {
         repl::run_script(client, &statements.join(";\n"), script, &mut out).await?;
     } else if std::io::stdin().is_terminal() {
-        tracing::info!(endpoints = addresses.join(","), "three replicas run; `unum sql --endpoints …` reaches them");
+        tracing::info!(
+            endpoints = addresses.join(","),
+            "three replicas are running; connect with `unum sql --endpoints …`"
+        );
         repl::run_interactive(client, format, true).await?;
     } else {
         // On a thread of its own: it may wait for ever, and the replicas must run meanwhile.
@@ -100,5 +103,5 @@ async fn wait_until_all_published(client: &Client) -> anyhow::Result<()> {
     };
     tokio::time::timeout(START_TIMEOUT, all)
         .await
-        .with_context(|| format!("the replicas did not find together within {} s", START_TIMEOUT.as_secs()))
+        .with_context(|| format!("the replicas did not form a cluster within {} s", START_TIMEOUT.as_secs()))
 }

@@ -39,7 +39,7 @@ pub async fn enroll(enrolment: Enrolment) -> anyhow::Result<()> {
     let endpoints = vec![endpoint.to_string()];
     let newcomer = Newcomer { who: Who::Replica(replica), hosts, dir, endpoints, timeout: JOIN_TIMEOUT };
     let enrolled = newcomer.enroll(&token).await;
-    enrolled.with_context(|| format!("replica {replica} gets no certificates by its token at {endpoint}"))
+    enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {endpoint}"))
 }
 
 /// How long that may take at a start that can do without.
@@ -52,13 +52,16 @@ pub async fn group_at(door: Door<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMem
 
 async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
     let status = client.status().await;
-    let status = status.with_context(|| format!("cannot join at {endpoint}; name a replica of the group that runs"))?;
+    let status = status
+        .with_context(|| format!("cannot join at {endpoint}; set --join to the client address of a running replica"))?;
     let member = |member: &MemberStatus| KnownMember {
         replica: member.id,
         addr: member.addr.clone(),
         votes: member.role != Role::Learner.as_str(),
     };
-    let cluster_id = status.cluster_id.with_context(|| format!("the group of {endpoint} is not founded yet"))?;
+    let cluster_id = status
+        .cluster_id
+        .with_context(|| format!("the cluster at {endpoint} is not bootstrapped yet; run `unum init` first"))?;
     Ok((cluster_id, status.members.iter().map(member).collect()))
 }
 
@@ -68,14 +71,14 @@ pub async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow:
     // Its log may lack those that came while it was away, or not have begun: it would take them for strangers.
     match members_at(door.client()?.with_timeout(ASK_AGAIN_TIMEOUT), endpoint).await {
         Ok((_, members)) => group.told_of(members),
-        Err(error) => tracing::debug!(%error, "the replica knows the members of its own log"),
+        Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }
     if group.members().members.iter().any(|member| member.id == replica) {
         return Ok(());
     }
     let change = Change::add_member(replica, &advertise.to_string())?;
     let done = door.client()?.change(change).await;
-    let done = done.with_context(|| format!("replica {replica} is not taken in by the group at {endpoint}"))?;
+    let done = done.with_context(|| format!("cannot add replica {replica} to the cluster at {endpoint}"))?;
     tracing::info!(done, "joined");
     Ok(())
 }

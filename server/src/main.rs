@@ -29,14 +29,14 @@ use unum_server::{check, demo, serve, storage};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A replica of Unum: many nodes, one SQL table.
+/// The Unum server: query many nodes as one SQL table.
 #[derive(Debug, Parser)]
 #[command(name = "unumd", version)]
 struct Cli {
-    /// What is logged, as in RUST_LOG. Default: info for serve, error for demo.
+    /// Log filter, in RUST_LOG syntax. Default: "info,openraft=error" for serve, "off" for demo, otherwise "error".
     #[arg(long, global = true, env = "UNUM_LOG")]
     log: Option<String>,
-    /// How logs look.
+    /// Log format.
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
     #[command(subcommand)]
@@ -47,147 +47,156 @@ struct Cli {
 enum Command {
     /// Run one replica.
     Serve(Box<ServeArgs>),
-    /// Look at a stopped replica's directory: is everything there, and whole? Changes nothing.
+    /// Verify the integrity of a stopped replica's data directory without modifying it.
     Check(CheckArgs),
-    /// Make the first replica of a new group from a backup. Others join it.
+    /// Restore a backup as the first replica of a new cluster.
     Restore(RestoreArgs),
-    /// Say what is left of a group that lost its majority for good, and make a new one of it.
+    /// Inspect data directories after a permanent loss of quorum, and optionally create a new cluster from them.
     Recover(RecoverArgs),
-    /// Run three replicas in this process, on loopback and in a temporary directory, and open the SQL prompt.
+    /// Run a temporary three-replica cluster on loopback and open the SQL prompt.
     Demo(DemoArgs),
 }
 
 /// An address is a network of one.
 fn network(text: &str) -> Result<IpNet, String> {
     let address = || text.parse::<IpAddr>().map(IpNet::from);
-    text.parse()
-        .or_else(|_| address())
-        .map_err(|_| format!("{text:?} is no address or network; write 10.0.0.7 or 10.0.0.0/8"))
+    text.parse().or_else(|_| address()).map_err(|_| {
+        format!("{text:?} is not a valid IP address or network; use a form such as 10.0.0.7 or 10.0.0.0/8")
+    })
 }
 
 #[derive(Debug, Args)]
 struct ServeArgs {
-    /// This replica's id: the one in --initial-cluster, or with --join one that was never used. With --single it may be left out.
+    /// Replica ID. Must be listed in --initial-cluster or, with --join, never have been used. Defaults to 1 with
+    /// --single.
     #[arg(long, required_unless_present_any = ["single", "config"])]
     id: Option<ReplicaId>,
-    /// Where its records are kept; made if missing.
+    /// Data directory. Created if it does not exist.
     #[arg(long, required_unless_present = "config")]
     data_dir: Option<PathBuf>,
-    /// The directory is encrypted under the first key of this file: lines of `openssl rand -base64 32`. Only a new one can begin so.
+    /// Key file for encryption at rest, with one key per line (`openssl rand -base64 32`). The first key is the active
+    /// one. Encryption can only be enabled on a new data directory.
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Where clients and agents are served, over gRPC.
+    /// Listen address for clients and agents (gRPC and Flight SQL).
     #[arg(long, default_value = "127.0.0.1:7400")]
     listen: SocketAddr,
-    /// Where the other replicas are served, and nobody else. Two ports after --listen if it is not named: 7402.
+    /// Listen address for traffic between replicas. Default: the --listen address with its port plus 2 (7402).
     #[arg(long)]
     peer_listen: Option<SocketAddr>,
-    /// Where clients of MySQL and MariaDB are served, or none. Six ports after --listen if it is not named: 7406.
+    /// Listen address for MySQL and MariaDB clients, or "none" to disable. Default: the --listen address with its port
+    /// plus 6 (7406).
     #[arg(long, value_name = "HOST:PORT|none")]
     mysql_listen: Option<Served>,
-    /// Where /healthz, /readyz and /metrics are served.
+    /// Listen address for HTTP: SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The default does not
+    /// depend on --listen.
     #[arg(long, default_value = "127.0.0.1:7401")]
     http_listen: SocketAddr,
-    /// The first voters of a new group and their --peer-listen, the same on each: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. They wait until `unum init`
-    /// founds it.
+    /// IDs and peer addresses of a new cluster's initial members: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. Pass the same
+    /// value to each member, then run `unum init` to bootstrap the cluster.
     #[arg(long, conflicts_with_all = ["join", "single"])]
     initial_cluster: Option<String>,
-    /// Where a replica of a running group serves clients: this one joins the group as a learner.
+    /// Join a running cluster as a learner, through the client address of one of its replicas.
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "single")]
     join: Option<String>,
-    /// Found a group with this replica alone. Others may join it.
+    /// Bootstrap a single-replica cluster. Other replicas can join later.
     #[arg(long)]
     single: bool,
-    /// This replica's own address as the other replicas reach it. The group is told when it has changed. A new one has that of --initial-cluster, or
-    /// --peer-listen.
+    /// Peer address at which the other replicas reach this one. A changed address is announced to the cluster. Default
+    /// for a new replica: its --initial-cluster entry, or --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// Leave out what SQL set of this replica: to start one that such a setting keeps from working.
+    /// Ignore SET CONFIG overrides for this run, to recover from a bad setting.
     #[arg(long)]
     safe: bool,
-    /// Copy the audit log to a file, a line of JSON an entry, or to the system's log: syslog.
+    /// Also write the audit log to a file (JSON Lines) or to syslog.
     #[arg(long, value_name = "FILE|syslog")]
     audit_log: Option<String>,
-    /// This replica's certificates, as `unum cert issue` makes them (docs/SECURITY.md). Whoever connects has to have one.
+    /// Certificate directory created by `unum cert issue`. Enables TLS and authentication: replicas and agents need a
+    /// certificate, and users need a certificate or a password. See docs/SECURITY.md.
     #[arg(long, value_name = "DIR")]
     certs: Option<PathBuf>,
-    /// A token of `unum token create --replica ID`: a replica that joins gets its certificates by it, and keeps them in --certs. Once it has
-    /// some, it needs none.
+    /// Enrollment token from `unum token create --replica ID`. With --join, the replica uses it to obtain certificates
+    /// and stores them in --certs. Not needed after enrollment.
     #[arg(long, env = "UNUM_TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// With --certs, which hosts may read /metrics besides this one: addresses and networks, as 10.0.0.0/8, separated by commas.
+    /// With --certs, the remote hosts allowed to read /metrics: comma-separated IP addresses or networks, such as
+    /// 10.0.0.0/8. The local host is always allowed.
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
     metrics_from: Vec<IpNet>,
-    /// Serve without certificates where other hosts reach it: each of them may then do anything.
+    /// Allow non-loopback listen addresses without TLS or authentication. Every client has full access.
     #[arg(long, conflicts_with = "certs")]
     insecure: bool,
-    /// A TOML file with further settings, and with flags that are not named here: docs/CONFIG.md.
+    /// TOML file with server settings and default values for these flags. See docs/SETTINGS.md.
     #[arg(long)]
     config: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 struct CheckArgs {
-    /// The directory of a replica that does not run.
+    /// Data directory of a stopped replica.
     #[arg(long)]
     data_dir: PathBuf,
-    /// The --key-file of what is encrypted.
+    /// Key file, if the data directory is encrypted.
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 struct RestoreArgs {
-    /// What `unum backup save` wrote.
+    /// Backup file created by `unum backup save`.
     file: PathBuf,
-    /// The replica's id in the new group.
+    /// Replica ID in the new cluster.
     #[arg(long)]
     id: ReplicaId,
-    /// Its directory, which is made.
+    /// Data directory to create.
     #[arg(long)]
     data_dir: PathBuf,
-    /// The directory is encrypted under the first key of this file: lines of `openssl rand -base64 32`. Only a new one can begin so.
+    /// Key file for encryption at rest, with one key per line (`openssl rand -base64 32`). The first key is the active
+    /// one. Encryption can only be enabled on a new data directory.
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Its address, at which the other replicas reach it: 1=HOST:PORT.
+    /// ID and peer address of the new replica, such as 1=HOST:PORT.
     #[arg(long)]
     initial_cluster: String,
-    /// Whoever reaches the replica may do anything, though the catalog has users. Without this it starts with --certs only.
+    /// Allow data from a secured cluster to be served without authentication, giving every client full access.
+    /// Otherwise the new replica requires --certs.
     #[arg(long)]
     insecure: bool,
 }
 
 #[derive(Debug, Args)]
 struct RecoverArgs {
-    /// The directory of a replica that does not run; as many as there are. None is changed.
+    /// Data directory of a stopped replica. Repeat for each surviving directory. The directories are not modified.
     #[arg(long = "data-dir", value_name = "DIR", required = true)]
     data_dirs: Vec<PathBuf>,
-    /// The --key-file of those that are encrypted, which the new one has, too.
+    /// Key file for encrypted data directories. Also encrypts the new directory.
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Make a new group with what the best of them has.
+    /// Create a new cluster from the most up-to-date directory.
     #[arg(long, requires = "to", requires = "id", requires = "initial_cluster")]
     new_cluster: bool,
-    /// The directory of its first replica, which is made.
+    /// Data directory to create for the new cluster's first replica.
     #[arg(long, value_name = "DIR", requires = "new_cluster")]
     to: Option<PathBuf>,
-    /// The id of that replica.
+    /// ID of the new replica.
     #[arg(long, requires = "new_cluster")]
     id: Option<ReplicaId>,
-    /// Its address: 1=HOST:PORT. Others join it.
+    /// ID and peer address of the new replica, such as 1=HOST:PORT.
     #[arg(long, requires = "new_cluster")]
     initial_cluster: Option<String>,
-    /// Whoever reaches the replica may do anything, though the catalog has users. Without this it starts with --certs only.
+    /// Allow data from a secured cluster to be served without authentication, giving every client full access.
+    /// Otherwise the new replica requires --certs.
     #[arg(long, requires = "new_cluster")]
     insecure: bool,
 }
 
 #[derive(Debug, Args)]
 struct DemoArgs {
-    /// Run this SQL and exit; may be given several times.
+    /// Run this SQL and exit. Can be repeated.
     #[arg(short = 'e', long = "execute", value_name = "SQL")]
     execute: Vec<String>,
-    /// How results are shown.
+    /// Output format.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
 }
@@ -216,7 +225,7 @@ fn arguments() -> Result<Cli, clap::Error> {
         let Some(serve) = command.find_subcommand("serve") else { return Ok(cli) };
         let is_it = |flag: &&clap::Arg| flag.get_id() == key.as_str() && key != "config";
         let Some(flag) = serve.get_arguments().find(is_it) else {
-            let why = format!("[replica] in the config file has {key:?}, and `unumd serve` has no such flag");
+            let why = format!("unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag");
             return Err(command.error(ErrorKind::UnknownArgument, why));
         };
         let excludes = |one: &clap::Arg, other: &clap::Arg| {
@@ -260,7 +269,7 @@ pub(crate) fn main() -> ExitCode {
     let log = match LogLines::to(std::io::stderr()) {
         Ok(log) => log,
         Err(error) => {
-            let _ = writeln!(std::io::stderr(), "error: there is no thread for the log: {error}");
+            let _ = writeln!(std::io::stderr(), "error: cannot start the logging thread: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -360,8 +369,8 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
             let (Some(id), Some(data_dir)) = (id, args.data_dir) else {
                 // They may be missing for something that is wrong with the file.
                 args.config.as_deref().map(File::read).transpose()?;
-                let remedy = "name them, or have them in [replica] of the config file";
-                return Err(Invalid::new("a replica has --id and --data-dir", remedy).into());
+                let remedy = "pass them as flags or set them in [replica] of the config file";
+                return Err(Invalid::new("--id and --data-dir are required", remedy).into());
             };
             let flags = Flags {
                 id,

@@ -119,7 +119,7 @@ impl Drop for QueryThreads {
 /// What SQL set of this replica goes before its file.
 async fn with_wanted(options: Options, data_dir: &DataDir) -> anyhow::Result<Options> {
     if options.is_safe {
-        tracing::warn!("started with --safe: what SQL set of this replica is left out until the next start without it");
+        tracing::warn!("started with --safe: ignoring SET CONFIG overrides for this run");
         return Ok(options);
     }
     let store = data_dir.store.clone();
@@ -157,11 +157,11 @@ impl Replica {
         let (group, group_tasks) = Group::start(&consensus, identity, data_dir.store.clone()).await?;
         let mut served = [client_addr, peer_addr, http_addr].into_iter().chain(mysql_addr);
         if options.is_insecure && !served.all(|addr| addr.ip().is_loopback()) {
-            tracing::warn!("started with --insecure: whoever reaches this replica may do anything");
+            tracing::warn!("started with --insecure: authentication is disabled and every client has full access");
             group.raise(AlarmKind::Insecure, Some(0));
         }
         let disk = DiskSpace::new(&options.data_dir, options.tunables.disk_reserve_bytes.clone());
-        let query_threads = QueryThreads(Threads::new().context("cannot start the threads for queries")?);
+        let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
 
         let tasks = TaskGroup::default();
         for (name, task) in group_tasks {
@@ -180,17 +180,16 @@ impl Replica {
         tasks.spawn("health", health::run(group.clone(), disk.clone(), limits, options.certificates.clone()));
         tasks.spawn("unfinished", unfinished::run(group.clone()));
         tasks.spawn("reaper", reaper::run(group.clone(), options.tunables.reap_after.clone()));
-        tasks.spawn("reaper of replicas", reaper::run_for_replicas(group.clone()));
+        tasks.spawn("replica reaper", reaper::run_for_replicas(group.clone()));
         tasks.spawn("sweep", sweep::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         tasks.spawn("ingest", run_ingest);
         let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());
         let own = Own { node: options.own_node(), would_take, go_together };
         let threads = query_threads.0.clone();
-        let copy = options
-            .audit_copy
-            .as_deref()
-            .map(|target| Journal::open(target).with_context(|| format!("the audit log cannot be copied to {target}")));
+        let copy = options.audit_copy.as_deref().map(|target| {
+            Journal::open(target).with_context(|| format!("cannot open the audit log destination {target}"))
+        });
         let audit = AuditLog::new(copy.transpose()?);
         let logs = (queries.clone(), audit.clone());
         let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads);
@@ -229,7 +228,7 @@ impl Replica {
         let (of_peers, stop) = (services.clone(), tasks.stopping());
         tasks.spawn_graceful("peers", async move {
             if let Err(error) = grpc::serve_peers(peers, of_peers, stop).await {
-                tracing::error!(%error, "the server of the other replicas failed");
+                tracing::error!(%error, "the peer server failed");
             }
         });
         let stop = tasks.stopping();
@@ -297,7 +296,7 @@ impl Replica {
         match members.leader {
             Some(leader) if leader == own => format!("replica {own} leads {} replicas", members.members.len()),
             Some(leader) => format!("replica {own} follows replica {leader}"),
-            None => format!("replica {own} knows no leader"),
+            None => format!("replica {own} has no leader"),
         }
     }
 
@@ -327,7 +326,7 @@ impl Replica {
         let alarms: Vec<_> = self.group.alarm_lines().iter().map(|line| format!("alarm {line}")).collect();
         let disk = match self.disk.exhausted() {
             None => format!("{} bytes free", self.disk.free_bytes()),
-            Some(why) => format!("pushes are refused: {why}"),
+            Some(why) => format!("rejecting pushes: {why}"),
         };
         let disk = format!("disk: {} bytes used, log {} bytes, {disk}", self.disk.used_bytes(), self.group.log_bytes());
         let members: Vec<_> = members.members.iter().map(member).collect();
@@ -364,7 +363,7 @@ impl Replica {
             self.group.shutdown().await;
         };
         if tokio::time::timeout(ABANDON_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("what still runs does not end; the process ends without it");
+            tracing::warn!("tasks did not stop in time; exiting without waiting for them");
         }
     }
 
@@ -374,8 +373,10 @@ impl Replica {
             return;
         }
         match self.group.hand_over().await {
-            Ok(leader) => tracing::info!(leader = u64::from(leader), "the lead is handed over"),
-            Err(error) => tracing::warn!(%error, "the lead is not handed over; the others elect a leader"),
+            Ok(leader) => tracing::info!(leader = u64::from(leader), "leadership transferred"),
+            Err(error) => {
+                tracing::warn!(%error, "leadership transfer failed; the remaining replicas will elect a leader")
+            }
         }
     }
 }

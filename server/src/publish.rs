@@ -51,11 +51,11 @@ pub async fn run(options: Options, addr: SocketAddr, own: OwnTables, program: Pr
     env!("CARGO_PKG_VERSION").clone_into(&mut node.version);
     let client = match Client::builder([addr.to_string()]).certificates(options.certificates.clone()).build() {
         Ok(client) => client.with_timeout(PUSH_TIMEOUT),
-        Err(error) => return tracing::error!(%error, "the replica cannot publish itself"),
+        Err(error) => return tracing::error!(%error, "cannot publish this replica's tables"),
     };
     let instance = match OwnInstance::of_id(&format!("unumd-{:016x}", own.store.get())) {
         Ok(instance) => instance,
-        Err(error) => return tracing::error!(%error, "the replica cannot publish itself"),
+        Err(error) => return tracing::error!(%error, "cannot publish this replica's tables"),
     };
     let mut publisher = client.publisher(node).with_instance(instance);
     let (requester, mut push_requests) = push_requests();
@@ -105,7 +105,7 @@ pub async fn run(options: Options, addr: SocketAddr, own: OwnTables, program: Pr
 
 fn tell(pushed: Result<(), Error>) {
     if let Err(error) = pushed {
-        tracing::warn!(%error, "the replica could not publish itself; the next interval tries again");
+        tracing::warn!(%error, "cannot publish this replica's tables; retrying at the next interval");
     }
 }
 

@@ -53,7 +53,7 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
         Ok((Content::state_from(&mut reader, revision, &scratch)?, was_secured))
     };
     let read = tokio::task::spawn_blocking(read).await?;
-    let (state, was_secured) = read.with_context(|| format!("{} cannot be restored", file.display()))?;
+    let (state, was_secured) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     replica.begin_with(state, was_secured).await
 }
 
@@ -65,9 +65,9 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
     let (mut found, mut told, mut was_secured) = (Vec::new(), String::new(), false);
     for path in directories {
         let contents = async {
-            anyhow::ensure!(path.is_dir(), "there is no such directory");
+            anyhow::ensure!(path.is_dir(), "no such directory");
             let dir = DataDir::open_to_read(path, key_file).await?;
-            let identity = dir.identity().with_context(|| format!("{} holds no replica", path.display()))?;
+            let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
             let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
             let is_secured = dir.is_secured()?;
             dir.close().await?;
@@ -86,12 +86,15 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
     let clusters: BTreeSet<ClusterId> = found.iter().map(|(_, cluster, _)| *cluster).collect();
     if clusters.len() > 1 {
         // Their logs say nothing about each other.
-        write!(told, "they are of different clusters: name those of one to make a new one of it")?;
+        write!(
+            told,
+            "the directories belong to different clusters; specify directories from one cluster to recover it"
+        )?;
         return Ok(Survey { told, state: None, was_secured });
     }
     let best = found.into_iter().max_by_key(|(_, _, contents)| contents.last());
     let (best, _, contents) = best.with_context(|| format!("nothing can be recovered:\n{}", told.trim_end()))?;
-    write!(told, "most is in {}", best.display())?;
+    write!(told, "most up-to-date directory: {}", best.display())?;
     Ok(Survey { told, state: Some(contents.into_state()), was_secured })
 }
 
@@ -113,7 +116,7 @@ impl Survey {
     /// When there is no best, or the directory is not new.
     pub async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
         replica.addr()?;
-        let state = self.state.context("no new cluster is made: the directories are of different ones")?;
+        let state = self.state.context("cannot create a new cluster: the directories belong to different clusters")?;
         replica.begin_with(state, self.was_secured).await
     }
 }
@@ -124,8 +127,8 @@ impl NewReplica {
         match (members.remove(&self.id), members.is_empty()) {
             (Some(addr), true) => Ok(addr),
             _ => Err(Invalid::new(
-                format!("--initial-cluster {} is more than replica {}, or another one", self.initial_cluster, self.id),
-                format!("a new group begins with one replica, {}=HOST:PORT; the others join it", self.id),
+                format!("--initial-cluster {} must list only replica {}", self.initial_cluster, self.id),
+                format!("use {}=HOST:PORT, then add the other replicas with --join", self.id),
             )),
         }
     }
@@ -141,7 +144,7 @@ impl NewReplica {
         let path: PathBuf = self.data_dir.components().collect();
         let is_new = !path.exists() || path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
         if !is_new {
-            let why = format!("{} is not empty; name a new --data-dir", path.display());
+            let why = format!("{} is not empty; specify a new data directory", path.display());
             return Err(storage::Error::Refused(why).into());
         }
         // Under its name it is whole, or not there.
@@ -158,8 +161,9 @@ impl NewReplica {
         dir.claim(cluster, self.id, &BTreeMap::new()).await?;
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
-        std::fs::rename(&unfinished, &path)
-            .with_context(|| format!("{} cannot be made; of a mount point, name a directory in it", path.display()))?;
+        std::fs::rename(&unfinished, &path).with_context(|| {
+            format!("cannot create {}; if it is a mount point, specify a subdirectory", path.display())
+        })?;
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         File::open(parent)?.sync_all()?;
         Ok(format!(

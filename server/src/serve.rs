@@ -38,7 +38,7 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
     if let Some(enrolment) = enrolment {
         tokio::select! {
             signal = &mut end => {
-                tracing::info!(signal, "ended before it had its certificates");
+                tracing::info!(signal, "stopped before enrollment completed");
                 return Ok(());
             }
             enrolled = join::enroll(enrolment) => enrolled?,
@@ -46,7 +46,7 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
     }
     let options = config::build(flags, file)?;
     let files = process::raise_open_files();
-    tracing::info!(files, "files that may be open at a time; connections are some of them");
+    tracing::info!(files, "open file limit");
     let log = telemetry.log.clone();
     let manager = ServiceManager::new()?;
     // Whoever waits for others has started, as far as its own system can help.
@@ -65,7 +65,7 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
         tokio::select! {
             // What it has written so far is as after a crash: the next start goes on from it.
             signal = &mut end => {
-                tracing::info!(signal, "ended before it had started");
+                tracing::info!(signal, "stopped before startup completed");
                 return Ok(());
             }
             replica = &mut start => break replica?,
@@ -82,7 +82,7 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
                 break None;
             }
             why = replica.failed() => {
-                tracing::error!(%why, "the replica cannot go on");
+                tracing::error!(%why, "replica failed");
                 break Some(why);
             }
             () = hangups.next() => reload(&replica, config.as_deref()),
@@ -106,12 +106,11 @@ fn read(config: Option<&Path>) -> Result<File, Invalid> {
 
 fn reload(replica: &Replica, config: Option<&Path>) {
     match read(config).and_then(|file| replica.reload(file)) {
-        Ok(at_start) if at_start.is_empty() => tracing::info!("the configuration was read again, and holds"),
-        Ok(at_start) => tracing::info!(
-            at_start = at_start.join(", "),
-            "the configuration was read again; these hold from the next start on"
-        ),
-        Err(error) => tracing::error!(%error, "the configuration stays as it was"),
+        Ok(at_start) if at_start.is_empty() => tracing::info!("configuration reloaded and applied"),
+        Ok(at_start) => {
+            tracing::info!(at_start = at_start.join(", "), "configuration reloaded; some settings require a restart")
+        }
+        Err(error) => tracing::error!(%error, "configuration reload failed; keeping the previous settings"),
     }
 }
 
@@ -187,7 +186,7 @@ fn say(word: Word) {
         Word::Stopping(done) => (sd_notify::notify(&[NotifyState::Stopping]), Some(done)),
     };
     if let Err(error) = said {
-        tracing::warn!(%error, "the service manager does not hear how the replica is");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
     // Who waits may have waited for long enough.
     done.map(|done| done.try_send(()));

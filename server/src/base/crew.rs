@@ -299,7 +299,7 @@ fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Wh
     match thread.spawn(move || work(&own, which, number)) {
         Ok(_) => queue.threads += 1,
         // The others go on; the next task that waits asks again.
-        Err(error) => tracing::warn!(%error, name = inner.name, "the system gives no thread"),
+        Err(error) => tracing::warn!(%error, name = inner.name, "cannot start a thread"),
     }
 }
 

@@ -40,8 +40,10 @@ impl DiskSpace {
             let low_before = self.exhausted().is_some();
             self.look();
             match (low_before, self.exhausted()) {
-                (false, Some(why)) => tracing::warn!(why, "pushes are refused"),
-                (true, None) => tracing::info!(free_bytes = self.free_bytes(), "the disk has room again"),
+                (false, Some(why)) => tracing::warn!(why, "low disk space; rejecting pushes"),
+                (true, None) => {
+                    tracing::info!(free_bytes = self.free_bytes(), "disk space recovered; accepting pushes")
+                }
                 _ => {}
             }
         }
@@ -63,8 +65,8 @@ impl DiskSpace {
         let reserve = self.reserve_bytes.get();
         (free < reserve).then(|| {
             format!(
-                "the disk under {} has {free} bytes free, less than the reserve of {reserve} bytes; \
-                 make room, or lower storage.disk_reserve_bytes",
+                "the file system of {} has {free} bytes free, less than the reserve of {reserve} bytes; free disk \
+                 space or lower storage.disk_reserve_bytes",
                 self.dir.display(),
             )
         })
@@ -76,7 +78,7 @@ impl DiskSpace {
             Err(error) => {
                 // Nobody may count on what was free before: the directory may be gone.
                 self.free_bytes.store(0, Ordering::Relaxed);
-                tracing::warn!(%error, dir = %self.dir.display(), "the disk's free space is not known, and counts as none");
+                tracing::warn!(%error, dir = %self.dir.display(), "cannot determine free disk space; treating the disk as full");
             }
         }
     }

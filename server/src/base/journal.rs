@@ -54,7 +54,7 @@ impl Journal {
                 if let Err(error) = sink.write(&line)
                     && let Some(before) = seldom.now()
                 {
-                    tracing::error!(%error, before, "a line of the audit log is lost where it is copied to");
+                    tracing::error!(%error, before, "cannot write an audit entry to the --audit-log destination");
                 }
             }
         })?;

@@ -73,7 +73,7 @@ pub fn planted(bug: Bug) -> bool {
     let planted = PLANTED.get_or_init(|| {
         let name = std::env::var(VARIABLE).ok()?;
         let known = Bug::ALL.iter().find(|(known, _)| *known == name);
-        Some(known.unwrap_or_else(|| panic!("{VARIABLE} is {name:?}, which is no bug of {:?}", Bug::ALL)).1)
+        Some(known.unwrap_or_else(|| panic!("invalid {VARIABLE} value {name:?}; expected one of {:?}", Bug::ALL)).1)
     });
     *planted == Some(bug)
 }

@@ -47,7 +47,7 @@ impl TaskGroup {
             tokio::select! {
                 () = stop.cancelled() => {
                     if tokio::time::timeout(grace, &mut task).await.is_err() && !grace.is_zero() {
-                        tracing::warn!(task = name, "did not stop in time and was dropped");
+                        tracing::warn!(task = name, "task did not stop in time and was aborted");
                     }
                 }
                 ended = &mut task => {
@@ -70,7 +70,7 @@ impl TaskGroup {
         let mut died = self.died.subscribe();
         match died.wait_for(Option::is_some).await {
             Ok(why) => why.clone().unwrap_or_default(),
-            Err(_) => "the task group is gone".into(),
+            Err(_) => "the task group has shut down".into(),
         }
     }
 

@@ -30,10 +30,10 @@ pub struct Telemetry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -46,59 +46,62 @@ pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), S
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().try_init(),
     }
-    .map_err(|e| format!("logs are set up already: {e}"))
+    .map_err(|e| format!("logging is already initialized: {e}"))
 }
 
 /// Every metric, with what it is.
 const METRICS: &[(&str, &str)] = &[
-    ("process_cpu_seconds_total", "CPU time of the process"),
-    ("process_max_fds", "files that may be open at a time, connections included"),
-    ("process_open_fds", "files that are open"),
-    ("process_resident_memory_bytes", "memory of the process"),
-    ("process_threads", "threads of the process"),
-    ("unum_audit_lines_lost_total", "lines of the audit log that were not copied"),
-    ("unum_audited_total", "changes and tries of them, by outcome"),
-    ("unum_catalog_bytes", "bytes of the catalog's values"),
-    ("unum_connections_refused_total", "connections for which there was no place"),
-    ("unum_alarms", "alarms of this replica, by name; see docs/OPERATIONS.md"),
-    ("unum_stores_written_anew_total", "times that the store was written anew, to give back disk"),
-    ("unum_disk_exhausted", "1 while pushes are refused because the disk has reached its reserve"),
-    ("unum_disk_free_bytes", "bytes that may still be written to the data directory's disk"),
-    ("unum_disk_used_bytes", "bytes of the data directory"),
-    ("unum_disk_written_bytes_total", "bytes of the blocks that this process had written, as the kernel counts them"),
-    ("unum_has_leader", "1 while this replica knows a leader"),
-    ("unum_illegal_entries_total", "log entries that were no command and changed nothing"),
-    ("unum_lag_entries", "entries that the leader has and this replica does not"),
-    ("unum_leader_changes_total", "how often another replica led, as seen from here"),
-    ("unum_log_bytes", "bytes of the log entries that are kept"),
-    ("unum_log_lines_lost_total", "lines of the process's log that nobody read"),
-    ("unum_nodes", "nodes of the catalog"),
-    ("unum_plans_total", "statements, by whether they were planned before"),
-    ("unum_push_batches_total", "log entries with pushes that were proposed here"),
-    ("unum_pushes_late_total", "pushes that were given back because they waited too long"),
-    ("unum_pushes_refused_total", "pushes that were not taken, by reason"),
-    ("unum_pushes_repeated_total", "pushes that said nothing new and cost no log entry"),
-    ("unum_pushes_total", "pushes that were proposed here"),
-    ("unum_queries_ended_for_memory_total", "queries that were ended because all together had too much memory"),
-    ("unum_queries_total", "queries, by whether they began"),
-    ("unum_query_errors_total", "queries that ended with an error, by its gRPC code"),
-    ("unum_query_threads_held_total", "threads that a query did not give back in time"),
-    ("unum_raft_is_leader", "1 while this replica leads"),
-    ("unum_raft_snapshots_asked_total", "raft snapshots that were begun"),
-    ("unum_raft_snapshots_installed_total", "raft snapshots that came from a leader"),
-    ("unum_raft_term", "the term that this replica is in"),
-    ("unum_read_barrier_seconds", "how long a linearizable read waited to be confirmed"),
-    ("unum_read_barriers_total", "reads that were confirmed"),
-    ("unum_read_indexes_total", "rounds of the read barrier that this replica confirmed as leader, by how"),
-    ("unum_read_rounds_total", "rounds of the read barrier"),
-    ("unum_replica_messages_refused_total", "messages of other replicas that could not be true"),
-    ("unum_revision", "the last log entry that is applied here"),
-    ("unum_slow_queries_total", "queries that took longer than sql.slow_query_threshold_ms"),
-    ("unum_storage_sync_seconds", "how long the disk took to confirm what was written"),
-    ("unum_storage_write_seconds", "how long the store took to write"),
-    ("unum_tables", "tables of the catalog"),
-    ("unum_unapplied_entries", "entries of the log here that are not applied yet"),
-    ("unum_unfinished_tables_dropped_total", "tables of which parts came and the rest did not"),
+    ("process_cpu_seconds_total", "CPU time used by the process, in seconds"),
+    ("process_max_fds", "Limit on open file descriptors, including connections"),
+    ("process_open_fds", "Number of open file descriptors"),
+    ("process_resident_memory_bytes", "Resident memory of the process, in bytes"),
+    ("process_threads", "Number of threads in the process"),
+    ("unum_audit_lines_lost_total", "Audit entries that could not be written to the --audit-log destination"),
+    ("unum_audited_total", "Audited operations, by outcome"),
+    ("unum_catalog_bytes", "Size of the data in the catalog, in bytes"),
+    ("unum_connections_refused_total", "Connections rejected because a connection limit was reached"),
+    ("unum_alarms", "Active alarms on this replica, by name; see docs/MONITORING.md"),
+    ("unum_stores_written_anew_total", "Store compactions performed to reclaim disk space"),
+    ("unum_disk_exhausted", "1 if pushes are rejected because free disk space is below the reserve, otherwise 0"),
+    ("unum_disk_free_bytes", "Free space on the data directory's file system, in bytes"),
+    ("unum_disk_used_bytes", "Size of the data directory, in bytes"),
+    ("unum_disk_written_bytes_total", "Bytes written to disk by the process, as reported by the kernel"),
+    ("unum_has_leader", "1 if this replica knows the current leader, otherwise 0"),
+    ("unum_illegal_entries_total", "Raft log entries ignored because they held an invalid command"),
+    ("unum_lag_entries", "Raft log entries by which this replica lags the leader"),
+    ("unum_leader_changes_total", "Leader changes observed by this replica"),
+    ("unum_log_bytes", "Size of the retained Raft log entries, in bytes"),
+    ("unum_log_lines_lost_total", "Log lines dropped because the log output was blocked"),
+    ("unum_nodes", "Number of nodes in the catalog"),
+    ("unum_plans_total", "Statements, by whether the plan was newly built (now) or cached (before)"),
+    ("unum_push_batches_total", "Push batches proposed by this replica, one Raft log entry each"),
+    ("unum_pushes_late_total", "Pushes rejected because they timed out in the queue"),
+    ("unum_pushes_refused_total", "Rejected pushes, by reason"),
+    ("unum_pushes_repeated_total", "Unchanged pushes acknowledged without a Raft log entry"),
+    ("unum_pushes_total", "Pushes proposed by this replica"),
+    ("unum_queries_ended_for_memory_total", "Queries cancelled because sql.queries_memory_bytes_max was exceeded"),
+    ("unum_queries_total", "Queries received, by whether execution started"),
+    ("unum_query_errors_total", "Failed queries, by gRPC status code"),
+    ("unum_query_threads_held_total", "Times that a query did not release its thread in time"),
+    ("unum_raft_is_leader", "1 if this replica is the leader, otherwise 0"),
+    ("unum_raft_snapshots_asked_total", "Raft snapshot builds started"),
+    ("unum_raft_snapshots_installed_total", "Raft snapshots received from a leader and installed"),
+    ("unum_raft_term", "Current Raft term of this replica"),
+    ("unum_read_barrier_seconds", "Time that linearizable reads waited at the read barrier, in seconds"),
+    ("unum_read_barriers_total", "Reads confirmed by the read barrier"),
+    ("unum_read_indexes_total", "Read barrier rounds confirmed by this replica as leader, by confirmation method"),
+    ("unum_read_rounds_total", "Read barrier rounds run by this replica"),
+    ("unum_replica_messages_refused_total", "Peer messages rejected as invalid"),
+    ("unum_revision", "Index of the last Raft log entry applied by this replica"),
+    ("unum_slow_queries_total", "Queries that reached sql.slow_query_threshold_ms"),
+    ("unum_storage_sync_seconds", "Disk sync latency, in seconds"),
+    ("unum_storage_write_seconds", "Store write latency, in seconds"),
+    ("unum_tables", "Number of tables in the catalog"),
+    ("unum_unapplied_entries", "Entries in this replica's Raft log that are not yet applied"),
+    (
+        "unum_unfinished_tables_dropped_total",
+        "Multipart table uploads discarded because the remaining parts did not arrive",
+    ),
 ];
 
 /// Installs the process's metrics recorder, once; returns what renders it as Prometheus text.
@@ -114,9 +117,9 @@ pub fn init_metrics() -> Result<PrometheusHandle, String> {
 fn recorder() -> Result<PrometheusHandle, String> {
     PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS_BUCKETS)
-        .map_err(|e| format!("the buckets of metrics are not valid: {e}"))?
+        .map_err(|e| format!("invalid histogram buckets: {e}"))?
         .install_recorder()
-        .map_err(|e| format!("metrics are set up already: {e}"))
+        .map_err(|e| format!("metrics are already initialized: {e}"))
 }
 
 /// Puts what was measured into its buckets, for ever. Nothing else does while nobody asks for the metrics, and every

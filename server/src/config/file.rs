@@ -62,7 +62,7 @@ macro_rules! settings {
             }
         )*
 
-        /// All of them; docs/CONFIG.md says more.
+        /// All of them; docs/SETTINGS.md says more.
         pub(super) static SETTINGS: &[Setting] = &[$($(Setting {
             key: concat!(stringify!($section), ".", stringify!($name)),
             dynamic: settings!(@$change),
@@ -77,48 +77,48 @@ macro_rules! settings {
 settings! {
     raft: RaftSection {
         // Small against the lease, so that one lost heartbeat is no election.
-        heartbeat_interval_ms: u64 = 100, 10..=5_000, at_start, "between two heartbeats of the leader";
-        election_timeout_min_ms: u64 = 150, 20..=MINUTE_MS, at_start, "the shortest election timeout";
+        heartbeat_interval_ms: u64 = 100, 10..=5_000, at_start, "Interval between leader heartbeats";
+        election_timeout_min_ms: u64 = 150, 20..=MINUTE_MS, at_start, "Minimum election timeout";
         // Also the lease: a failover takes this long, and a random part of it on top.
-        election_timeout_max_ms: u64 = 300, 30..=MINUTE_MS, at_start, "the longest election timeout, and the length of the lease";
-        raft_snapshot_entries: u64 = 20_000, 100..=10_000_000, at_once, "a raft snapshot is built after so many entries";
-        raft_snapshot_log_bytes: u64 = 32 * 1024 * 1024, MIB..=16 * GIB, at_once, "or after so many bytes of them";
-        raft_log_entries_kept: u64 = 10_000, 0..=10_000_000, at_once, "entries kept behind a raft snapshot";
+        election_timeout_max_ms: u64 = 300, 30..=MINUTE_MS, at_start, "Maximum election timeout; also the duration of the leader lease";
+        raft_snapshot_entries: u64 = 20_000, 100..=10_000_000, at_once, "Number of new log entries that triggers a Raft snapshot";
+        raft_snapshot_log_bytes: u64 = 32 * 1024 * 1024, MIB..=16 * GIB, at_once, "Size of new log entries that triggers a Raft snapshot";
+        raft_log_entries_kept: u64 = 10_000, 0..=10_000_000, at_once, "Maximum number of log entries retained after a Raft snapshot";
         // A follower that lacks more is faster with a raft snapshot, and the disk is bounded.
-        raft_log_bytes_kept: u64 = 16 * 1024 * 1024, 0..=16 * GIB, at_once, "bytes of entries kept behind a raft snapshot";
+        raft_log_bytes_kept: u64 = 16 * 1024 * 1024, 0..=16 * GIB, at_once, "Maximum size of the log entries retained after a Raft snapshot";
     }
     storage: StorageSection {
         // sled rewrites segments while it frees others, and a raft snapshot is one large batch.
-        disk_reserve_bytes: u64 = 256 * 1024 * 1024, 0..=1024 * GIB, at_once, "pushes are refused when the disk has less room";
-        disk_spare_bytes: u64 = 16 * 1024 * 1024, MIB..=1024 * GIB, at_once, "a store that takes so much more than twice what it needs is written anew";
+        disk_reserve_bytes: u64 = 256 * 1024 * 1024, 0..=1024 * GIB, at_once, "Free disk space below which pushes are rejected";
+        disk_spare_bytes: u64 = 16 * 1024 * 1024, MIB..=1024 * GIB, at_once, "The store is compacted when it exceeds twice its live data by this amount";
     }
     limits: LimitsSection {
-        nodes_max: usize = 20_000, 100..=NODES_MAX as u64, at_once, "nodes of the catalog";
-        tables_max: usize = 500, 100..=TABLES_MAX as u64, at_once, "tables of the catalog";
-        table_rows_max: u64 = 1_000_000, 10_000..=TABLE_ROWS_MAX, at_once, "rows of one table on one node";
-        table_bytes_max: u64 = 64 * 1024 * 1024, MIB..=TABLE_BYTES_MAX, at_once, "bytes of the values of one table on one node";
-        columns_max: usize = 20_000, 5_000..=1_000_000, at_once, "columns of all tables";
-        schema_bytes_max: u64 = 16 * 1024 * 1024, MIB..=GIB, at_once, "bytes of their names, types and comments";
-        node_bytes_max: u64 = 256 * 1024 * 1024, MIB..=NUMBER_MAX, at_once, "bytes of all that one node has";
-        catalog_bytes_max: u64 = 0, 0..=NUMBER_MAX, at_once, "bytes of all that there is; 0: an eighth of the memory of the machine or control group";
-        node_pushes_per_second_max: u32 = 1_000, 10..=1_000_000, at_once, "pushes of one node";
-        address_pushes_per_second_max: u32 = 50_000, 100..=1_000_000, at_once, "pushes from one address to one replica";
-        unused_kept_ms: u64 = 30 * 24 * 3_600_000, 0..=NUMBER_MAX, at_once, "tables without rows and columns without values go after so long; 0: never";
+        nodes_max: usize = 20_000, 100..=NODES_MAX as u64, at_once, "Maximum number of nodes";
+        tables_max: usize = 500, 100..=TABLES_MAX as u64, at_once, "Maximum number of tables that contain rows";
+        table_rows_max: u64 = 1_000_000, 10_000..=TABLE_ROWS_MAX, at_once, "Maximum number of rows per table per node";
+        table_bytes_max: u64 = 64 * 1024 * 1024, MIB..=TABLE_BYTES_MAX, at_once, "Maximum size of the values per table per node";
+        columns_max: usize = 20_000, 5_000..=1_000_000, at_once, "Maximum number of columns across all tables";
+        schema_bytes_max: u64 = 16 * 1024 * 1024, MIB..=GIB, at_once, "Maximum total size of column names, types and comments";
+        node_bytes_max: u64 = 256 * 1024 * 1024, MIB..=NUMBER_MAX, at_once, "Maximum data size per node";
+        catalog_bytes_max: u64 = 0, 0..=NUMBER_MAX, at_once, "Maximum data size of the catalog; 0 means 1/8 of host or cgroup memory";
+        node_pushes_per_second_max: u32 = 1_000, 10..=1_000_000, at_once, "Push rate limit per node";
+        address_pushes_per_second_max: u32 = 50_000, 100..=1_000_000, at_once, "Push rate limit per client address on each replica";
+        unused_kept_ms: u64 = 30 * 24 * 3_600_000, 0..=NUMBER_MAX, at_once, "Retention of unused tables and columns; 0 keeps them indefinitely";
     }
     nodes: NodesSection {
-        reap_after_ms: u64 = 0, 0..=NUMBER_MAX, at_once, "nodes that are down for so long leave the catalog; 0: never";
+        reap_after_ms: u64 = 0, 0..=NUMBER_MAX, at_once, "Downtime after which a node is removed; 0 disables removal";
     }
     sql: SqlSection {
-        query_memory_bytes_max: usize = 256 * 1024 * 1024, 16 * MIB..=NUMBER_MAX, at_once, "what the operators of one query may hold";
-        queries_memory_bytes_max: usize = 0, 0..=NUMBER_MAX, at_once, "what all of them may hold together; 0: an eighth of the memory of the machine or control group";
-        result_rows_max: usize = 1_000_000, 100..=NUMBER_MAX, at_once, "rows of one result";
-        result_bytes_max: usize = 256 * 1024 * 1024, MIB..=NUMBER_MAX, at_once, "bytes of one result";
-        queries_max: usize = 512, 8..=100_000, at_once, "queries that run at one time";
+        query_memory_bytes_max: usize = 256 * 1024 * 1024, 16 * MIB..=NUMBER_MAX, at_once, "Memory limit for the operators of one query";
+        queries_memory_bytes_max: usize = 0, 0..=NUMBER_MAX, at_once, "Memory limit for all queries on a replica; 0 means 1/8 of host or cgroup memory";
+        result_rows_max: usize = 1_000_000, 100..=NUMBER_MAX, at_once, "Maximum number of rows in a result";
+        result_bytes_max: usize = 256 * 1024 * 1024, MIB..=NUMBER_MAX, at_once, "Maximum size of a result";
+        queries_max: usize = 512, 8..=100_000, at_once, "Maximum number of concurrent queries per replica";
         // TiDB's own.
-        slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "a query that takes as long is in slow_query";
+        slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "Minimum duration for a query to be recorded in slow_query";
     }
     publish: PublishSection {
-        interval_ms: u64 = 2_000, 50..=MINUTE_MS, at_once, "how often the replica pushes what it knows of itself";
+        interval_ms: u64 = 2_000, 50..=MINUTE_MS, at_once, "Interval at which the replica publishes its own tables";
     }
 }
 
@@ -131,7 +131,7 @@ impl File {
         toml::from_str(&text).map_err(|e| {
             Invalid::new(
                 format!("the config file {} is not valid: {}", path.display(), e.to_string().trim_end()),
-                "docs/CONFIG.md lists the keys",
+                "see docs/SETTINGS.md for the valid keys",
             )
         })
     }
@@ -148,7 +148,7 @@ impl File {
                     "raft.heartbeat_interval_ms = {heartbeat_interval_ms}, election_timeout_min_ms = \
                      {election_timeout_min_ms}, election_timeout_max_ms = {election_timeout_max_ms} are not ascending"
                 ),
-                "a heartbeat is shorter than the shortest election timeout, and that than the longest",
+                "set 0 < heartbeat_interval_ms < election_timeout_min_ms < election_timeout_max_ms",
             ));
         }
         // Of all other settings a file may say anything; with these a group has no leader, or none for minutes.
@@ -160,7 +160,10 @@ impl File {
             let legal = SETTINGS.iter().find(|setting| setting.key == name).map(|setting| setting.by_sql.clone());
             if let Some(legal) = legal.filter(|legal| !legal.contains(&value)) {
                 let remedy = format!("use {} to {}", legal.start(), legal.end());
-                return Err(Invalid::new(format!("{name} = {value} leaves the group without a leader"), remedy));
+                return Err(Invalid::new(
+                    format!("{name} = {value} is out of range and could prevent leader election"),
+                    remedy,
+                ));
             }
         }
         for (name, value, max) in [
@@ -170,10 +173,7 @@ impl File {
             ("limits.table_bytes_max", self.limits.table_bytes_max, TABLE_BYTES_MAX),
         ] {
             if value > max {
-                return Err(Invalid::new(
-                    format!("{name} is {value}"),
-                    format!("{max} is the most that a catalog holds"),
-                ));
+                return Err(Invalid::new(format!("{name} is {value}"), format!("the maximum is {max}")));
             }
         }
         for (name, value) in [

@@ -106,7 +106,7 @@ impl std::str::FromStr for Served {
         match text {
             "none" => Ok(Self::Nowhere),
             addr => addr.parse().map(Self::At).map_err(|_| {
-                Invalid::new(format!("{addr:?} is no address with a port"), "write 127.0.0.1:7406, or none")
+                Invalid::new(format!("invalid listen address {addr:?}"), "use IP:PORT, such as 127.0.0.1:7406, or none")
             }),
         }
     }
@@ -199,13 +199,14 @@ pub fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
         // It has joined by it once.
         Entry::Returns => return Ok(None),
         Entry::Founder { .. } | Entry::Founds { .. } => {
-            let remedy = "name a replica of it with --join, or leave the token out";
-            return Err(Invalid::new("--token is for a replica that joins a group", remedy));
+            let remedy = "pass --join with the address of a running replica, or omit the token";
+            return Err(Invalid::new("--token applies only when joining a cluster", remedy));
         }
     };
-    let dir = flags.certs.clone().ok_or_else(|| {
-        Invalid::new("the certificates that --token gets are kept", "name a directory for them with --certs")
-    })?;
+    let dir = flags
+        .certs
+        .clone()
+        .ok_or_else(|| Invalid::new("--token requires a directory for the issued certificates", "pass --certs DIR"))?;
     let hosts = vec![advertise.host()];
     Ok(Some(Enrolment { replica: flags.id, token: token.clone(), endpoint, dir, hosts }))
 }
@@ -359,7 +360,7 @@ fn compaction(file: &File) -> CompactionBounds {
 
 fn entry(flags: &Flags) -> Result<Entry, Invalid> {
     if u64::from(flags.id) == 0 {
-        return Err(Invalid::new("--id 0 is not legal", "count replicas from 1"));
+        return Err(Invalid::new("--id 0 is not valid", "replica ids start at 1"));
     }
     match (&flags.initial_cluster, &flags.join, flags.single) {
         (Some(initial_cluster), None, false) => Ok(Entry::Founder { founders: parse_members(initial_cluster)? }),
@@ -373,8 +374,8 @@ fn entry(flags: &Flags) -> Result<Entry, Invalid> {
         }),
         (None, None, false) => Ok(Entry::Returns),
         _ => Err(Invalid::new(
-            "how this replica comes into its group is not clear",
-            "name one of --initial-cluster, for the first voters, --join, for a group that runs, and --single",
+            "--initial-cluster, --join and --single are mutually exclusive",
+            "specify only one of them",
         )),
     }
 }
@@ -390,14 +391,14 @@ fn certificates(
         let listeners = [("--listen", flags.listen), ("--peer-listen", peer_listen)].into_iter().chain(mysql);
         return match listeners.into_iter().find(|(_, addr)| !addr.ip().is_loopback()) {
             Some((flag, addr)) if !flags.insecure => Err(Invalid::new(
-                format!("{flag} {addr} is reached from other hosts, and whoever reaches it may do anything"),
-                "name this replica's certificates with --certs DIR (docs/SECURITY.md), or say --insecure if that is meant",
+                format!("{flag} {addr} is reachable from other hosts, but authentication is disabled"),
+                "pass --certs DIR (see docs/SECURITY.md), or --insecure to give every client full access",
             )),
             _ => Ok(None),
         };
     };
     if flags.insecure {
-        return Err(Invalid::new("--insecure and --certs exclude each other", "leave one of them out"));
+        return Err(Invalid::new("--insecure and --certs are mutually exclusive", "specify only one of them"));
     }
     let certificates = Certificates::read(dir).map_err(|wrong| of_flag("--certs", wrong))?;
     let owner = match certificates.own() {
@@ -406,8 +407,8 @@ fn certificates(
         None => "nobody".to_owned(),
     };
     Err(Invalid::new(
-        format!("--certs {}: the certificate is that of {owner}, and this is replica {}", dir.display(), flags.id),
-        format!("make one by `unum cert issue replica/{}`", flags.id),
+        format!("--certs {}: the certificate was issued to {owner}, but this is replica {}", dir.display(), flags.id),
+        format!("issue one with `unum cert issue replica/{}`", flags.id),
     ))
 }
 
@@ -421,8 +422,8 @@ fn beside(listen: SocketAddr, by: u16, flag: &str) -> Result<SocketAddr, Invalid
     let port = if listen.port() == 0 { Some(0) } else { listen.port().checked_add(by) };
     port.map(|port| SocketAddr::new(listen.ip(), port)).ok_or_else(|| {
         Invalid::new(
-            format!("no port is {by} after that of --listen {listen}"),
-            format!("name another one with {flag}"),
+            format!("the default port, --listen {listen} plus {by}, exceeds 65535"),
+            format!("specify an address with {flag}"),
         )
     })
 }
@@ -454,7 +455,7 @@ fn own_address(flags: &Flags) -> Result<Address, Invalid> {
             Address::of_peer(&listen.to_string()).map_err(|_| {
                 Invalid::new(
                     format!("the other replicas cannot reach {listen}"),
-                    "name this replica's own address with --advertise HOST:PORT",
+                    "specify a reachable address with --advertise HOST:PORT",
                 )
             })
         }
@@ -468,22 +469,23 @@ fn of_flag(flag: &str, wrong: Invalid) -> Invalid {
 /// `1=HOST:PORT,2=HOST:PORT,…`
 pub(crate) fn parse_members(text: &str) -> Result<BTreeMap<ReplicaId, String>, Invalid> {
     let invalid = |why: String, remedy: String| Invalid::new(format!("--initial-cluster {text:?}: {why}"), remedy);
-    let unclear = |why: String| invalid(why, "write 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT, with every id once".into());
+    let unclear =
+        |why: String| invalid(why, "use 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT with unique ids and addresses".into());
     let mut members: BTreeMap<ReplicaId, Address> = BTreeMap::new();
     for part in text.split(',').map(str::trim) {
         let (id, addr) = part.split_once('=').ok_or_else(|| unclear(format!("{part:?} has no '='")))?;
         let id = id.parse().ok().filter(|id| u64::from(*id) != 0);
-        let id = id.ok_or_else(|| unclear(format!("{part:?} has no number from 1 before '='")))?;
+        let id = id.ok_or_else(|| unclear(format!("{part:?} needs a positive integer id before '='")))?;
         let addr = Address::of_peer(addr).map_err(|wrong| invalid(wrong.what, wrong.remedy))?;
         if let Some((other, _)) = members.iter().find(|(_, known)| **known == addr) {
-            return Err(unclear(format!("{addr} is the address of replica {other} already")));
+            return Err(unclear(format!("{addr} is already the address of replica {other}")));
         }
         if members.insert(id, addr).is_some() {
-            return Err(unclear(format!("{part:?} has an id that was there before")));
+            return Err(unclear(format!("{part:?} has a duplicate id")));
         }
     }
     if members.len() > MEMBERS_MAX {
-        return Err(unclear(format!("it has {} replicas; the limit is {MEMBERS_MAX}", members.len())));
+        return Err(unclear(format!("{} replicas are listed; the limit is {MEMBERS_MAX}", members.len())));
     }
     Ok(members.into_iter().map(|(id, addr)| (id, addr.to_string())).collect())
 }
@@ -504,13 +506,13 @@ mod tests {
     #[test]
     fn wrong_options_are_refused_with_the_value_and_the_remedy() {
         for (id, cluster, expected) in [
-            (1, "1=a:1,1=b:2", "\"1=b:2\" has an id that was there before"),
+            (1, "1=a:1,1=b:2", "\"1=b:2\" has a duplicate id"),
             (1, "1=a", "\"a\" is no address of a replica: it has no port; write HOST:PORT"),
-            (1, "1=a:1,2=A:1", "a:1 is the address of replica 1 already"),
+            (1, "1=a:1,2=A:1", "a:1 is already the address of replica 1"),
             (1, "1=0.0.0.0:1", "0.0.0.0:1 is the address of no machine"),
-            (1, "0=a:1,1=b:1", "\"0=a:1\" has no number from 1"),
-            (0, "1=a:1", "--id 0 is not legal"),
-            (1, "x=a:1", "\"x=a:1\" has no number from 1 before '='"),
+            (1, "0=a:1,1=b:1", "\"0=a:1\" needs a positive integer id"),
+            (0, "1=a:1", "--id 0 is not valid"),
+            (1, "x=a:1", "\"x=a:1\" needs a positive integer id before '='"),
             (1, "", "\"\" has no '='"),
         ] {
             let error = build(flags(id, cluster), File::default()).unwrap_err().to_string();
@@ -518,13 +520,13 @@ mod tests {
         }
         assert_eq!(build(flags(1, "1=a:1"), File::default()).unwrap().peer_listen.port(), 3);
         let last = Flags { listen: "127.0.0.1:65534".parse().unwrap(), ..flags(1, "1=a:1") };
-        assert!(build(last, File::default()).unwrap_err().to_string().contains("another one with --peer-listen"));
+        assert!(build(last, File::default()).unwrap_err().to_string().contains("an address with --peer-listen"));
         let reached = Flags { peer_listen: Some("10.0.0.1:1".parse().unwrap()), ..flags(1, "1=a:1") };
         assert!(
             build(reached.clone(), File::default())
                 .unwrap_err()
                 .to_string()
-                .contains("--peer-listen 10.0.0.1:1 is reached")
+                .contains("--peer-listen 10.0.0.1:1 is reachable")
         );
         assert!(build(Flags { insecure: true, ..reached }, File::default()).unwrap().certificates.is_none());
         let file: File = toml::from_str("[raft]\nheartbeat_interval_ms = 500").unwrap();
@@ -532,7 +534,7 @@ mod tests {
         assert!(error.contains("raft.heartbeat_interval_ms = 500"), "{error}");
         let file: File = toml::from_str("[raft]\nelection_timeout_max_ms = 300000").unwrap();
         let error = build(flags(1, "1=a:1"), file).unwrap_err().to_string();
-        assert!(error.contains("leaves the group without a leader; use 30 to 60000"), "{error}");
+        assert!(error.contains("could prevent leader election; use 30 to 60000"), "{error}");
         assert!(toml::from_str::<File>("[raft]\nheart = 1").unwrap_err().to_string().contains("heart"));
     }
 }

@@ -14,7 +14,7 @@ use crate::consensus;
 
 fn find(key: &str) -> Result<&'static Setting, Invalid> {
     let found = SETTINGS.iter().find(|setting| setting.key == key);
-    found.ok_or_else(|| Invalid::new(format!("a replica has no setting {key}"), "docs/CONFIG.md lists them"))
+    found.ok_or_else(|| Invalid::new(format!("unknown replica setting {key}"), "see docs/SETTINGS.md"))
 }
 
 /// A file with other values, if SQL may set each and all of them go together.
@@ -35,16 +35,18 @@ fn with_one(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
     if !value.parse().is_ok_and(|value: u64| setting.by_sql.contains(&value)) {
         let most = if most == NUMBER_MAX { "or more".to_owned() } else { format!("to {most}") };
         return Err(Invalid::new(
-            format!("{key} = {value} would leave no room to set it right again"),
-            format!("SQL sets {least} {most}; the file that --config names may say anything else"),
+            format!("{key} = {value} is out of range"),
+            format!(
+                "SET CONFIG accepts {least} {most}; see docs/SETTINGS.md for the values allowed in the --config file"
+            ),
         ));
     }
     Ok(file)
 }
 
 fn replaced(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
-    let invalid = |why: String| Invalid::new(format!("{key} = {value:?} is not legal: {why}"), "docs/CONFIG.md");
-    let number: i64 = value.parse().map_err(|_| invalid("it is no whole number".into()))?;
+    let invalid = |why: String| Invalid::new(format!("{key} = {value:?} is not valid: {why}"), "see docs/SETTINGS.md");
+    let number: i64 = value.parse().map_err(|_| invalid("expected an integer".into()))?;
     let mut table = toml::Table::try_from(file).map_err(|e| invalid(e.to_string()))?;
     let (section, name) = key.split_once('.').unwrap_or((key, ""));
     if let Some(toml::Value::Table(section)) = table.get_mut(section) {
@@ -83,9 +85,10 @@ pub fn go_together(replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>, changed:
     match (of(HEARTBEAT).max(), of(ELECTION_TIMEOUT_MIN).min()) {
         (Some((heartbeat, leader)), Some((timeout, follower))) if heartbeat >= timeout => Err(Invalid::new(
             format!(
-                "{HEARTBEAT} = {heartbeat} at {leader} and {ELECTION_TIMEOUT_MIN} = {timeout} at {follower} do not go together"
+                "{HEARTBEAT} = {heartbeat} at {leader} must be less than {ELECTION_TIMEOUT_MIN} = {timeout} at \
+                 {follower}"
             ),
-            "set the election timeouts of all replicas first, or all at once",
+            "raise the election timeouts on all replicas first, or change the settings in one statement",
         )),
         _ => Ok(()),
     }
@@ -126,7 +129,7 @@ fn with_wanted(file: &File, wanted: &[(String, String)]) -> File {
     wanted.iter().fold(file.clone(), |file, (key, value)| match with(&file, key, value) {
         Ok(changed) => changed,
         Err(error) => {
-            tracing::warn!(%error, key, "a setting that SQL made is left out");
+            tracing::warn!(%error, key, "ignoring an invalid SET CONFIG override");
             file
         }
     })
@@ -228,8 +231,8 @@ mod tests {
     #[test]
     fn the_file_in_the_docs_has_every_setting_with_its_default() {
         let docs = std::path::Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"))
-            .join("../docs/CONFIG.md");
-        let docs = std::fs::read_to_string(docs).expect("docs/CONFIG.md");
+            .join("../docs/SETTINGS.md");
+        let docs = std::fs::read_to_string(docs).expect("docs/SETTINGS.md");
         let file = docs.split("```toml\n").nth(1).and_then(|block| block.split("```").next()).expect("the file in it");
         assert_eq!(values(&toml::from_str(file).expect("legal")), values(&File::default()));
         for (key, _) in values(&File::default()) {
@@ -242,15 +245,15 @@ mod tests {
     fn values_that_do_not_go_together_are_refused() {
         let file = File::default();
         for (key, value, part) in [
-            ("sql.queries_max", "0", "SQL sets 8"),
-            ("sql.queries_max", "many", "no whole number"),
+            ("sql.queries_max", "0", "SET CONFIG accepts 8"),
+            ("sql.queries_max", "many", "expected an integer"),
             ("sql.queries_max", "-1", "-1"),
-            ("sql.colour", "1", "has no setting"),
+            ("sql.colour", "1", "unknown replica setting"),
             ("raft.heartbeat_interval_ms", "1000", "not ascending"),
-            ("limits.nodes_max", "1000000", "SQL sets 100 to 100000"),
-            ("sql.queries_max", "1", "SQL sets 8 to 100000"),
-            ("sql.result_rows_max", "1", "SQL sets 100 or more"),
-            ("raft.election_timeout_max_ms", "86400000", "SQL sets 30 to 60000"),
+            ("limits.nodes_max", "1000000", "SET CONFIG accepts 100 to 100000"),
+            ("sql.queries_max", "1", "SET CONFIG accepts 8 to 100000"),
+            ("sql.result_rows_max", "1", "SET CONFIG accepts 100 or more"),
+            ("raft.election_timeout_max_ms", "86400000", "SET CONFIG accepts 30 to 60000"),
         ] {
             let error = with(&file, key, value).expect_err(key).to_string();
             assert!(error.contains(part), "{error}");

@@ -44,7 +44,7 @@ impl AlarmKind {
         Self::CertificateEnds,
     ];
 
-    /// As SQL shows it, and `docs/OPERATIONS.md` has it.
+    /// As SQL shows it, and `docs/MONITORING.md` has it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::DiskFull => "disk_full",
@@ -88,36 +88,45 @@ impl fmt::Display for Alarm {
         match self.kind {
             AlarmKind::DiskFull => write!(
                 f,
-                "the disk has {value} bytes free, less than storage.disk_reserve_bytes: no push is taken while it leads"
+                "the disk has {value} bytes free, less than storage.disk_reserve_bytes: pushes are rejected while \
+                 this replica is the leader; free disk space"
             ),
-            AlarmKind::SlowDisk => write!(f, "writes have taken up to {value} ms for a while"),
+            AlarmKind::SlowDisk => write!(f, "disk writes are persistently slow, taking up to {value} ms"),
             AlarmKind::CatalogFull => {
                 write!(
                     f,
-                    "the catalog has {value} bytes, nearly all that it may have: pushes that bring more are refused"
+                    "the catalog is nearly full at {value} bytes: pushes that exceed the quota are rejected; drop \
+                     unneeded data or raise limits.catalog_bytes_max"
                 )
             }
-            AlarmKind::Silent => write!(f, "the leader does not hear replica {value}"),
+            AlarmKind::Silent => write!(f, "replica {value} is unreachable from the leader"),
             AlarmKind::NoLeader => write!(
                 f,
-                "nobody has led for {value} s: nothing is written, and only `stale` reads are answered, until most voters are there"
+                "no leader for {value} s: writes fail and only `stale` reads are served until a quorum of voters is \
+                 reachable"
             ),
             AlarmKind::FromThePast => write!(
                 f,
-                "the directory is from the past and lacks {value} entries at the least: the replica gets them again, and leads nobody before"
+                "the data directory was rolled back and lacks at least {value} log entries: the replica cannot become \
+                 leader until it has caught up"
             ),
             AlarmKind::Copied => write!(
                 f,
-                "the directory was copied: the replica has no vote before {value} more voters have said what it had"
+                "the data directory was copied: the replica cannot vote until {value} more voters report its last \
+                 known log position"
             ),
             AlarmKind::LeftBehind => write!(
                 f,
-                "it has {value} revisions that the group went on without: it takes no part, and its directory stays as it is"
+                "the cluster continued without {value} revisions that this replica committed: the replica is excluded \
+                 and its data directory is preserved"
             ),
-            AlarmKind::Insecure => write!(f, "it was started with --insecure: whoever reaches it may do anything"),
+            AlarmKind::Insecure => {
+                write!(f, "started with --insecure: authentication is disabled and every client has full access")
+            }
             AlarmKind::CertificateEnds => write!(
                 f,
-                "a certificate of its own ends in {value} hours, and nobody speaks with it then: `unum cert issue` renews it"
+                "a certificate of this replica expires in {value} hours, after which connections will fail; renew it \
+                 with `unum cert issue`"
             ),
         }
     }

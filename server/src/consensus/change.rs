@@ -42,18 +42,23 @@ impl Group {
                 return self.until_decided().await;
             }
             return Err(refused(format!(
-                "replica {id} is in the group already, at {}; `unum member update {id} --addr {addr}` changes that",
+                "replica {id} is already a member, at {}; `unum member update {id} --addr {addr}` changes its address",
                 member.addr,
             )));
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
-            return Err(refused(format!("{addr} is the address of replica {} already; use another one", member.id)));
+            return Err(refused(format!(
+                "{addr} is already the address of replica {}; use a different address",
+                member.id
+            )));
         }
         if members.members.len() >= MEMBERS_MAX {
-            return Err(refused(format!("the group has {MEMBERS_MAX} replicas, which is the limit; remove one first")));
+            return Err(refused(format!(
+                "the cluster has reached the limit of {MEMBERS_MAX} replicas; remove one first"
+            )));
         }
         if self.peers.knows(id) {
-            return Err(refused(format!("the id {id} was used before; take one that never was, and a new --data-dir")));
+            return Err(refused(format!("replica id {id} was used before; choose an unused id and a new --data-dir")));
         }
         let node = BasicNode { addr };
         let added = cancel_safe::call(&self.raft, |raft| async move { raft.add_learner(id, node, false).await }).await;
@@ -87,7 +92,10 @@ impl Group {
             return self.until_decided().await;
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
-            return Err(refused(format!("{addr} is the address of replica {} already; use another one", member.id)));
+            return Err(refused(format!(
+                "{addr} is already the address of replica {}; use a different address",
+                member.id
+            )));
         }
         self.set_address(id, addr).await
     }
@@ -109,9 +117,9 @@ impl Group {
         tokio::spawn(async move {
             // Where two have changed places, the other one says so, too.
             match group.set_address(id, addr.to_string()).await {
-                Ok(()) => tracing::info!(replica = u64::from(id), %addr, "a replica has moved"),
+                Ok(()) => tracing::info!(replica = u64::from(id), %addr, "replica address updated"),
                 Err(error) => {
-                    tracing::warn!(replica = u64::from(id), %addr, %error, "a replica has moved, and the group keeps its old address")
+                    tracing::warn!(replica = u64::from(id), %addr, %error, "cannot update a replica's address; keeping the old address")
                 }
             }
             drop(one_at_a_time);
@@ -129,7 +137,7 @@ impl Group {
             (None, _) => return Err(not_a_member(old)),
             (Some(Role::Learner), _) => {
                 return Err(refused(format!(
-                    "replica {old} has no vote to give; remove it, and promote replica {new}"
+                    "replica {old} is not a voter; remove it and promote replica {new} instead"
                 )));
             }
             (Some(_), _) => {}
@@ -200,13 +208,17 @@ impl Group {
         let to = match to {
             Some(to) if to == me => return Ok(me),
             Some(to) if voter(to) => to,
-            Some(to) => return Err(refused(format!("replica {to} is no voter of the group; SELECT * FROM replicas"))),
+            Some(to) => {
+                return Err(refused(format!(
+                    "replica {to} is not a voter; list the members with SELECT * FROM replicas"
+                )));
+            }
             None => {
                 let others = members.members.iter().filter(|member| member.role == Role::Follower && member.id != me);
                 others
                     .max_by_key(|member| (self.is_fit(member.id), member.last_log))
                     .map(|member| member.id)
-                    .ok_or_else(|| refused("there is no other voter to lead".into()))?
+                    .ok_or_else(|| refused("no other voter can take over leadership".into()))?
             }
         };
         let unknown = |e: &dyn std::fmt::Display| ProposeError::OutcomeUnknown(e.to_string());
@@ -215,7 +227,9 @@ impl Group {
             .map_err(|e| unknown(&e))?;
         self.wait_for(TRANSFER_TIMEOUT, |metrics| metrics.current_leader.filter(|leader| *leader != me))
             .await
-            .ok_or_else(|| unknown(&format!("no transfer within {} ms", TRANSFER_TIMEOUT.as_millis())))
+            .ok_or_else(|| {
+                unknown(&format!("leadership transfer did not complete within {} ms", TRANSFER_TIMEOUT.as_millis()))
+            })
     }
 
     /// Hands the lead to another voter, and waits until what was proposed here is decided: the new leader's first entry
@@ -224,9 +238,9 @@ impl Group {
         let leader = self.transfer_leader(None).await?;
         let applied_in_term =
             |metrics: &Metrics| metrics.last_applied.filter(|applied| applied.leader_id.term == metrics.current_term);
-        self.wait_for(TRANSFER_TIMEOUT, applied_in_term)
-            .await
-            .ok_or_else(|| ProposeError::OutcomeUnknown(format!("no entry of leader {leader} came in time")))?;
+        self.wait_for(TRANSFER_TIMEOUT, applied_in_term).await.ok_or_else(|| {
+            ProposeError::OutcomeUnknown(format!("timed out waiting for a log entry from leader {leader}"))
+        })?;
         Ok(leader)
     }
 
@@ -262,8 +276,8 @@ impl Group {
             }
             // Nobody more: what was begun is the aim.
             match self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new())).await {
-                Ok(()) => tracing::info!("a change of the voters that was left between its two steps is finished"),
-                Err(error) => tracing::warn!(%error, "a change of the voters is still between its two steps"),
+                Ok(()) => tracing::info!("completed an interrupted membership change"),
+                Err(error) => tracing::warn!(%error, "cannot complete an interrupted membership change"),
             }
         }
     }
@@ -275,7 +289,7 @@ impl Group {
             (metrics.committed_membership_config.log_id() >= metrics.membership_config.log_id()).then_some(())
         };
         self.wait_for(HEARD_WITHIN, decided).await.ok_or_else(|| {
-            ProposeError::Unavailable("the members have been changed so, and too few of them have agreed yet".into())
+            ProposeError::Unavailable("the membership change is in the log but not yet committed by a quorum".into())
         })?;
         self.must_lead()
     }
@@ -296,8 +310,8 @@ impl Group {
             let silent = self.silent(&voters, majority).await?;
             if !silent.is_empty() {
                 return Err(refused(format!(
-                    "the voters {are} {}, and {} is not heard: {majority} have to answer, or the group decides nothing any more. Start \
-                     what is missing, or remove that first; --force does it all the same",
+                    "this membership change would lose quorum: the voters {are} {}, {majority} must be reachable, and \
+                     the leader cannot reach {}; start or remove the unreachable replicas first, or pass --force",
                     listed(&voters),
                     listed(&silent),
                 )));
@@ -309,7 +323,7 @@ impl Group {
     async fn must_hear(&self, members: &BTreeSet<ReplicaId>) -> Result<(), ProposeError> {
         match self.silent(members, members.len()).await? {
             silent if silent.is_empty() => Ok(()),
-            silent => Err(refused(format!("{} is not heard; start it, or use --force", listed(&silent)))),
+            silent => Err(refused(format!("the leader cannot reach {}; start it or pass --force", listed(&silent)))),
         }
     }
 
@@ -347,7 +361,7 @@ impl Group {
         result.map_err(|error| match error {
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
                 ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_) => {
-                    ProposeError::Unavailable(format!("another change is under way: {error}"))
+                    ProposeError::Unavailable(format!("another membership change is in progress: {error}"))
                 }
                 error => refused(error.to_string()),
             },
@@ -363,10 +377,11 @@ fn lacks_little(member: &Member) -> Result<(), String> {
     if lag <= PROMOTE_LAG_MAX {
         return Ok(());
     }
-    let lacks = if lag == u64::MAX { "has not been heard of".to_owned() } else { format!("lacks {lag} entries") };
+    let lacks =
+        if lag == u64::MAX { "has not reported its progress".to_owned() } else { format!("lags by {lag} entries") };
     Err(format!(
-        "replica {} {lacks} and would hold up the group as a voter; the limit is {PROMOTE_LAG_MAX}: try again when it has caught up \
-         (SELECT id, lag FROM replicas)",
+        "replica {} {lacks} and cannot be promoted; the maximum lag is {PROMOTE_LAG_MAX} entries: try again when it \
+         has caught up (SELECT id, lag FROM replicas)",
         member.id,
     ))
 }
@@ -376,5 +391,5 @@ fn refused(why: String) -> ProposeError {
 }
 
 fn not_a_member(id: ReplicaId) -> ProposeError {
-    refused(format!("replica {id} is not in the group; SELECT * FROM replicas shows who is"))
+    refused(format!("replica {id} is not a cluster member; list the members with SELECT * FROM replicas"))
 }

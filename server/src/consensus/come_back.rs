@@ -75,18 +75,18 @@ impl Group {
                 let silent: Vec<_> = silent.iter().map(|member| member.replica.to_string()).collect();
                 tracing::warn!(
                     waits_for = silent.join(", "),
-                    "this directory was copied: the replica has no vote before all other voters have said what it had; start them, or remove those \
-                     that are gone for good"
+                    "the data directory was copied: this replica cannot vote until all other voters report its last \
+                     known log position; start them, or remove any that are permanently lost"
                 );
             }
             if let Some(had) = lacks {
                 if !std::mem::replace(&mut told_of_past, true) {
-                    tracing::warn!(%had, has = %own, "this directory is from the past: the replica leads nobody before it has all again");
+                    tracing::warn!(%had, has = %own, "the data directory was rolled back: this replica cannot become leader until it has caught up");
                 }
                 // All that a leader has whom most of the others follow.
                 if self.read_barrier(Instant::now() + LOOK_INTERVAL).await.is_ok() {
                     self.standing.is_whole();
-                    tracing::info!("the replica has all again that it had");
+                    tracing::info!("replica caught up to its last known log position");
                     continue;
                 }
             }
@@ -118,7 +118,7 @@ impl Group {
         batch.put(keys::PLACE.to_vec(), place.to_bytes());
         if let Err(error) = self.store.write(Tree::Meta, batch).await {
             // It asks again at the next start.
-            tracing::warn!(%error, "the place of the directory is not kept");
+            tracing::warn!(%error, "cannot record the location of the data directory");
         }
     }
 }

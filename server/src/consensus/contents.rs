@@ -76,7 +76,7 @@ impl fmt::Display for Contents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let first = self.purged.map_or(0, |purged| purged.index + 1);
         writeln!(f, "vote {}", self.vote.as_deref().unwrap_or("none"))?;
-        writeln!(f, "log entries {first} up to before {}, chain {:016x}", self.log_end, self.log_chain)?;
+        writeln!(f, "log entries {first} to {} (exclusive), chain {:016x}", self.log_end, self.log_chain)?;
         writeln!(f, "revision {}, state hash {:016x}", self.revision, self.state_hash)?;
         let (State { revision, nodes, tables, .. }, hash) = (&self.replayed, self.replayed.hash());
         writeln!(f, "with the whole log: revision {revision}, state hash {hash:016x}")?;

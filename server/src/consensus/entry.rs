@@ -79,7 +79,7 @@ fn to_bytes<T: Serialize>(record: &T) -> Vec<u8> {
 fn from_bytes<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, Error> {
     match bytes {
         [VERSION, body @ ..] => {
-            postcard::from_bytes(body).map_err(|e| corrupt(&format!("a {what} does not decode: {e}")))
+            postcard::from_bytes(body).map_err(|e| corrupt(&format!("cannot decode a {what}: {e}")))
         }
         [version, ..] => Err(unknown_version(what, *version)),
         [] => Err(corrupt(&format!("a {what} is empty"))),
@@ -92,7 +92,7 @@ fn corrupt(why: &str) -> Error {
 
 fn unknown_version(what: &str, version: u8) -> Error {
     Error::Refused(format!(
-        "a {what} has format version {version}, this unumd knows {VERSION}; run the version that wrote it"
+        "a {what} has format version {version}, but this unumd supports {VERSION}; run the version that wrote it"
     ))
 }
 
@@ -174,9 +174,9 @@ pub fn encode_saved(saved: &Saved) -> Vec<u8> {
 /// Reads what [`encode_saved`] wrote.
 pub fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
     type Parts = (Ids, Ids, MembershipRecord, u8, u64);
-    let (last, membership_at, membership, slot, bytes): Parts = from_bytes("raft snapshot's record", bytes)?;
+    let (last, membership_at, membership, slot, bytes): Parts = from_bytes("raft snapshot record", bytes)?;
     if slot > 1 {
-        return Err(corrupt(&format!("a raft snapshot is in slot {slot}")));
+        return Err(corrupt(&format!("invalid raft snapshot slot {slot}")));
     }
     let ids = |ids: Ids| ids.map(|(term, index)| log_id(term, index));
     let last_membership = StoredMembership::new(ids(membership_at), membership.try_into()?);
@@ -207,7 +207,7 @@ pub fn encode_wanted(wanted: &Wanted) -> Vec<u8> {
 
 /// Reads what [`encode_wanted`] wrote.
 pub fn decode_wanted(bytes: &[u8]) -> Result<Wanted, Error> {
-    from_bytes("list of wanted settings", bytes)
+    from_bytes("list of setting overrides", bytes)
 }
 
 /// How far the log and the vote were synced: kept outside the store, which may lose its end without a word.

@@ -15,10 +15,10 @@ pub enum StartError {
     #[error(transparent)]
     Storage(#[from] storage::Error),
     /// The options.
-    #[error("the Raft options do not go together: {0}")]
+    #[error("invalid Raft options: {0}")]
     Options(String),
     /// Raft itself.
-    #[error("raft does not start: {0}")]
+    #[error("cannot start raft: {0}")]
     Raft(String),
 }
 
@@ -37,7 +37,7 @@ pub enum Failure {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
     /// Nothing was written: ask the leader.
-    #[error("replica {replica} does not lead; the leader is {}", leader.map_or("not known".to_owned(), |id| format!("replica {id}")))]
+    #[error("replica {replica} is not the leader; the leader is {}", leader.map_or("not known".to_owned(), |id| format!("replica {id}")))]
     NotLeader {
         /// Who was asked.
         replica: ReplicaId,
@@ -54,7 +54,7 @@ pub enum ProposeError {
     #[error(transparent)]
     Denied(#[from] Denied),
     /// Nothing was written, and later may be better.
-    #[error("the group cannot take writes now: {0}")]
+    #[error("the cluster cannot accept writes now: {0}")]
     Unavailable(String),
 }
 
@@ -63,8 +63,8 @@ pub enum ProposeError {
 pub enum BarrierError {
     /// Not within the time the caller has.
     #[error(
-        "replica {replica} could not confirm the read with a majority within {} ms ({last}); \
-         no answer rather than a stale one: ask another replica, or wait until a majority is up",
+        "replica {replica} could not confirm the read with a quorum within {} ms ({last}); try another replica, or \
+         wait until quorum is restored",
         waited.as_millis()
     )]
     NoQuorum {
@@ -76,7 +76,7 @@ pub enum BarrierError {
         last: String,
     },
     /// Too many readers wait already.
-    #[error("more than {limit} reads wait at replica {replica}; retry later or ask another replica")]
+    #[error("more than {limit} reads are waiting at replica {replica}; retry later or try another replica")]
     Overloaded {
         /// Who was asked.
         replica: ReplicaId,
@@ -85,15 +85,15 @@ pub enum BarrierError {
     },
     /// It has what the group never had.
     #[error(
-        "the group went on without what replica {replica} has, which answers nothing any more: ask another replica; \
-         `unum backup save --stale` reads what is there"
+        "the cluster continued without entries that replica {replica} committed, so it no longer serves reads; try \
+         another replica, or export its data with `unum backup save --stale`"
     )]
     LeftBehind {
         /// Who was asked.
         replica: ReplicaId,
     },
     /// The replica is going down.
-    #[error("replica {replica} is stopping; ask another replica")]
+    #[error("replica {replica} is stopping; try another replica")]
     Stopping {
         /// Who was asked.
         replica: ReplicaId,

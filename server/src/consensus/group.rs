@@ -95,7 +95,7 @@ impl Options {
             // election are the least that openraft allows.
             quorum_loss_probe_interval: Some(2 * ms(self.timing.election_timeout_max)),
             // A leader that led on after a restart could have acknowledged more than what it finds applied, and answer
-            // reads without it: decision 0014.
+            // reads without it: docs/design/raft.md.
             enable_leader_restore: Some(false),
             // Else `come_back` lets it, when it knows what this replica had.
             enable_elect: founds,
@@ -232,11 +232,11 @@ impl Group {
         let tasks: Tasks = vec![
             ("read barrier", Box::pin(run_barrier)),
             ("compaction", Box::pin(compaction)),
-            ("coming back", Box::pin(group.clone().come_back(options.copied_to))),
+            ("rejoin", Box::pin(group.clone().come_back(options.copied_to))),
             ("progress reports", Box::pin(group.clone().report_progress())),
-            ("changes of voters", Box::pin(group.clone().finish_changes())),
+            ("membership changes", Box::pin(group.clone().finish_changes())),
             ("observer", Box::pin(group.clone().observe())),
-            ("words of others", Box::pin(group.clone().heed())),
+            ("peer stop notices", Box::pin(group.clone().heed())),
         ];
         Ok((group, tasks))
     }
@@ -451,7 +451,7 @@ impl Group {
         state.map_err(|_| BarrierError::NoQuorum {
             replica: self.replica(),
             waited: started.elapsed(),
-            last: format!("entry {revision} is not applied here yet"),
+            last: format!("entry {revision} is not yet applied on this replica"),
         })
     }
 
@@ -518,14 +518,14 @@ impl Group {
         while leaders.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
-            Ok(()) => "its task is gone".into(),
+            Ok(()) => "the raft task exited".into(),
         }
     }
 
     /// Stops Raft. Nothing is sent or written after.
     pub async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(%error, "raft did not stop in order");
+            tracing::error!(%error, "raft did not shut down cleanly");
         }
     }
 }
@@ -543,13 +543,13 @@ pub(super) async fn open(
         let (purged, applied) = (log_store.purged(), state_machine.applied());
         if applied < purged {
             return Err(storage::Error::Corrupt(format!(
-                "the catalog is at {applied:?} and the log begins after {purged:?}: entries between are gone"
+                "the catalog is at {applied:?} but the log starts after {purged:?}: the entries in between are missing"
             )));
         }
         Ok((log_store, state_machine, Peers::open(me, own_store, store)?))
     };
     let opened = tokio::task::spawn_blocking(open).await;
-    Ok(opened.map_err(|e| storage::Error::Corrupt(format!("reading it failed: {e}")))??)
+    Ok(opened.map_err(|e| storage::Error::Corrupt(format!("cannot read the store: {e}")))??)
 }
 
 /// Makes the group on the first start after it was founded.

@@ -55,9 +55,9 @@ impl Told {
     /// An election without a winner is no news.
     fn of_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
-        let before = self.leader.replace(leader).map_or("nobody known here".to_owned(), |id| format!("replica {id}"));
+        let before = self.leader.replace(leader).map_or("unknown".to_owned(), |id| format!("replica {id}"));
         metrics::counter!("unum_leader_changes_total").increment(1);
-        tracing::info!(leader = u64::from(leader), term, before, "the group has a new leader");
+        tracing::info!(leader = u64::from(leader), term, before, "leader changed");
     }
 
     /// For how many seconds nobody has led, if that is no election.
@@ -83,9 +83,9 @@ impl Told {
             let silent_for = at.as_ref().map_or(leads_for, |at| at.elapsed());
             let is_silent = *id != metrics.id && silent_for >= self.silent_after;
             if is_silent && self.silent.insert(*id) {
-                tracing::warn!(replica = u64::from(*id), "a replica is not heard any more");
+                tracing::warn!(replica = u64::from(*id), "replica is unreachable");
             } else if !is_silent && self.silent.remove(id) {
-                tracing::info!(replica = u64::from(*id), "a replica is heard again");
+                tracing::info!(replica = u64::from(*id), "replica is reachable again");
             }
         }
         self.silent.retain(|id| answered.contains_key(id));

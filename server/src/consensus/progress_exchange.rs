@@ -127,7 +127,7 @@ impl Group {
         for (replica, store) in stores {
             let is_new = replica != self.replica() && self.is_member(replica) && !self.peers.knows(replica);
             if is_new && let Err(error) = self.inbound().meet(replica, store).await {
-                tracing::debug!(replica = u64::from(replica), %error, "its data directory is not known yet");
+                tracing::debug!(replica = u64::from(replica), %error, "the peer's data directory is not yet known");
             }
         }
     }
@@ -222,7 +222,7 @@ impl Group {
                 Some(Answered { had: Had::default(), last: (0, 0), leads: false })
             }
             Err(error) => {
-                tracing::debug!(replica = u64::from(member.replica), %error, "the progress report was not taken");
+                tracing::debug!(replica = u64::from(member.replica), %error, "progress report failed");
                 None
             }
         }

@@ -50,7 +50,9 @@ impl Group {
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => match to.reason {
                 ForwardReason::NotLeader => ProposeError::NotLeader { replica: self.replica(), leader: to.leader_id },
-                ForwardReason::LeadershipTransfer => ProposeError::Unavailable("leadership moves".into()),
+                ForwardReason::LeadershipTransfer => {
+                    ProposeError::Unavailable("a leadership transfer is in progress".into())
+                }
                 ForwardReason::LeaseExpired => ProposeError::Unavailable("the leader has no quorum yet".into()),
             },
             RaftError::APIError(error) => ProposeError::OutcomeUnknown(error.to_string()),

@@ -67,7 +67,7 @@ impl Content {
     /// An empty file.
     pub fn create(dir: &Path) -> io::Result<ScratchFile> {
         ScratchFile::create(dir).map_err(|error| {
-            io::Error::new(error.kind(), format!("no file for a raft snapshot in {}: {error}", dir.display()))
+            io::Error::new(error.kind(), format!("cannot create a raft snapshot file in {}: {error}", dir.display()))
         })
     }
 
@@ -108,7 +108,7 @@ impl Content {
         let state = content.decode(bytes_max)?;
         content.state_bytes = state.bytes();
         if state.revision != revision {
-            return Err(invalid(format!("the state at revision {}, and entry {revision} was named", state.revision)));
+            return Err(invalid(format!("the state is at revision {}, expected {revision}", state.revision)));
         }
         *content.read.lock().unwrap_or_else(PoisonError::into_inner) = Some(state);
         Ok(content)
@@ -184,9 +184,9 @@ pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
 /// Reads what [`encode`] wrote: one record at a time, and no more than so many bytes of them.
 pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
     let mut version = [0];
-    from.read_exact(&mut version).map_err(|_| invalid("it is empty"))?;
+    from.read_exact(&mut version).map_err(|_| invalid("the file is empty"))?;
     if version != [VERSION] {
-        let why = format!("a raft snapshot has format version {}, this unumd knows {VERSION}", version[0]);
+        let why = format!("a raft snapshot has format version {}, but this unumd supports {VERSION}", version[0]);
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
     let plain = zstd::stream::read::Decoder::with_buffer(from)?;
@@ -207,7 +207,7 @@ pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
     match state.hash() == state_hash {
         true => Ok(state),
         false => Err(invalid(format!(
-            "the state at revision {revision} has the hash {:016x}, and {state_hash:016x} was sent",
+            "the state at revision {revision} has the hash {:016x}, expected {state_hash:016x}",
             state.hash()
         ))),
     }
@@ -223,10 +223,7 @@ struct Parts<R> {
 impl<R: Read> Parts<R> {
     fn take(&mut self, bytes: u64) -> io::Result<()> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| {
-            invalid(format!(
-                "it has more than {} bytes, a part of the memory that this replica may use",
-                self.bytes_max
-            ))
+            invalid(format!("size exceeds {} bytes, the limit derived from this replica's memory", self.bytes_max))
         })?;
         Ok(())
     }
@@ -242,7 +239,7 @@ impl<R: Read> Parts<R> {
                 return Ok(number);
             }
         }
-        Err(invalid("a number that has no end"))
+        Err(invalid("unterminated varint"))
     }
 
     fn part(&mut self) -> io::Result<Vec<u8>> {
@@ -256,7 +253,7 @@ impl<R: Read> Parts<R> {
         (&mut self.plain).take(bytes).read_to_end(&mut part)?;
         match part.len() as u64 == bytes {
             true => Ok(part),
-            false => Err(invalid("it ends within a record")),
+            false => Err(invalid("truncated record")),
         }
     }
 
@@ -334,7 +331,7 @@ mod tests {
         let last = key.bytes().len() + record.bytes(&key).len() + 2;
         let short = zstd::stream::encode_all(&plain[..plain.len() - last], ZSTD_LEVEL).unwrap();
         let error = read(&[&[VERSION][..], &short].concat()).unwrap_err().to_string();
-        assert!(error.contains("was sent"), "{error}");
+        assert!(error.contains("has the hash"), "{error}");
     }
 
     /// A few bytes can say that they are many.
@@ -346,8 +343,8 @@ mod tests {
         let record = [&[1, 1][..], &number].concat();
         for (plain, part) in [
             (record, "a record of 4294967295 bytes"),
-            ([&[1, 1, 0x80, 0x80, 0xc0, 0x00][..], &zeros].concat(), "more than 1048576 bytes"),
-            (vec![0xff; 40], "a number that has no end"),
+            ([&[1, 1, 0x80, 0x80, 0xc0, 0x00][..], &zeros].concat(), "exceeds 1048576 bytes"),
+            (vec![0xff; 40], "unterminated varint"),
         ] {
             let error = read(&compressed(&plain)).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
@@ -360,7 +357,7 @@ mod tests {
         let sent = Content::of(&state, dir.path()).unwrap();
         let mut file = Content::create(dir.path()).unwrap();
         file.write_all(&sent.read_at(0, usize::MAX).unwrap()).unwrap();
-        assert!(Content::received(file.try_clone().unwrap(), 7).unwrap_err().to_string().contains("entry 7 was named"));
+        assert!(Content::received(file.try_clone().unwrap(), 7).unwrap_err().to_string().contains("expected 7"));
         let received = Content::received(file, state.revision).unwrap();
         assert_eq!((received.state().unwrap().hash(), received.state().unwrap().hash()), (state.hash(), state.hash()));
         assert_eq!(received.read_at(3, 9).unwrap(), sent.read_at(3, 9).unwrap());

@@ -86,7 +86,7 @@ impl ReadBarrier {
             return Ok(round.index);
         }
         let started = Instant::now();
-        let mut last = "no round was answered".to_owned();
+        let mut last = "no read barrier round completed".to_owned();
         loop {
             let (waiter, answer) = oneshot::channel();
             match self.arrivals.try_send(waiter) {

@@ -69,7 +69,7 @@ impl ProgressTable {
         let (revision, own) = hashes[position];
         (own != progress.state_hash).then(|| {
             format!(
-                "replica {} has the state hash {:016x} at revision {revision}, and another one has {own:016x}",
+                "replica {} has the state hash {:016x} at revision {revision}, but another replica has {own:016x}",
                 progress.replica, progress.state_hash,
             )
         })

@@ -109,7 +109,8 @@ impl Rounds {
                 match committed.and_then(|committed| self.logged_terms.contradicted_by(entry, committed)) {
                     None => Ok(index),
                     Some(_) => Err(format!(
-                        "the group has gone on without what this replica has: entry {index} is another one at leader {replica}"
+                        "the cluster continued without entries that this replica committed: entry {index} differs on \
+                         leader {replica}"
                     )),
                 }
             }

@@ -78,7 +78,7 @@ impl SavedSnapshot {
             .map_err(|_| Error::Refused(format!("a raft snapshot of {bytes} bytes is too large")))?;
         for number in 0..pieces {
             let piece = snapshot.content.read_at(u64::from(number) * PIECE_BYTES as u64, PIECE_BYTES);
-            let piece = piece.map_err(|e| Error::Io(format!("a raft snapshot is not read back: {e}")))?;
+            let piece = piece.map_err(|e| Error::Io(format!("cannot read back a raft snapshot: {e}")))?;
             let mut batch = Batch::default();
             batch.put(keys::saved_piece(slot, number), piece);
             // Not before the one before is written: what the log has to write goes between.
@@ -117,8 +117,8 @@ fn read(store: &Store, saved: &Saved, scratch: &Path) -> Result<RaftSnapshot, Er
             break;
         }
         let piece = store.get(Tree::Catalog, &keys::saved_piece(saved.slot, number))?;
-        let piece = piece.ok_or_else(|| corrupt(format!("piece {number} is missing")))?;
-        file.write_all(&piece).map_err(|e| Error::Io(format!("a file in {}: {e}", scratch.display())))?;
+        let piece = piece.ok_or_else(|| corrupt(format!("chunk {number} is missing")))?;
+        file.write_all(&piece).map_err(|e| Error::Io(format!("cannot write a file in {}: {e}", scratch.display())))?;
         bytes += piece.len() as u64;
     }
     let revision = saved.meta.last_log_id.map_or(0, |log_id| log_id.index);
@@ -197,6 +197,6 @@ mod tests {
         let mut batch = Batch::default();
         batch.remove(keys::saved_piece(1, 0));
         store.write_as(Tree::Catalog, batch, Durability::Later).await.unwrap();
-        assert!(matches!(open(), Err(Error::Corrupt(why)) if why.contains("piece 0 is missing")));
+        assert!(matches!(open(), Err(Error::Corrupt(why)) if why.contains("chunk 0 is missing")));
     }
 }

@@ -41,7 +41,7 @@ pub async fn seed(
     let last = log_id(TERM, revision);
     let nodes = BTreeMap::from([(me, BasicNode { addr })]);
     let membership = Membership::new(vec![BTreeSet::from([me])], nodes)
-        .map_err(|e| Error::Refused(format!("these members are no group: {e}")))?;
+        .map_err(|e| Error::Refused(format!("invalid membership: {e}")))?;
     let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) };
     let directory = scratch.to_owned();
     let content = tokio::task::spawn_blocking(move || Content::of(&state, &directory)).await;

@@ -96,7 +96,7 @@ impl StateMachine {
                 })?;
                 if let Outcome::Illegal(why) = &applied.outcome {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
-                    tracing::error!(index = log_id.index, why, "a log entry changes nothing: it is no legal command");
+                    tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
                 }
                 return Ok((Reply(Some(applied.outcome)), applied.wanted_changed));
             }

@@ -39,20 +39,22 @@ impl std::fmt::Display for Stop {
         match &self.reason {
             StopReason::Wiped => write!(
                 f,
-                "replica {replica} is known to the group with another data directory: this one was wiped, or is a copy's. \
-                 Remove it with `unum member remove {replica}` and let it join under an id that was never used, with --join"
+                "replica {replica} is registered with another data directory: this one was wiped or belongs to a \
+                 duplicate replica; run `unum member remove {replica}`, then rejoin with --join and an unused id"
             ),
             StopReason::Removed => write!(
                 f,
-                "replica {replica} was removed from the group; wipe its directory, or let it join again under an id that \
-                 was never used"
+                "replica {replica} was removed from the cluster; to rejoin, start with an empty data directory, \
+                 --join and an unused id"
             ),
             StopReason::Diverged(how) => write!(
                 f,
-                "{how}: one of the two is corrupt, and the follower stops; keep its directory for a look, and let it join \
-                 wiped and under a new id"
+                "{how}: one of the two is corrupt, so the follower is stopping; keep its data directory for analysis, \
+                 and rejoin with an empty directory and an unused id"
             ),
-            StopReason::LeftBehind => write!(f, "the group went on without what replica {replica} has"),
+            StopReason::LeftBehind => {
+                write!(f, "the cluster continued without entries that replica {replica} committed")
+            }
             StopReason::Unknown(why) => f.write_str(why),
         }
     }

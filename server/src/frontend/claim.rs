@@ -22,7 +22,7 @@ pub enum Claim {
 
 /// The header says it in another way.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the header Authorization has Basic with user and password, or Bearer with a token")]
+#[error("invalid Authorization header; use Basic with a user and password, or Bearer with a token")]
 pub struct Unknown;
 
 impl Claim {

@@ -203,10 +203,10 @@ impl Places {
         let (all_max, of_address) = (self.bounds.all + more, self.bounds.of_address + more);
         let now_ms = self.now_ms();
         if all >= all_max && !taken.make_room(None, now_ms) && !taken.share(own, &self.members) {
-            return Err(format!("it has {all} connections, as many as its limit of open files allows (ulimit -n)"));
+            return Err(format!("{all} connections are open, the maximum under the open file limit (ulimit -n)"));
         }
         if own >= of_address && !taken.make_room(Some(address), now_ms) {
-            return Err(format!("it has {own} connections of {address}, and the other places are for others"));
+            return Err(format!("{own} connections from {address} are open, the maximum for one address"));
         }
         taken.by_address.insert(address, own + 1);
         let activity = Activity {
@@ -293,7 +293,7 @@ impl Connections {
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     if let Some(before) = self.failures.now() {
-                        tracing::error!(%error, before, "no connection can be accepted: raise the limit of open files (ulimit -n)");
+                        tracing::error!(%error, before, "cannot accept connections; raise the open file limit (ulimit -n)");
                     }
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -309,7 +309,7 @@ impl Connections {
             Err(why) => {
                 metrics::counter!("unum_connections_refused_total").increment(1);
                 if let Some(before) = self.refusals.now() {
-                    tracing::warn!(%from, before, "a connection is refused: {why}");
+                    tracing::warn!(%from, before, "connection rejected: {why}");
                 }
                 Came::Turned(stream, why)
             }
@@ -354,7 +354,7 @@ impl Connection {
     /// Whether the other side wants to show who it is. It says something first, or goes.
     pub(super) async fn begins_with_tls(&self) -> Result<bool> {
         let mut first = [0];
-        let late = |_| Error::new(ErrorKind::TimedOut, "the other side says nothing");
+        let late = |_| Error::new(ErrorKind::TimedOut, "timed out waiting for the peer to send data");
         let read = tokio::time::timeout(FIRST_BYTES_TIMEOUT, self.stream.peek(&mut first)).await.map_err(late)??;
         if read == 0 { Err(ErrorKind::UnexpectedEof.into()) } else { Ok(first[0] == TLS_HANDSHAKE) }
     }
@@ -385,7 +385,9 @@ impl Connection {
             self.until.as_mut().reset(Instant::now() + TAKES_NOTHING_TIMEOUT);
         }
         match self.until.as_mut().poll(context) {
-            Poll::Ready(()) => Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "the other side takes nothing"))),
+            Poll::Ready(()) => {
+                Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "timed out waiting for the peer to read data")))
+            }
             Poll::Pending => Poll::Pending,
         }
     }
@@ -399,13 +401,16 @@ impl AsyncRead for Connection {
         if read.is_pending() && self.place.must_go(context) {
             return Poll::Ready(Err(Error::new(
                 ErrorKind::TimedOut,
-                "it has to go: another one has its place, or who is there is not believed any more",
+                "connection closed to free its slot, or because its credentials are no longer valid",
             )));
         }
         if self.first < FIRST_BYTES {
             self.first += buffer.filled().len() - before;
             if read.is_pending() && !self.is_full && self.until.as_mut().poll(context).is_ready() {
-                return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "the other side says nothing")));
+                return Poll::Ready(Err(Error::new(
+                    ErrorKind::TimedOut,
+                    "timed out waiting for the peer to send data",
+                )));
             }
         }
         read

@@ -37,7 +37,7 @@ impl Listener {
     /// Says what to do when the address cannot be had.
     pub fn bind(flag: &str, addr: SocketAddr) -> anyhow::Result<Self> {
         let socket = listen(addr).with_context(|| {
-            format!("cannot listen on {addr}; stop the process that has it, or choose another {flag}")
+            format!("cannot listen on {addr}; stop the process that is using it, or choose another {flag}")
         })?;
         let addr = socket.local_addr()?;
         Ok(Self { socket, addr, certificates: None })

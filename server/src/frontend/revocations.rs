@@ -57,7 +57,7 @@ impl Revocations {
             self.lock().retain(|shown| {
                 let is_revoked = state.is_revoked(&shown.who, shown.made_at_us);
                 if is_revoked {
-                    tracing::info!(who = %shown.who, "a connection ends: its certificate was revoked");
+                    tracing::info!(who = %shown.who, "closing a connection: its certificate was revoked");
                     shown.connection.end();
                 }
                 !is_revoked && !shown.connection.has_ended()

@@ -128,7 +128,7 @@ impl Secured {
             let shown = match Pin::new(accept).poll(context) {
                 Poll::Pending => {
                     ready!(until.as_mut().poll(context));
-                    Err(Error::new(ErrorKind::TimedOut, "it did not show in time who it is"))
+                    Err(Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))
                 }
                 Poll::Ready(shown) => shown,
             };
@@ -157,7 +157,7 @@ pub(super) async fn secure(
     let (at, callers, revocations) = (connection.connect_info(), Callers::All, revocations.clone());
     let caller = Caller { at, shown: Arc::default(), made_at: Arc::default(), callers, revocations };
     let accept = certificates.accept_without_protocol(connection).ok_or(ErrorKind::NotConnected)?;
-    let late = |_| Error::new(ErrorKind::TimedOut, "it did not show in time who it is");
+    let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let stream = tokio::time::timeout(SHOWN_WITHIN, accept).await.map_err(late)??;
     caller.take(&stream, &certificates.naming())?;
     Ok((stream, caller.shown.get().cloned()))
@@ -205,7 +205,7 @@ impl Caller {
         metrics::counter!("unum_connections_refused_total").increment(1);
         if let Some(before) = LOG.now() {
             let from = self.at.remote_addr().map_or_else(String::new, |from| from.to_string());
-            tracing::warn!(from, before, "a connection is refused: {error}");
+            tracing::warn!(from, before, "connection rejected: {error}");
         }
     }
 }

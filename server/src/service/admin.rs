@@ -85,7 +85,7 @@ impl AdminService {
 pub async fn change(group: &Group, request: ChangeRequest, roles: &ActiveRoles) -> Result<String, ProposeError> {
     let changed = tokio::time::timeout(CHANGE_TIMEOUT, change_at_leader(group, request, roles)).await;
     changed.unwrap_or_else(|_| {
-        Err(ProposeError::OutcomeUnknown(format!("not decided within {} ms", CHANGE_TIMEOUT.as_millis())))
+        Err(ProposeError::OutcomeUnknown(format!("not committed within {} ms", CHANGE_TIMEOUT.as_millis())))
     })
 }
 
@@ -118,7 +118,7 @@ fn permit(state: &State, ChangeRequest { change, by, .. }: &ChangeRequest, roles
         | Change::RemoveMember { .. }
         | Change::TransferLeader { .. } => Privilege::ReplicationAdmin,
     };
-    state.rights(by, roles)?.need(&privilege, &format!("do `{change}`"))
+    state.rights(by, roles)?.need(&privilege, &format!("run `{change}`"))
 }
 
 async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<String, ProposeError> {
@@ -137,9 +137,7 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
         }
         Change::ReplaceMember { old, new, force } => {
             group.replace(old, new, force).await?;
-            format!(
-                "replica {new} votes in the place of replica {old}, which is removed; its id must not be used again"
-            )
+            format!("replica {new} replaced replica {old} as a voter; the removed id must not be used again")
         }
         Change::RemoveMember { id, force } => {
             group.remove(id, force).await?;
@@ -147,21 +145,23 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
         }
         Change::TransferLeader { to } => {
             let leader = group.transfer_leader(to).await?;
-            format!("replica {leader} leads")
+            format!("replica {leader} is the leader")
         }
         Change::ReapNodes { node_type, down_for } => {
             let gone = reaper::reap(group, by, node_type.as_ref(), down_for).await?;
-            format!("{gone} nodes are removed")
+            format!("removed {gone} nodes")
         }
         Change::RemoveNode { node } => {
             check_node(group, &node.to_string()).map_err(ProposeError::Refused)?;
             let proposal = Proposal::remove_node(clock::now_us(), node.clone()).by(by, &ActiveRoles::All);
             match group.propose(&proposal).await? {
-                Ok(()) => format!("node {node} is removed; only a new epoch brings it back"),
+                Ok(()) => {
+                    format!("node {node} is removed; it reappears only if a publisher registers with a new epoch")
+                }
                 Err(why) => return Err(ProposeError::Refused(why)),
             }
         }
     };
-    tracing::info!(done, "changed by hand");
+    tracing::info!(done, "administrative change applied");
     Ok(done)
 }

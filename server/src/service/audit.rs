@@ -80,13 +80,13 @@ typed_rows! {
     fn row(at_us: i64, times: u64, entry: &Entry) {
         let (outcome, message) = entry.outcome.shown();
     }
-    "time": Timestamp, "when, by the replica's clock" => at_us;
-    "user": Text, "who, as the client says" => entry.user.as_str();
-    "host": Text, "from which address" => entry.address.as_str();
-    "statement": Text, "what, without secrets" => entry.statement.as_str();
-    "outcome": Text, "done, refused, or unknown" => outcome;
-    "message": Text, "why it was refused, or is not known" => message;
-    "times": UInt64, "how often, where somebody did more than can be told one by one: this is the last" => times;
+    "time": Timestamp, "Time of the event (replica clock)" => at_us;
+    "user": Text, "User name; reported by the client if authentication is disabled" => entry.user.as_str();
+    "host": Text, "Client address" => entry.address.as_str();
+    "statement": Text, "Statement or operation, with secrets masked" => entry.statement.as_str();
+    "outcome": Text, "Result: done, refused or unknown" => outcome;
+    "message": Text, "Reason for a refused or unknown outcome" => message;
+    "times": UInt64, "Number of events in this row. Frequent events from one address are aggregated, and the row shows the last one" => times;
 }
 
 /// A change that somebody makes. Whatever ends it, it is noted.
@@ -145,7 +145,7 @@ impl AuditLog {
 
     /// Somebody begins to make a change. Its outcome is not known until it has ended.
     pub fn begin(&self, user: String, address: String, statement: String) -> Pending<'_> {
-        let outcome = Outcome::Unknown("whoever asked for it did not wait".into());
+        let outcome = Outcome::Unknown("the client stopped waiting for the result".into());
         Pending { log: self, entry: Some(Entry { user, address, statement, outcome }) }
     }
 

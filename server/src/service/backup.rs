@@ -27,10 +27,10 @@ const PIECE_BYTES: usize = 256 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// Nobody can say that the state here is the newest.
-    #[error("{0}; `unum backup save --stale` takes what this replica has")]
+    #[error("{0}; use `unum backup save --stale` to back up this replica's local state")]
     Barrier(BarrierError),
     /// Others are made.
-    #[error("{AT_ONCE_MAX} backups are made here at this moment; ask another replica, or later")]
+    #[error("{AT_ONCE_MAX} backups are already running on this replica; retry later or try another replica")]
     Busy,
     /// It is not for whoever asks.
     #[error(transparent)]

@@ -45,7 +45,7 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
         if !is_worth_it || disk.free_bytes() < NEEDED_TIMES * needed + FREE_BYTES {
             continue;
         }
-        tracing::info!(taken, needed, "the store takes much more than it needs, and is written anew");
+        tracing::info!(taken, needed, "compacting the store to reclaim disk space");
         match group.write_store_anew().await {
             Ok(true) => {
                 metrics::counter!("unum_stores_written_anew_total").increment(1);

@@ -54,7 +54,7 @@ impl EnrolmentService {
     }
 
     fn certificates(&self) -> Result<&Certificates, ProposeError> {
-        let why = "nobody shows who he is in this cluster, and no agent needs a certificate";
+        let why = "authentication is disabled on this cluster; agents do not need tokens or certificates";
         self.certificates.as_ref().ok_or_else(|| ProposeError::Refused(why.to_owned()))
     }
 
@@ -68,7 +68,10 @@ impl EnrolmentService {
     ) -> Result<EnrolmentToken, ProposeError> {
         let authority = self.certificates()?.authority_fingerprint().map_err(refused)?;
         if uses == 0 || ttl.is_zero() || ttl > TTL_MAX {
-            let why = format!("a token is good once or more, and for {} days at most", TTL_MAX.as_secs() / 86_400);
+            let why = format!(
+                "a token must allow at least one use and have a positive lifetime of at most {} days",
+                TTL_MAX.as_secs() / 86_400
+            );
             return Err(ProposeError::Refused(why));
         }
         let mut secret = [0; 32];
@@ -95,7 +98,7 @@ impl EnrolmentService {
     ) -> Result<MadeCertificate, ProposeError> {
         let certificates = self.certificates()?;
         if self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()).is_err() {
-            return Err(ProposeError::Unavailable("too many ask for certificates from there".to_owned()));
+            return Err(ProposeError::Unavailable("too many enrollment requests from this address".to_owned()));
         }
         // Before it is used: a key that is none costs no use.
         let made = self.made(certificates, request, None)?;
@@ -104,7 +107,9 @@ impl EnrolmentService {
         let change = match who.clone() {
             Who::Node(node) => CatalogChange::UseToken { hash, node, by },
             Who::Replica(replica) => CatalogChange::UseTokenOfReplica { hash, replica, by },
-            Who::User(_) => return Err(ProposeError::Refused("users get no certificates by tokens".to_owned())),
+            Who::User(_) => {
+                return Err(ProposeError::Refused("users cannot enroll with a token; use `unum cert issue`".to_owned()));
+            }
         };
         let proposal = Proposal::change(clock::now_us(), format!("enroll {:032x}", rand::random::<u128>()), change);
         let used = self.decided(&*self.fresh().await?, &proposal).await;
@@ -137,7 +142,10 @@ impl EnrolmentService {
                 // One that says to be made later would outlive its being revoked.
                 self.made(self.certificates()?, &request, Some(made_at_us.min(clock::now_us())))
             }
-            _ => Err(Denied("only the agents of nodes have their certificates renewed by replicas".to_owned()).into()),
+            _ => Err(Denied(
+                "replicas renew only node certificates; use `unum cert issue` for other certificates".to_owned(),
+            )
+            .into()),
         }
     }
 
@@ -151,7 +159,8 @@ impl EnrolmentService {
         made.ok_or_else(|| {
             let replica = self.group.replica();
             let why = format!(
-                "replica {replica} has no key to sign for {}; `unum cert issue replica/{replica}` makes one, with its certificates",
+                "replica {replica} has no signing key to issue a certificate for {}; create one with `unum cert issue \
+                 replica/{replica}`",
                 request.who
             );
             // Another one may have it.
@@ -177,7 +186,7 @@ impl EnrolmentService {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(why))) => Err(ProposeError::Refused(why)),
             Ok(Err(error)) => Err(error),
-            Err(_) => Err(ProposeError::OutcomeUnknown(format!("not decided within {} s", TIMEOUT.as_secs()))),
+            Err(_) => Err(ProposeError::OutcomeUnknown(format!("not committed within {} s", TIMEOUT.as_secs()))),
         }
     }
 

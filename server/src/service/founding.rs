@@ -99,7 +99,10 @@ impl Founder {
     /// How it is, for whoever asks for something else.
     pub fn told(&self) -> String {
         let founders = listed(self.0.founders.keys());
-        format!("replica {} waits: the group of {founders} is not founded yet; run `unum init` once", self.0.me)
+        format!(
+            "replica {} is waiting: the cluster of {founders} is not bootstrapped yet; run `unum init` once",
+            self.0.me
+        )
     }
 
     /// What it knows of its group.
@@ -153,20 +156,20 @@ impl Founder {
             let missing = missing.join("; ");
             let (there, all) = (listed(&there), listed(self.0.founders.keys()));
             return Err(Error::NotYet(format!(
-                "of {all} only {there} can found the group now, and {majority} have to ({missing})"
+                "bootstrap requires a quorum of {majority} among {all}, but reached only {there} ({missing})"
             )));
         }
         self.begin(Group { cluster_id, founders: self.0.founders.clone(), members: Vec::new() });
         let mut found = self.0.found.subscribe();
         let is_kept = found.wait_for(|found| matches!(found, Found::Kept(_))).await;
         if !is_kept.is_ok_and(|kept| matches!(*kept, Found::Kept(kept) if kept == cluster_id)) {
-            return Err(Error::NotYet("another founding came first".into()));
+            return Err(Error::NotYet("a concurrent bootstrap finished first".into()));
         }
         let late = match missing.is_empty() {
             true => String::new(),
-            false => format!("; not there yet: {}", missing.join("; ")),
+            false => format!("; not reachable yet: {}", missing.join("; ")),
         };
-        Ok(format!("cluster {cluster_id} is founded by {}{late}", listed(self.0.founders.keys())))
+        Ok(format!("cluster {cluster_id} bootstrapped with {}{late}", listed(self.0.founders.keys())))
     }
 
     /// Another founder asks whether this one takes part, or says that the group is there.
@@ -181,7 +184,8 @@ impl Founder {
                 founders.join(",")
             };
             return Err(Error::Refused(format!(
-                "replica {by} was started with --initial-cluster {} and replica {me} with {}; start both with the same",
+                "replica {by} was started with --initial-cluster {} and replica {me} with {}; start both with the \
+                 same value",
                 known(&founding.founders),
                 known(&self.0.founders),
             )));
@@ -190,10 +194,13 @@ impl Founder {
             return self.promise(by);
         }
         // Its own word at its own address counts.
-        let addr = founding.founders.get(&by).ok_or_else(|| Error::Refused(format!("replica {by} is no founder")))?;
+        let addr = founding
+            .founders
+            .get(&by)
+            .ok_or_else(|| Error::Refused(format!("replica {by} is not listed in --initial-cluster")))?;
         match self.look_at(To { replica: by, addr }).await? {
             Some(group) => self.begin(group),
-            None => return Err(Error::NotYet(format!("there is no group at {addr}"))),
+            None => return Err(Error::NotYet(format!("no bootstrapped cluster at {addr}"))),
         }
         Ok(())
     }
@@ -226,7 +233,7 @@ impl Founder {
             let founding = self.founding(group.cluster_id, true);
             let told = self.others().map(|to| self.0.others.found(to, &founding, ANSWER_TIMEOUT));
             for error in join_all(told).await.into_iter().filter_map(Result::err) {
-                tracing::debug!(%error, "a founder looks for the group itself");
+                tracing::debug!(%error, "cannot notify an initial member; it will discover the cluster itself");
             }
         }
     }
@@ -241,8 +248,8 @@ impl Founder {
         for status in join_all(asked).await.into_iter().filter_map(Result::ok) {
             if let Some(other) = status.cluster_id.filter(|other| *other != own) {
                 return Err(Error::Refused(format!(
-                    "replica {} founded cluster {own}, nobody came into it, and replica {} is in cluster {other}: empty the data directory and start \
-                     the replica again",
+                    "replica {} bootstrapped cluster {own}, which no other replica joined, and replica {} is in \
+                     cluster {other}; empty the data directory of this replica and restart it",
                     self.0.me, status.replica,
                 )));
             }
@@ -261,7 +268,8 @@ impl Founder {
                     // One of them was founded and never came to work.
                     let clusters: Vec<_> = clusters.iter().map(ClusterId::to_string).collect();
                     return Err(Error::Refused(format!(
-                        "the other founders are in different clusters, {}: empty the directories of those whose cluster has nothing",
+                        "the other initial members are in different clusters, {}; empty the data directories of the \
+                         members whose cluster has no data",
                         clusters.join(" and ")
                     )));
                 }
@@ -281,7 +289,8 @@ impl Founder {
         let known = status.members.iter().find(|member| member.id == me).map(|member| &member.addr);
         if known.is_none() || known != self.0.founders.get(&me) {
             return Err(Error::Refused(format!(
-                "replica {} at {addr} is in cluster {cluster_id}, {}; a new replica joins it with --join and an id that was never used",
+                "replica {} at {addr} is in cluster {cluster_id}, {}; to add a replica, start it with --join and an \
+                 unused id",
                 status.replica,
                 match known {
                     Some(other) => format!("whose replica {me} is at {other}"),
@@ -321,12 +330,12 @@ impl Founder {
     fn promise(&self, to: ReplicaId) -> Result<(), Error> {
         let me = self.0.me;
         if !matches!(*self.0.found.borrow(), Found::Nothing) {
-            return Err(Error::Refused(format!("the group of replica {me} is founded already, a moment ago")));
+            return Err(Error::Refused(format!("the cluster of replica {me} is already bootstrapped")));
         }
         let mut promised = self.0.promised.lock().unwrap_or_else(PoisonError::into_inner);
         match *promised {
             Some((other, since)) if other != to && since.elapsed() < PROMISE_LASTS => {
-                Err(Error::NotYet(format!("replica {me} takes part in what replica {other} founds at this moment")))
+                Err(Error::NotYet(format!("replica {me} is taking part in a bootstrap started by replica {other}")))
             }
             _ => {
                 *promised = Some((to, Instant::now()));

@@ -76,8 +76,10 @@ pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certifi
         let (Some(why), Some(to)) = (why, group.fitter()) else { continue };
         tried = Some(Instant::now());
         match group.transfer_leader(Some(to)).await {
-            Ok(leader) => tracing::warn!(%why, leader = u64::from(leader), "another replica leads, whose disk is well"),
-            Err(error) => tracing::warn!(%error, %why, "the lead is not handed over"),
+            Ok(leader) => {
+                tracing::warn!(%why, leader = u64::from(leader), "leadership transferred to a replica with a healthy disk")
+            }
+            Err(error) => tracing::warn!(%error, %why, "leadership transfer failed"),
         }
     }
 }

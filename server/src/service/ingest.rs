@@ -200,11 +200,11 @@ async fn decide(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiti
     let (deadline, route_until) = (started + BATCH_TIMEOUT, started + ROUTE_TIMEOUT);
     loop {
         let tried = match group.route() {
-            Route::Nowhere => Err(not_written(format!("replica {} knows no leader now", group.replica()))),
+            Route::Nowhere => Err(not_written(format!("replica {} has no leader", group.replica()))),
             Route::Here => commit(group, quotas, &batch, deadline).await,
             Route::To(leader) if origin == Origin::Relay => {
                 let (own, leader) = (group.replica(), leader.replica);
-                Err(not_written(format!("replica {own} does not lead; replica {leader} does")))
+                Err(not_written(format!("replica {own} is not the leader; the leader is replica {leader}")))
             }
             Route::To(leader) => relay(group, &leader, &batch, deadline).await,
         };
@@ -275,7 +275,7 @@ async fn relay(
     };
     let relayed = tokio::select! {
         relayed = group.peer_client().relay(leader.to(), pushes, time) => relayed,
-        () = replaced => Err(PeerError::NoAnswer("it does not lead any more, and has not answered".into())),
+        () = replaced => Err(PeerError::NoAnswer("it lost leadership before responding".into())),
     };
     let outcomes = match relayed {
         Ok(outcomes) => outcomes,

@@ -135,7 +135,8 @@ impl Limits {
         let now = Instant::now();
         let over = |who: String, limit: u32, setting: &str, wait: Duration| PushRetry {
             message: format!(
-                "{who} pushes more than {limit} times a second; push less often, or raise limits.{setting}"
+                "{who} exceeded the rate limit of {limit} pushes per second; push less often, or raise \
+                 limits.{setting}"
             ),
             retry_after_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).max(1),
             reason: RetryReason::ResourceExhausted,

@@ -58,11 +58,11 @@ pub async fn run(group: Group, disk: DiskSpace) {
             Ok(Ok(_)) => {}
             // Who could not propose this could not take pushes either.
             Ok(Err(error)) => {
-                tracing::debug!(%error, "the status of silent nodes was not taken");
+                tracing::debug!(%error, "cannot update the status of unreachable nodes");
                 watch = Watch::default();
             }
             Err(_) => {
-                tracing::debug!("the status of silent nodes was not decided in time");
+                tracing::debug!("timed out updating the status of unreachable nodes");
                 watch = Watch::default();
             }
         }

@@ -43,13 +43,13 @@ const KNOWN_MAX: usize = 10_000;
 #[derive(Debug, thiserror::Error)]
 pub enum LogInError {
     /// Nobody is asked who he is.
-    #[error("nobody shows who he is in this cluster, and everybody may do everything: leave user and password out")]
+    #[error("authentication is disabled on this cluster; connect without a user and password")]
     NotNeeded,
     /// One of the two; who tries does not hear which.
-    #[error("the user or the password is wrong")]
+    #[error("invalid user name or password")]
     Wrong,
     /// Others come first.
-    #[error("too many log in at this moment; try again later, or at another replica")]
+    #[error("too many login attempts; retry later or try another replica")]
     Busy,
     /// Nobody can say whether the password is still the same.
     #[error(transparent)]
@@ -205,7 +205,7 @@ impl LogInService {
         // A token that is good for longer was made by nobody who knows the rules.
         let left_us = claims.until_us.saturating_sub(clock::now_us());
         if left_us < 0 || left_us > 2 * i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX) {
-            return Err("the token is too old; log in again".to_owned());
+            return Err("the token has expired; log in again".to_owned());
         }
         let state = this.group.state_reader().newest();
         // Whoever signed for the signer may have left: what he signed meanwhile counts, unless it was revoked.
@@ -213,13 +213,13 @@ impl LogInService {
         let is_believed = |signer: &Shown| !state.is_revoked(&signer.who, signer.made_at_us);
         let strange = signers.iter().find(|signer| !is_believed(signer));
         if let Some(signer) = strange.or_else(|| signers.first().filter(|signer| !is_member(signer))) {
-            return Err(format!("the token is signed by {}, who is not believed any more; log in again", signer.who));
+            return Err(format!("the token is signed by {}, which is no longer trusted; log in again", signer.who));
         }
         let since = state.accounts.get(&claims.user).map(|account| account.since);
         // This replica may be behind the one that looked at the password. Nobody logs in as root.
         match since == Some(claims.since) || (state.revision < claims.seen_at && claims.user.as_str() != ROOT) {
             true => Ok(Principal::LoggedIn { user: claims.user, since: claims.since }),
-            false => Err(format!("the password of {} was changed, or there is no such user any more", claims.user)),
+            false => Err(format!("the password of {} was changed or the user was dropped; log in again", claims.user)),
         }
     }
 }

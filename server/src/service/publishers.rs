@@ -49,11 +49,11 @@ impl PublisherService {
         let node = registration.node.clone();
         let registered = self.decided(Proposal::register(now_us, registration)).await?;
         match &registered {
-            Ok(epoch) => tracing::debug!(%node, epoch, "a publisher has the name"),
+            Ok(epoch) => tracing::debug!(%node, epoch, "publisher registered"),
             Err(NotRegistered::Held(message)) => {
-                tracing::warn!(%node, message, "a second publisher asks for the name");
+                tracing::warn!(%node, message, "registration rejected: another publisher holds the node's lease");
             }
-            Err(NotRegistered::Late(last)) => tracing::debug!(%node, last, "a registration came late"),
+            Err(NotRegistered::Late(last)) => tracing::debug!(%node, last, "ignoring an outdated registration"),
         }
         Ok(registered)
     }
@@ -66,7 +66,7 @@ impl PublisherService {
     async fn decided<O>(&self, proposal: Proposal<O>) -> Result<O, ProposeError> {
         let proposed = tokio::time::timeout(REGISTER_TIMEOUT, self.group.propose_anywhere(&proposal)).await;
         proposed.unwrap_or_else(|_| {
-            Err(ProposeError::OutcomeUnknown(format!("not decided within {} ms", REGISTER_TIMEOUT.as_millis())))
+            Err(ProposeError::OutcomeUnknown(format!("not committed within {} ms", REGISTER_TIMEOUT.as_millis())))
         })
     }
 
@@ -79,7 +79,10 @@ impl PublisherService {
         let (state, most) = (self.group.state_reader().newest(), self.limits.get().nodes);
         let is_known = state.publishers.contains_key(node) || state.nodes.contains_key(node);
         (!is_known && state.publishers.len() >= 2 * most).then(|| {
-            format!("node {node} would be one too many; the limit is {most} nodes: remove some with `DROP NODE`, or raise limits.nodes_max")
+            format!(
+                "node {node} exceeds the node quota; the limit is {most} nodes: remove nodes with `DROP NODE`, or \
+                 raise limits.nodes_max"
+            )
         })
     }
 

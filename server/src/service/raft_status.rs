@@ -14,18 +14,18 @@ typed_rows! {
         let own = members.members.iter().find(|member| member.id == group.replica());
         let learners = members.members.iter().filter(|member| member.role == Role::Learner).count();
     }
-    "replica": UInt64, "the replica" => group.replica();
-    "addr": Text, "its gRPC address" => own.map(|own| own.addr.as_str());
-    "role": Text, "leader, follower or learner" => own.map(|own| own.role.as_str());
-    "term": UInt64, "the term that it is in" => members.term;
-    "leader": UInt64, "who leads, as far as it knows" => members.leader;
-    "last_log": UInt64, "the last entry of its log" => own.and_then(|own| own.last_log);
-    "first_log": UInt64, "the first entry that its log still has; who misses earlier ones gets a raft snapshot" => group.first_log();
-    "applied": UInt64, "the revision of its state" => own.and_then(|own| own.applied);
-    "state_hash": Text, "the hash of that state" => own.and_then(|own| own.state_hash).map(|hash| format!("{hash:016x}"));
-    "log_bytes": UInt64, "bytes of the log entries that it keeps, roughly" => group.log_bytes();
-    "voters": UInt64, "members that vote" => (members.members.len() - learners) as u64;
-    "learners": UInt64, "members that do not" => learners as u64;
+    "replica": UInt64, "Replica ID" => group.replica();
+    "addr": Text, "Peer address of the replica" => own.map(|own| own.addr.as_str());
+    "role": Text, "Raft role: leader, follower or learner" => own.map(|own| own.role.as_str());
+    "term": UInt64, "Current Raft term" => members.term;
+    "leader": UInt64, "ID of the leader known to this replica" => members.leader;
+    "last_log": UInt64, "Index of the last log entry" => own.and_then(|own| own.last_log);
+    "first_log": UInt64, "Index of the first retained log entry. Followers that need earlier entries receive a Raft snapshot" => group.first_log();
+    "applied": UInt64, "Last applied revision" => own.and_then(|own| own.applied);
+    "state_hash": Text, "Hash of the state at the applied revision" => own.and_then(|own| own.state_hash).map(|hash| format!("{hash:016x}"));
+    "log_bytes": UInt64, "Approximate size of the retained log entries, in bytes" => group.log_bytes();
+    "voters": UInt64, "Number of voting members" => (members.members.len() - learners) as u64;
+    "learners": UInt64, "Number of non-voting members" => learners as u64;
 }
 
 /// The table as of now.

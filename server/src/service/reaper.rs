@@ -28,8 +28,8 @@ pub async fn run(group: Group, after: Tunable<Duration>) {
         }
         match reap(&group, &Principal::Anybody, None, down_for).await {
             Ok(0) => {}
-            Ok(gone) => tracing::info!(gone, ?down_for, "nodes that were down for long are gone"),
-            Err(error) => tracing::debug!(%error, "nodes that are down for long were not taken out"),
+            Ok(gone) => tracing::info!(gone, ?down_for, "removed nodes that were down longer than nodes.reap_after_ms"),
+            Err(error) => tracing::debug!(%error, "cannot remove nodes that were down longer than nodes.reap_after_ms"),
         }
     }
 }
@@ -50,9 +50,9 @@ pub async fn run_for_replicas(group: Group) {
             let removed =
                 Proposal::remove_node(clock::now_us(), node.clone()).by(&Principal::Anybody, &ActiveRoles::All);
             match group.propose(&removed).await {
-                Ok(Ok(())) => tracing::info!(%node, "the node of a replica that left the group is gone"),
-                Ok(Err(why)) => tracing::debug!(%node, why, "the node of a replica that left the group stays"),
-                Err(error) => tracing::debug!(%node, %error, "the node of a replica that left the group stays"),
+                Ok(Ok(())) => tracing::info!(%node, "removed the node of a former member"),
+                Ok(Err(why)) => tracing::debug!(%node, why, "cannot remove the node of a former member"),
+                Err(error) => tracing::debug!(%node, %error, "cannot remove the node of a former member"),
             }
         }
     }

@@ -41,9 +41,9 @@ pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
         let proposal = Proposal::sweep(now_us, before_us, places);
         match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
             Ok(Ok(0)) => {}
-            Ok(Ok(gone)) => tracing::info!(gone, ?keep, "tables and columns that were unused for long are gone"),
-            Ok(Err(error)) => tracing::debug!(%error, "what is unused was not taken down"),
-            Err(_) => tracing::debug!("what is unused was not taken down in time"),
+            Ok(Ok(gone)) => tracing::info!(gone, ?keep, "dropped unused tables and columns"),
+            Ok(Err(error)) => tracing::debug!(%error, "cannot drop unused tables and columns"),
+            Err(_) => tracing::debug!("timed out dropping unused tables and columns"),
         }
     }
 }

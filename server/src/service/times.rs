@@ -15,7 +15,8 @@ pub fn without_impossible(push: &mut Push) -> Vec<String> {
     let unchanged = push.unchanged.iter_mut().map(|unchanged| (&unchanged.table, &mut unchanged.collected_at_us));
     for (name, collected_at_us) in pushed.chain(unchanged).filter(|(_, at)| !TIMES_US.contains(at)) {
         notes.push(format!(
-            "the rows of {name} are of no time from 1970 to 9999, and of 1970 now: set this node's clock"
+            "the collection time of {name} is outside the years 1970 to 9999 and was stored as 1970; set this node's \
+             clock"
         ));
         *collected_at_us = *TIMES_US.start();
     }
@@ -32,8 +33,9 @@ fn impossible_values(table: &mut TableSnapshot) -> Vec<String> {
         let values = rows.iter_mut().filter_map(|row| row.get_mut(position)).filter(impossible);
         let count = values.map(|value| *value = Value::Null).count();
         let what = if count == 1 { "value is" } else { "values are" };
-        let note =
-            || format!("{count} {what} no time from 1970 to 9999, and NULL now: {}.{}", schema.name, column.name);
+        let note = || {
+            format!("{count} {what} outside the years 1970 to 9999 and stored as NULL: {}.{}", schema.name, column.name)
+        };
         (count > 0).then(note)
     };
     times.filter_map(without).collect()

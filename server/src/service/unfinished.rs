@@ -40,10 +40,10 @@ pub async fn run(group: Group) {
         match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
             Ok(Ok(gone)) => {
                 metrics::counter!("unum_unfinished_tables_dropped_total").increment(gone.into());
-                tracing::warn!(tables = gone, waited = ?WAIT, "the rest of tables in parts did not come; their parts are dropped");
+                tracing::warn!(tables = gone, waited = ?WAIT, "discarded incomplete multipart table uploads");
             }
-            Ok(Err(error)) => tracing::debug!(%error, "parts whose rest did not come were not dropped"),
-            Err(_) => tracing::debug!("parts whose rest did not come were not dropped in time"),
+            Ok(Err(error)) => tracing::debug!(%error, "cannot discard incomplete multipart table uploads"),
+            Err(_) => tracing::debug!("timed out discarding incomplete multipart table uploads"),
         }
     }
 }

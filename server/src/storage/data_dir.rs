@@ -125,7 +125,7 @@ impl DataDir {
         };
         let engine = tokio::task::spawn_blocking(engine)
             .await
-            .map_err(|e| Error::Corrupt(format!("{}: sled does not open: {e}", path.display())))??;
+            .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
         let store = Store::start(engine)?;
         let identity = read_identity(&store, path)?;
         let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {e}")))?;
@@ -149,8 +149,7 @@ impl DataDir {
             Some(found) if found.replica != replica => Err(refused(
                 &self.path,
                 format!(
-                    "it belongs to replica {} and was started with --id {replica}; \
-                     use --id {0} or choose another --data-dir",
+                    "it belongs to replica {}, but --id is {replica}; use --id {0} or choose another --data-dir",
                     found.replica,
                 ),
             )),
@@ -172,7 +171,8 @@ impl DataDir {
         batch.put(keys::IDENTITY.to_vec(), encode_identity(identity));
         batch.put(keys::PLACE.to_vec(), self.place.to_bytes());
         if !founders.is_empty() {
-            let founders = postcard::to_stdvec(founders).map_err(|e| Error::Refused(format!("the founders: {e}")))?;
+            let founders = postcard::to_stdvec(founders)
+                .map_err(|e| Error::Refused(format!("cannot encode the initial members: {e}")))?;
             batch.put(keys::FOUNDERS.to_vec(), founders);
         }
         self.store.write_as(Tree::Meta, batch, Durability::Synced).await?;
@@ -189,7 +189,7 @@ impl DataDir {
     /// The first voters, where this replica founded its group.
     pub fn founders(&self) -> Result<BTreeMap<ReplicaId, String>, Error> {
         let Some(bytes) = self.store.get(Tree::Meta, keys::FOUNDERS)? else { return Ok(BTreeMap::new()) };
-        postcard::from_bytes(&bytes).map_err(|e| Error::Corrupt(format!("the founders do not decode: {e}")))
+        postcard::from_bytes(&bytes).map_err(|e| Error::Corrupt(format!("cannot decode the initial members: {e}")))
     }
 
     /// Whoever served only those who showed who they are goes on so.
@@ -200,7 +200,7 @@ impl DataDir {
         match (self.store.get(Tree::Meta, keys::SECURED)?, is_secured) {
             (Some(_), false) => Err(refused(
                 &self.path,
-                "its replica served only those who had a certificate; start it with --certs as before".into(),
+                "it was used with authentication enabled; start the replica with --certs as before".into(),
             )),
             (None, true) => {
                 let mut batch = Batch::default();
@@ -259,7 +259,7 @@ fn read_identity(store: &Store, path: &Path) -> Result<Option<Identity>, Error> 
     let Some(bytes) = store.get(Tree::Meta, keys::FORMAT)? else {
         return match store.high_water().is_none() && store.is_empty()? {
             true => Ok(None),
-            false => Err(Error::Corrupt("the format version is missing from a store that was used".into())),
+            false => Err(Error::Corrupt("the format version is missing from a non-empty store".into())),
         };
     };
     let version = bytes.try_into().map(u32::from_le_bytes).map_err(|bytes: Vec<u8>| {
@@ -269,13 +269,14 @@ fn read_identity(store: &Store, path: &Path) -> Result<Option<Identity>, Error> 
         return Err(refused(
             path,
             format!(
-                "it has format version {version}, this unumd knows {FORMAT_VERSION}; run the version that wrote it"
+                "it has format version {version}, but this unumd supports {FORMAT_VERSION}; run the version that \
+                 wrote it"
             ),
         ));
     }
     let bytes = store.get(Tree::Meta, keys::IDENTITY)?;
     let bytes = bytes.ok_or_else(|| Error::Corrupt("the identity is missing".into()))?;
-    decode_identity(&bytes).map(Some).ok_or_else(|| Error::Corrupt("the identity does not decode".into()))
+    decode_identity(&bytes).map(Some).ok_or_else(|| Error::Corrupt("cannot decode the identity".into()))
 }
 
 fn encode_identity(identity: Identity) -> Vec<u8> {
@@ -338,7 +339,7 @@ mod tests {
         batch.put(keys::FORMAT.to_vec(), 9u32.to_le_bytes().to_vec());
         held.store.write_as(Tree::Meta, batch, Durability::Synced).await.unwrap();
         drop(held);
-        assert!(refusal(dir.path(), 1).await.contains("format version 9, this unumd knows 4"));
+        assert!(refusal(dir.path(), 1).await.contains("format version 9, but this unumd supports 4"));
 
         let dir = tempfile::tempdir().unwrap();
         let (held, _) = open(dir.path(), 1).await.unwrap();

@@ -80,7 +80,7 @@ impl<E: Engine> EncryptedEngine<E> {
         }
         // Of the system: whoever goes on from a machine's snapshot draws others.
         let nonce = ring::rand::generate::<[u8; NONCE_LEN]>(&self.random).map(Random::expose);
-        let nonce = nonce.map_err(|_| Error::Io("the system gives no random numbers".into()))?;
+        let nonce = nonce.map_err(|_| Error::Io("the system random number generator failed".into()))?;
         let sealed =
             with.key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), place(tree, key), &mut value);
         sealed.map_err(|_| Error::Io(format!("a value of {} bytes cannot be encrypted", value.len())))?;
@@ -97,7 +97,7 @@ impl<E: Engine> EncryptedEngine<E> {
             value.truncate(bytes);
             Some(value)
         };
-        opened().ok_or_else(|| Error::Corrupt(format!("record {}: it does not open", key.escape_ascii())))
+        opened().ok_or_else(|| Error::Corrupt(format!("record {}: decryption failed", key.escape_ascii())))
     }
 
     fn key_of(&self, salt: [u8; SALT_BYTES]) -> Arc<ValueKey> {

@@ -26,10 +26,9 @@ pub enum Error {
     Io(String),
     /// What is on disk is not what was written.
     #[error(
-        "the store is corrupt: {0}; it must not be used any more. \
-         Remove this replica from the group with `unum member remove ID`, wipe its directory, and let it join under an \
-         id that was never used: `unumd serve --id NEW_ID --data-dir DIR --listen HOST:PORT --join ENDPOINT`, then \
-         `unum member promote NEW_ID`"
+        "the store is corrupt: {0}; replace this replica: run `unum member remove ID`, wipe its data directory, \
+         rejoin under an unused id with `unumd serve --id NEW_ID --data-dir DIR --listen HOST:PORT --join ENDPOINT`, \
+         then run `unum member promote NEW_ID`"
     )]
     Corrupt(String),
     /// The directory cannot be used by this process as it was started.

@@ -47,7 +47,7 @@ impl HighWaterFile {
         file.read_to_end(&mut bytes).map_err(io)?;
         let newest = bytes.chunks(SLOT_BYTES).filter_map(parse).max_by_key(|(generation, _)| *generation);
         if newest.is_none() && !bytes.is_empty() {
-            return Err(Error::Corrupt(format!("{} holds no high-water mark that checks", path.display())));
+            return Err(Error::Corrupt(format!("{} contains no valid high-water mark", path.display())));
         }
         let (generation, payload) = newest.map_or((0, None), |(generation, payload)| (generation, Some(payload)));
         Ok(Self(Mutex::new(Open { file, generation, payload, dirty_since: None })))

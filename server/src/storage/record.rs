@@ -70,7 +70,7 @@ pub fn join(parts: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Pairs
             Some((open_key, value, next, left)) if open_key == key && next == number && left == following + 1 => {
                 (open_key, value)
             }
-            None => return Err(corrupt(&part_key, "it follows no part")),
+            None => return Err(corrupt(&part_key, "the preceding part is missing")),
             Some((open_key, ..)) => return Err(corrupt(&open_key, "a part is missing")),
         };
         value.extend_from_slice(payload);

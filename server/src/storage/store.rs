@@ -244,7 +244,7 @@ fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
         match &failed {
             None if completions.is_empty() => {}
             None => measure(written - started, written.elapsed(), completions.len()),
-            Some(error) => tracing::error!(%error, "storage has failed; no further write is tried"),
+            Some(error) => tracing::error!(%error, "storage has failed; rejecting all further writes"),
         }
         for done in completions {
             done(failed.clone().map_or(Ok(()), Err));
@@ -279,7 +279,7 @@ fn measure(write: Duration, sync: Duration, writes: usize) {
     metrics::histogram!("unum_storage_sync_seconds").record(sync);
     if write + sync >= SLOW_ROUND {
         let (write_ms, sync_ms) = (write.as_millis() as u64, sync.as_millis() as u64);
-        tracing::warn!(write_ms, sync_ms, writes, "storage is slow: everything written waits for it");
+        tracing::warn!(write_ms, sync_ms, writes, "storage is slow; writes are delayed");
     }
 }
 

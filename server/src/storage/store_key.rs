@@ -43,18 +43,21 @@ struct KeyFile(Vec<[u8; KEY_BYTES]>);
 impl KeyFile {
     fn read(path: &Path) -> Result<Self, Error> {
         let refused = |why: String| {
-            Error::Refused(format!("{}: {why}; a key file has lines of `openssl rand -base64 32`", path.display()))
+            Error::Refused(format!(
+                "{}: {why}; a key file holds one key per line, generated with `openssl rand -base64 32`",
+                path.display()
+            ))
         };
         let text = fs::read_to_string(path).map_err(|e| refused(e.to_string()))?;
         let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
         let key = |(at, line): (usize, &str)| {
             let key = STANDARD.decode(line).ok().and_then(|bytes| bytes.try_into().ok());
-            key.ok_or_else(|| refused(format!("line {} is no key of {KEY_BYTES} bytes", at + 1)))
+            key.ok_or_else(|| refused(format!("line {} is not a base64-encoded key of {KEY_BYTES} bytes", at + 1)))
         };
         let keys = lines.map(key).collect::<Result<Vec<_>, _>>()?;
         match keys.len() {
             1..=KEYS_MAX => Ok(Self(keys)),
-            count => Err(refused(format!("it has {count} keys instead of 1 to {KEYS_MAX}"))),
+            count => Err(refused(format!("found {count} keys, expected 1 to {KEYS_MAX}"))),
         }
     }
 }
@@ -72,7 +75,7 @@ impl Kept {
         match fs::read(&path) {
             Ok(bytes) => {
                 let sealed = unframed(&bytes).map(Self);
-                sealed.map(Some).ok_or_else(|| Error::Corrupt(format!("{} is not as it was written", path.display())))
+                sealed.map(Some).ok_or_else(|| Error::Corrupt(format!("{} is damaged", path.display())))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(Error::Io(format!("{}: {error}", path.display()))),
@@ -81,12 +84,13 @@ impl Kept {
 
     /// The key, the file that opens it, and which of its keys does.
     fn open(&self, dir: &Path, key_file: Option<&Path>) -> Result<(StoreKey, KeyFile, usize), Error> {
-        let key_file = key_file.ok_or_else(|| refused(dir, "it is encrypted; name its --key-file"))?;
+        let key_file = key_file.ok_or_else(|| refused(dir, "it is encrypted; pass --key-file"))?;
         let keys = KeyFile::read(key_file)?;
         match keys.0.iter().enumerate().find_map(|(at, key)| Some((at, opened(key, &self.0)?))) {
             Some((at, key)) => Ok((key, keys, at)),
             None => {
-                let why = format!("no key of {} opens it; add the one that it was encrypted with", key_file.display());
+                let why =
+                    format!("no key in {} decrypts it; add the key that it was encrypted with", key_file.display());
                 Err(refused(dir, &why))
             }
         }
@@ -112,8 +116,9 @@ impl StoreKey {
         match (Kept::in_dir(dir)?, key_file) {
             (None, Some(_)) if !is_new => Err(refused(
                 dir,
-                "there is no store-key in it: it was begun without --key-file, or that file is lost and nothing can be read; \
-                 a replica is encrypted from its first start on, so let a new one join in its place",
+                "it has no store-key file: either it was created without --key-file, or the file is lost and the data \
+                 is unreadable; encryption can only be enabled on a new directory, so replace this replica with a new \
+                 one",
             )),
             (None, Some(key_file)) => {
                 let drawn = Self::drawn();
@@ -126,7 +131,7 @@ impl StoreKey {
                 };
                 if at > 0 {
                     key.keep(dir, &keys)?;
-                    tracing::info!(dir = %dir.display(), "the store's key is encrypted by the first key of the key file from now on");
+                    tracing::info!(dir = %dir.display(), "store key re-encrypted with the first key in the key file");
                 }
                 Ok(Some(key))
             }
@@ -205,14 +210,14 @@ mod tests {
         let key = open(&first).unwrap();
         assert_eq!(open(&first).unwrap(), key);
         assert!(StoreKey::to_use(dir.path(), true, None).unwrap_err().to_string().contains("--key-file"));
-        assert!(refusal(&second).contains("no key of"));
+        assert!(refusal(&second).contains("no key in"));
         let former = fs::read(dir.path().join(FILE)).unwrap();
         fs::write(file.path(), format!("{second}{first}")).unwrap();
         assert_eq!(StoreKey::to_read(dir.path(), Some(file.path())).unwrap().unwrap().0, key);
         assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), former, "a look changes nothing");
         assert_eq!(open(&format!("{second}\n{first}")).unwrap(), key);
         assert_eq!(open(&second).unwrap(), key, "the first line encrypts it now");
-        assert!(refusal(&first).contains("no key of"));
+        assert!(refusal(&first).contains("no key in"));
         for text in ["", "hush\n", &format!("{second}AAAA\n")] {
             let told = refusal(text);
             assert!(told.contains("openssl rand -base64 32") && !told.contains("hush"), "{told}");
@@ -230,7 +235,7 @@ mod tests {
         }
         fs::remove_file(&path).unwrap();
         is_new.set(false);
-        assert!(refusal(&second).contains("let a new one join"));
+        assert!(refusal(&second).contains("replace this replica with a new one"));
         // Of those that are looked at some may be encrypted, and some not.
         assert!(StoreKey::to_read(dir.path(), Some(file.path())).unwrap().is_none());
     }

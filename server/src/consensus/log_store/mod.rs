@@ -126,7 +126,11 @@ impl LogStore {
             Some(mark) => check(&shared, chain_at_mark, mark)?,
             // From the first moment on there is a mark, so that a missing one means something.
             None if shared.is_new() => store.set_high_water(&entry::encode_high_water(&HighWater::default()))?,
-            None => return Err(Error::Corrupt("the high-water mark is missing beside a log that was used".into())),
+            None => {
+                return Err(Error::Corrupt(
+                    "the high-water mark is missing although the log has been written to".into(),
+                ));
+            }
         }
         Ok(Self { store, shared: Arc::new(Mutex::new(shared)) })
     }
@@ -221,7 +225,7 @@ fn read(store: &Store, marked: Option<u64>) -> Result<(Shared, Option<u64>), Err
     let mut chain_at_mark = None;
     // In pieces, as the log may be long; what stands before its beginning or after its end shows at once.
     if !store.scan(Tree::Log, &keys::log_entry(0), &keys::log_entry(shared.start()))?.is_empty() {
-        return Err(Error::Corrupt("the log has entries before its beginning".into()));
+        return Err(Error::Corrupt("the log has entries before its start index".into()));
     }
     let mut piece_start = shared.start();
     loop {
@@ -235,7 +239,7 @@ fn read(store: &Store, marked: Option<u64>) -> Result<(Shared, Option<u64>), Err
         piece_start = piece_end;
     }
     if !store.scan(Tree::Log, &keys::log_entry(shared.end()), &keys::log_end())?.is_empty() {
-        return Err(Error::Corrupt(format!("log entry {} is missing and later ones are there", shared.end())));
+        return Err(Error::Corrupt(format!("log entry {} is missing but later entries exist", shared.end())));
     }
     Ok((shared, chain_at_mark))
 }
@@ -270,7 +274,7 @@ fn check(shared: &Shared, chain_at_mark: Option<u64>, mark: HighWater) -> Result
     if let Some((last, chain)) = mark.last {
         if last.index >= shared.end() {
             return Err(Error::Corrupt(format!(
-                "the log ends before entry {}, and was synced up to entry {}",
+                "the log ends before entry {}, but was synced up to entry {}",
                 shared.end(),
                 last.index,
             )));

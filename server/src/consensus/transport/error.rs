@@ -14,21 +14,21 @@ pub enum InboundError {
     Misdirected(String),
     /// It comes from nobody whom this replica knows as a member.
     #[error(
-        "replica {0} is no member of the group as far as is known here; if it was taken in while this replica was away, the \
-         others say so when they are reached"
+        "replica {0} is not a known cluster member; if it was added while this replica was offline, it is accepted \
+         once other members confirm it"
     )]
     Stranger(ReplicaId),
     /// Its sender does not say that it is who it says.
-    #[error("replica {0} cannot be asked whether a message is its own: {1}")]
+    #[error("cannot verify that replica {0} sent the message: {1}")]
     Unconfirmed(ReplicaId, String),
     /// It says what cannot be.
-    #[error("a message that cannot be true: {0}")]
+    #[error("invalid peer message: {0}")]
     Untrue(#[from] Untrue),
     /// The sender or this replica has another data directory than it once had.
     #[error(transparent)]
     Wiped(Stop),
     /// This replica came back, and does not take part in that yet.
-    #[error("the replica came back a moment ago: {0}")]
+    #[error("the replica is still rejoining: {0}")]
     Returning(String),
     /// It cannot be read.
     #[error(transparent)]

@@ -43,7 +43,7 @@ impl TryFrom<wire::FoundRequest> for Founding {
 
     fn try_from(wire: wire::FoundRequest) -> Result<Self, Invalid> {
         let cluster_id = ClusterId::from_u64(wire.cluster_id);
-        let cluster_id = cluster_id.ok_or_else(|| Invalid::new("a group without an id", "draw one"))?;
+        let cluster_id = cluster_id.ok_or_else(|| Invalid::new("the cluster id is missing", "generate a random id"))?;
         let founders = wire.founders.into_iter().map(|founder| (founder.replica.into(), founder.addr)).collect();
         Ok(Self { cluster_id, by: wire.from.into(), founders, is_founded: wire.is_founded })
     }

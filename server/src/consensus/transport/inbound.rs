@@ -106,8 +106,8 @@ impl Inbound {
             return Ok(());
         }
         Err(InboundError::Misdirected(format!(
-            "a message of cluster {cluster_id:016x} reached replica {} of cluster {}, which was founded anew or has always been another one; \
-             one of the two is at a wrong address",
+            "a message for cluster {cluster_id:016x} reached replica {} of cluster {}; check the peer addresses and \
+             whether the cluster was bootstrapped again",
             self.known.me, self.known.cluster_id,
         )))
     }
@@ -117,7 +117,7 @@ impl Inbound {
         match self.known.me {
             me if me == to => Ok(()),
             me => Err(InboundError::Misdirected(format!(
-                "a message for replica {to} reached replica {me}; one of the two is at a wrong address"
+                "a message for replica {to} reached replica {me}; check the peer addresses"
             ))),
         }
     }
@@ -200,7 +200,7 @@ impl Inbound {
         let Known { roster, me, peer_client, .. } = &self.known;
         if roster.votes(from) != Some(true) && !self.follows(from) {
             roster.meet_stranger();
-            return Err(Untrue(format!("replica {from} leads, and has no vote as far as is known here")).into());
+            return Err(Untrue(format!("replica {from} claims leadership but is not a known voter")).into());
         }
         let addr = roster.addr(from).ok_or(InboundError::Stranger(from))?;
         let votes_here = roster.votes(*me) == Some(true);
@@ -216,7 +216,10 @@ impl Inbound {
             true => Ok(()),
             false => {
                 let term = vote.leader_id.term;
-                Err(Untrue(format!("replica {from} leads in term {term}, and nobody else says so")).into())
+                Err(Untrue(format!(
+                    "replica {from} claims leadership in term {term}, but no other replica confirms it"
+                ))
+                .into())
             }
         }
     }
@@ -268,7 +271,7 @@ impl Inbound {
                     // It tries again at once.
                     tokio::time::sleep(CONTRADICTED_PAUSE).await;
                 }
-                return Err(Untrue(format!("log entry {wrong}, and another one is committed here")).into());
+                return Err(Untrue(format!("log entry {wrong} conflicts with a committed entry")).into());
             }
         }
         self.check_leader(from, &request.vote).await?;
@@ -316,7 +319,7 @@ impl Inbound {
         legal::transfer(&request, from, self.known_term())?;
         // Whoever is asked to lead stands whatever its clock says.
         if *request.to_node_id() == self.known.me && !self.known.standing.may_stand(self.has()) {
-            return Err(InboundError::Returning("it cannot lead before it has all that it had".into()));
+            return Err(InboundError::Returning("it cannot become leader until it has caught up".into()));
         }
         if self.known.stored_vote.vote().as_ref() == Some(request.from_leader()) {
             self.known.transfers.transferred(*request.to_node_id());
@@ -333,10 +336,10 @@ impl Inbound {
     ) -> Result<RaftMessage, InboundError> {
         let mut pieces = std::pin::pin!(pieces);
         let head = next(&mut pieces).await?.and_then(|piece| piece.message.zip(piece.part));
-        let (head, part) = head.ok_or_else(|| InboundError::Snapshot("it does not begin with what it is".into()))?;
+        let (head, part) = head.ok_or_else(|| InboundError::Snapshot("the first chunk has no header".into()))?;
         let (from, (vote, meta)) = self.open::<(Vote, SnapshotMeta)>(&head).await?;
         legal::snapshot(&vote, &meta, from, self.known_term(), self.last_committed())?;
-        let promised = |vote| InboundError::Returning(format!("it gave the vote {vote}"));
+        let promised = |vote| InboundError::Returning(format!("it previously cast the vote {vote}"));
         self.known.standing.follows(vote.leader_id.term, self.has())?.map_err(promised)?;
         self.check_state_of(&vote)?;
         self.check_leader(from, &vote).await?;
@@ -356,7 +359,7 @@ impl Inbound {
     /// Refuses the state of a leader that has other entries where some are committed here: only this replica may have them.
     fn check_state_of(&self, vote: &Vote) -> Result<(), InboundError> {
         match self.known.peers.is_contradicted_in(vote.leader_id.term) {
-            true => Err(Untrue("a state of a group that went on without what is committed here".into()).into()),
+            true => Err(Untrue("the snapshot lacks entries that this replica committed".into()).into()),
             false => Ok(()),
         }
     }
@@ -381,7 +384,7 @@ impl Inbound {
     ) -> Result<ScratchFile, InboundError> {
         let failed = |error: io::Error| InboundError::Snapshot(error.to_string());
         if part.bytes > SNAPSHOT_BYTES_MAX {
-            return Err(InboundError::Snapshot(format!("it is over {SNAPSHOT_BYTES_MAX} bytes")));
+            return Err(InboundError::Snapshot(format!("size exceeds {SNAPSHOT_BYTES_MAX} bytes")));
         }
         let file = match self.partial.resume(source, part.from).map_err(failed)? {
             Some(file) => file,
@@ -393,22 +396,25 @@ impl Inbound {
                 file
             }
             None => {
-                return Err(InboundError::Snapshot(format!("it begins at byte {}, and nothing is here", part.from)));
+                return Err(InboundError::Snapshot(format!(
+                    "cannot resume at byte {}: no partial transfer exists",
+                    part.from
+                )));
             }
         };
         self.partial.forget_later();
         let (file, mut bytes) = (Arc::new(file), part.from);
         while let Some(piece) = next(pieces).await? {
             if piece.message.is_some() {
-                return Err(InboundError::Snapshot("it says twice what it is".into()));
+                return Err(InboundError::Snapshot("duplicate header".into()));
             }
             if crc32fast::hash(&piece.data) != piece.crc32 {
-                return Err(InboundError::Snapshot(format!("the piece at byte {bytes} is damaged")));
+                return Err(InboundError::Snapshot(format!("the chunk at byte {bytes} is damaged")));
             }
             let (at, to) = (bytes, Arc::clone(&file));
             bytes += piece.data.len() as u64;
             if bytes > part.bytes {
-                return Err(InboundError::Snapshot(format!("it is over {} bytes, which it was to have", part.bytes)));
+                return Err(InboundError::Snapshot(format!("size exceeds the declared {} bytes", part.bytes)));
             }
             // By its place: one that is still being written when the transfer breaks off does no harm to the next.
             let written = tokio::task::spawn_blocking(move || to.write_all_at(&piece.data, at)).await;
@@ -417,13 +423,13 @@ impl Inbound {
         }
         match bytes == part.bytes {
             true => file.try_clone().map_err(failed),
-            false => Err(InboundError::Snapshot(format!("it ended at byte {bytes} of {}", part.bytes))),
+            false => Err(InboundError::Snapshot(format!("the transfer ended at byte {bytes} of {}", part.bytes))),
         }
     }
 }
 
 fn busy() -> InboundError {
-    InboundError::Snapshot("another one is on its way".into())
+    InboundError::Snapshot("another transfer is in progress".into())
 }
 
 /// The next piece of a raft snapshot, if it comes in time.
@@ -432,6 +438,6 @@ async fn next<E: std::fmt::Display>(
 ) -> Result<Option<SnapshotPiece>, InboundError> {
     match tokio::time::timeout(PIECE_TIMEOUT, pieces.next()).await {
         Ok(piece) => piece.transpose().map_err(|e| codec::CodecError::Malformed(e.to_string()).into()),
-        Err(_) => Err(InboundError::Snapshot(format!("no piece came for {} s", PIECE_TIMEOUT.as_secs()))),
+        Err(_) => Err(InboundError::Snapshot(format!("no chunk received for {} s", PIECE_TIMEOUT.as_secs()))),
     }
 }

@@ -76,7 +76,7 @@ pub async fn is_elected(
                 Some(Ok(promised)) if promised == claimed => has += 1,
                 Some(Ok(_)) => may_have -= 1,
                 // Who does not answer may have voted for it.
-                Some(Err(error)) => tracing::debug!(%error, "no word of an election"),
+                Some(Err(error)) => tracing::debug!(%error, "cannot confirm the election with a peer"),
                 None => break,
             }
         }

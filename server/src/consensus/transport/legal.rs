@@ -36,7 +36,7 @@ pub fn vote(vote: &Vote, known: Option<u64>) -> Checked {
     let term = vote.leader_id.term;
     let most = known.map_or(TERM_MAX, |known| known.saturating_add(TERM_STEP_MAX)).min(TERM_MAX - 1);
     if term > most {
-        return untrue(format!("term {term}, and {most} is the last one that can be"));
+        return untrue(format!("term {term} exceeds the highest possible term {most}"));
     }
     Ok(())
 }
@@ -44,7 +44,7 @@ pub fn vote(vote: &Vote, known: Option<u64>) -> Checked {
 /// Whether a leader says so of itself.
 fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
     if !of.committed || of.leader_id.voted_for != from {
-        return untrue(format!("replica {from} sends what only a leader does, with the vote {of}"));
+        return untrue(format!("replica {from} sent a leader-only message with the vote {of}"));
     }
     vote(of, known)
 }
@@ -53,7 +53,7 @@ fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
 fn log_id(id: Option<&LogId>, term: u64) -> Checked {
     match id {
         Some(id) if id.index >= INDEX_MAX || id.leader_id.term > term => {
-            untrue(format!("log entry {} of term {} in term {term}", id.index, id.leader_id.term))
+            untrue(format!("log entry {} of term {} is impossible in term {term}", id.index, id.leader_id.term))
         }
         _ => Ok(()),
     }
@@ -97,14 +97,14 @@ fn membership(of: &Membership) -> Checked {
     if !(1..=2).contains(&configs.len())
         || configs.iter().any(|voters| voters.is_empty() || !voters.iter().all(has_node))
     {
-        return untrue(format!("a group without voters, or with some that have no address: {of}"));
+        return untrue(format!("the membership has no voters, or a voter without an address: {of}"));
     }
     if of.nodes().count() > MEMBERS_MAX {
-        return untrue(format!("a group of {} replicas; the limit is {MEMBERS_MAX}", of.nodes().count()));
+        return untrue(format!("the membership has {} replicas; the limit is {MEMBERS_MAX}", of.nodes().count()));
     }
     match of.nodes().find(|(_, node)| node.addr.len() > ADDRESS_BYTES_MAX) {
         Some((id, node)) => untrue(format!(
-            "replica {id} with an address of {} bytes; the limit is {ADDRESS_BYTES_MAX}",
+            "replica {id} has an address of {} bytes; the limit is {ADDRESS_BYTES_MAX}",
             node.addr.len()
         )),
         None => Ok(()),
@@ -115,7 +115,7 @@ fn membership(of: &Membership) -> Checked {
 pub fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     let of = &request.vote;
     if of.committed || of.leader_id.voted_for != from {
-        return untrue(format!("replica {from} asks for the vote {of}, which is not for itself"));
+        return untrue(format!("replica {from} requested the vote {of}, which is not for itself"));
     }
     vote(of, known)?;
     log_id(request.last_log_id.as_ref(), of.leader_id.term)
@@ -136,14 +136,12 @@ pub fn snapshot(
     committed: Option<LogId>,
 ) -> Checked {
     leads(of, from, known)?;
-    let Some(last) = meta.last_log_id else { return untrue("a raft snapshot of no log entry".into()) };
+    let Some(last) = meta.last_log_id else { return untrue("the raft snapshot has no last log entry".into()) };
     log_id(Some(&last), of.leader_id.term)?;
     log_id(meta.last_membership.log_id().as_ref(), last.leader_id.term)?;
     membership(meta.last_membership.membership())?;
     if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
-        return untrue(format!(
-            "a raft snapshot up to {last}, which contradicts what is committed here: {committed:?}"
-        ));
+        return untrue(format!("a raft snapshot up to {last} contradicts the committed entry {committed:?}"));
     }
     Ok(())
 }
@@ -178,15 +176,15 @@ mod tests {
     fn a_term_is_near_the_known_one_and_names_its_sender() {
         let check = |request: &AppendEntriesRequest<TypeConfig>, from: u64| append(request, from.into(), Some(7));
         assert_eq!(check(&request(8, None, &[]), LEADER), Ok(()));
-        assert!(why(check(&request(8, None, &[]), 3)).contains("replica 3 sends what only a leader does"));
+        assert!(why(check(&request(8, None, &[]), 3)).contains("replica 3 sent a leader-only message"));
         for term in [u64::MAX, TERM_MAX, 8 + TERM_STEP_MAX] {
-            assert!(why(check(&request(term, None, &[]), LEADER)).contains(&format!("term {term}, and ")));
+            assert!(why(check(&request(term, None, &[]), LEADER)).contains(&format!("term {term} exceeds ")));
         }
         let newcomer = append(&request(8 + TERM_STEP_MAX, None, &[]), LEADER.into(), None);
         assert_eq!(newcomer, Ok(()), "who knows no term takes any that can be");
         let mut candidate = request(8, None, &[]);
         candidate.vote.committed = false;
-        assert!(why(check(&candidate, LEADER)).contains("only a leader does"));
+        assert!(why(check(&candidate, LEADER)).contains("leader-only message"));
     }
 
     #[test]
@@ -220,7 +218,7 @@ mod tests {
         let of = |addr: &str| Membership::new(vec![BTreeSet::from([ReplicaId::from(1)])], nodes(addr)).expect("legal");
         assert_eq!(with(EntryPayload::Membership(of("a:1"))), Ok(()));
         assert!(why(with(EntryPayload::Membership(of(&"a".repeat(300))))).contains("an address of 300 bytes"));
-        assert!(why(with(EntryPayload::Membership(Membership::default()))).contains("without voters"));
+        assert!(why(with(EntryPayload::Membership(Membership::default()))).contains("has no voters"));
     }
 
     #[test]
@@ -237,7 +235,7 @@ mod tests {
         assert_eq!(check(Some(id(4, 9)), Some(id(3, 8))), Ok(()));
         assert_eq!(check(Some(id(3, 7)), Some(id(3, 8))), Ok(()), "an old one is passed over");
         assert!(why(check(Some(id(4, 8)), Some(id(3, 8)))).contains("contradicts"));
-        assert!(why(check(Some(id(6, 9)), None)).contains("of term 6 in term 5"));
-        assert!(why(check(None, None)).contains("no log entry"));
+        assert!(why(check(Some(id(6, 9)), None)).contains("of term 6 is impossible in term 5"));
+        assert!(why(check(None, None)).contains("no last log entry"));
     }
 }

@@ -165,7 +165,7 @@ impl Peer {
     fn untrue(&self, what: String) -> RpcError {
         static LOG: Seldom = Seldom::new();
         if let Some(left_out) = LOG.now() {
-            tracing::warn!(replica = u64::from(self.target), what, left_out, "an answer cannot be true");
+            tracing::warn!(replica = u64::from(self.target), what, left_out, "invalid peer response");
         }
         NetworkError::from_string(format!("replica {}: {what}", self.target)).into()
     }
@@ -211,7 +211,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let checked = match &answer {
             AppendEntriesResponse::HigherVote(vote) => self.check_vote(&request.vote, vote),
             AppendEntriesResponse::PartialSuccess(matched) if *matched < request.prev_log_id || *matched > last => {
-                Err(self.untrue(format!("it has {matched:?}, and was sent up to {last:?}")))
+                Err(self.untrue(format!("acknowledged {matched:?}, but was only sent entries up to {last:?}")))
             }
             AppendEntriesResponse::PartialSuccess(_)
             | AppendEntriesResponse::Success

@@ -61,14 +61,14 @@ impl Peers {
         for (key, value) in store.scan(Tree::Meta, keys::PEER_PREFIX, &keys::prefix_end(keys::PEER_PREFIX))? {
             let store_id = value.try_into().map(u64::from_le_bytes).ok().and_then(StoreId::from_u64);
             let (Some(replica), Some(store_id)) = (keys::parse_peer(&key), store_id) else {
-                return Err(Error::Corrupt(format!("record {} does not decode", key.escape_ascii())));
+                return Err(Error::Corrupt(format!("cannot decode record {}", key.escape_ascii())));
             };
             known.insert(replica, store_id);
         }
         let mut had = BTreeMap::new();
         for (key, value) in store.scan(Tree::Meta, keys::HAD_PREFIX, &keys::prefix_end(keys::HAD_PREFIX))? {
             let (Some(replica), Some(value)) = (keys::parse_had(&key), Had::from_bytes(&value)) else {
-                return Err(Error::Corrupt(format!("record {} does not decode", key.escape_ascii())));
+                return Err(Error::Corrupt(format!("cannot decode record {}", key.escape_ascii())));
             };
             had.insert(replica, value);
         }
@@ -77,7 +77,9 @@ impl Peers {
             Some(index) => match index.try_into() {
                 Ok(index) => Some(u64::from_le_bytes(index)),
                 Err(_) => {
-                    return Err(Error::Corrupt("from where on the group went on without it does not decode".into()));
+                    return Err(Error::Corrupt(
+                        "cannot decode the log index at which this replica was left behind".into(),
+                    ));
                 }
             },
         };
@@ -121,7 +123,7 @@ impl Peers {
                 if self.refused().insert((replica, store_id)) {
                     tracing::warn!(
                         replica = u64::from(replica),
-                        "a wiped replica is refused: it has another data directory than before"
+                        "rejected a wiped replica: its data directory has changed"
                     );
                 }
                 return Err(InboundError::Wiped(wiped(replica)));
@@ -154,7 +156,8 @@ impl Peers {
             return;
         }
         tracing::error!(
-            "the group has gone on without what this replica has: it takes no further part, and its directory stays as it is"
+            "the cluster continued without entries that this replica committed: the replica is excluded and its data \
+             directory is preserved"
         );
         self.keep_contradicted().await;
     }
@@ -164,7 +167,7 @@ impl Peers {
         let from = self.differs_from.load(Ordering::Acquire);
         batch.put(keys::CONTRADICTED.to_vec(), from.to_le_bytes().to_vec());
         if let Err(error) = self.store.write_as(Tree::Meta, batch, Durability::Synced).await {
-            tracing::error!(%error, "this is forgotten at the next start");
+            tracing::error!(%error, "cannot persist the left-behind state; it will be lost on restart");
         }
     }
 
@@ -200,7 +203,7 @@ impl Peers {
         if !batch.is_empty()
             && let Err(error) = self.store.write(Tree::Meta, batch).await
         {
-            tracing::debug!(%error, "what the others have is not kept");
+            tracing::debug!(%error, "cannot persist peer log positions");
         }
     }
 
@@ -246,7 +249,7 @@ impl Peers {
         let word = (why, Instant::now());
         let is_new = self.words.borrow().get(&by).is_none_or(|(before, _)| !before.reason.is_like(&word.0.reason));
         if is_new {
-            tracing::warn!(by = u64::from(by), why = %word.0, "a replica says that this one must not go on");
+            tracing::warn!(by = u64::from(by), why = %word.0, "a peer reports that this replica must stop");
         }
         self.words.send_modify(|words| {
             words.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);

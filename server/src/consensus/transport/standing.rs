@@ -114,7 +114,7 @@ impl Standing {
     /// Whether a replica that has `own` takes what a leader of that term says; else the vote that it gave to another one.
     pub fn follows(&self, term: u64, own: Had) -> Result<Result<(), Vote>, InboundError> {
         if self.part() == Part::None {
-            return Err(InboundError::Returning("it asks the others what it had".into()));
+            return Err(InboundError::Returning("it is requesting its last known log position from its peers".into()));
         }
         Ok(match self.lacks(own) {
             Some(had) if own.term < had.term && term < had.term => Err(Vote::new(had.term, self.me)),
@@ -126,7 +126,7 @@ impl Standing {
     pub fn votes(&self, request: &VoteRequest<TypeConfig>, own: Had) -> Result<Result<(), Vote>, InboundError> {
         if self.part() < Part::Votes {
             return Err(InboundError::Returning(
-                "it has no vote before it knows what the others remember of it".into(),
+                "it cannot vote until its peers report its last known log position".into(),
             ));
         }
         let Some(had) = self.lacks(own) else { return Ok(Ok(())) };

@@ -71,7 +71,7 @@ pub fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 pub fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     let (query, until_us) = of_any_age(bytes, asker)?;
     match until_us != 0 && until_us < clock::now_us() {
-        true => Err(Status::not_found("the ticket is too old; ask again")),
+        true => Err(Status::not_found("the ticket has expired; run the query again")),
         false => Ok(query),
     }
 }
@@ -81,10 +81,10 @@ pub fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 /// # Errors
 /// When it is another one's, or no such thing.
 pub fn of_any_age(bytes: &[u8], asker: &Asker) -> Result<(Query, i64), Status> {
-    let strange = || Status::invalid_argument("this is neither a ticket nor a prepared statement of this cluster");
+    let strange = || Status::invalid_argument("not a valid ticket or prepared statement handle for this cluster");
     let Carried { request, of, until_us, .. } = Carried::decode(bytes).map_err(|_| strange())?;
     if of != asker.who.to_string() {
-        return Err(Status::permission_denied("the statement was prepared by somebody else; prepare it again"));
+        return Err(Status::permission_denied("the statement was prepared by another user; prepare it again"));
     }
     let mut query = Query::try_from(request.ok_or_else(strange)?).map_err(status::from_invalid)?;
     query.user = asker.who.user().map_or_else(String::new, ToString::to_string);

@@ -49,13 +49,13 @@ use crate::sql::{self, Bound};
 
 /// What a client may have done besides asking, each with what it is.
 const ACTIONS: [(&str, &str); 7] = [
-    ("CreatePreparedStatement", "prepares a statement"),
-    ("ClosePreparedStatement", "forgets one"),
-    ("CancelFlightInfo", "ends a statement whose rows are being read"),
-    ("CancelQuery", "the same, as older clients ask for it"),
-    ("SetSessionOptions", "sets consistency, min_revision, schema or timeout for a session"),
-    ("GetSessionOptions", "says what a session has set"),
-    ("CloseSession", "forgets it"),
+    ("CreatePreparedStatement", "Create a prepared statement"),
+    ("ClosePreparedStatement", "Close a prepared statement"),
+    ("CancelFlightInfo", "Cancel a statement whose result is being read"),
+    ("CancelQuery", "Cancel a statement (for older clients)"),
+    ("SetSessionOptions", "Set the session options consistency, min_revision, schema or timeout"),
+    ("GetSessionOptions", "Return the session options"),
+    ("CloseSession", "Close the session"),
 ];
 
 /// Flight, as a service of a gRPC server.
@@ -81,11 +81,10 @@ fn once<T: Send + 'static>(answer: T) -> Response<Answers<T>> {
 
 /// The command in some bytes.
 fn command(bytes: &[u8]) -> Result<Command, Status> {
-    let wrong =
-        |why: &dyn std::fmt::Display| Status::invalid_argument(format!("this is no command of Flight SQL: {why}"));
+    let wrong = |why: &dyn std::fmt::Display| Status::invalid_argument(format!("invalid Flight SQL command: {why}"));
     let any = Any::decode(bytes).map_err(|e| wrong(&e))?;
     if any.type_url.is_empty() {
-        return Err(wrong(&"it does not say which"));
+        return Err(wrong(&"the type URL is empty"));
     }
     Command::try_from(any).map_err(|e| wrong(&e))
 }
@@ -98,7 +97,7 @@ fn with_values(query: &Query, bound: Vec<Bound>) -> Result<Query, Status> {
 
 fn not_served(command: &Command) -> Status {
     let name = command.type_url().rsplit(['.', '/']).next().unwrap_or_default();
-    Status::unimplemented(format!("there is no {name:?} here"))
+    Status::unimplemented(format!("command {name:?} is not supported"))
 }
 
 fn schema_bytes(schema: &Schema) -> Result<Bytes, Status> {
@@ -108,7 +107,7 @@ fn schema_bytes(schema: &Schema) -> Result<Bytes, Status> {
 
 /// The body of an action, which Flight SQL packs once more.
 fn packed<T: ProstMessageExt>(body: &[u8]) -> Result<T, Status> {
-    let wrong = || Status::invalid_argument(format!("the action wants a {}", T::type_url()));
+    let wrong = || Status::invalid_argument(format!("the action body must be a {}", T::type_url()));
     Any::decode(body).ok().and_then(|any| any.unpack().ok().flatten()).ok_or_else(wrong)
 }
 
@@ -227,10 +226,15 @@ impl FlightService for FlightApi {
                 self.log_ins.log_in(&user, password, &address).await.map_err(from_log_in)?.0
             }
             Claim::Token(token) => token,
-            Claim::Nothing => return Err(Status::unauthenticated("name user and password (Authorization: Basic)")),
+            Claim::Nothing => {
+                return Err(Status::unauthenticated(
+                    "authentication required: send a user and password (Authorization: Basic)",
+                ));
+            }
         };
         let mut response = once(HandshakeResponse { protocol_version: 0, payload: token.clone().into() });
-        let header = format!("Bearer {token}").parse().map_err(|_| Status::invalid_argument("the user is no ASCII"))?;
+        let header =
+            format!("Bearer {token}").parse().map_err(|_| Status::invalid_argument("the user name must be ASCII"))?;
         response.metadata_mut().insert("authorization", header);
         Ok(response)
     }
@@ -286,7 +290,7 @@ impl FlightService for FlightApi {
     async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
         let (asker, options) = (asker(&request)?, Options::of(request.metadata())?);
         let mut messages = request.into_inner();
-        let first = messages.message().await?.ok_or_else(|| Status::invalid_argument("no message came"))?;
+        let first = messages.message().await?.ok_or_else(|| Status::invalid_argument("the request stream is empty"))?;
         let descriptor = first.flight_descriptor.clone().unwrap_or_default();
         let app_metadata = match command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
@@ -308,7 +312,7 @@ impl FlightService for FlightApi {
                         0 => error,
                         _ => Status::new(
                             error.code(),
-                            format!("row {} of {all}, and those before it are done: {}", at + 1, error.message()),
+                            format!("row {} of {all} failed (earlier rows were applied): {}", at + 1, error.message()),
                         ),
                     };
                     record_count += ran.map_err(how_far)?;
@@ -319,14 +323,14 @@ impl FlightService for FlightApi {
                 let query = carried::unbound(&bind.prepared_statement_handle, &asker)?;
                 let mut rows = results::bound(first, messages).await?.unwrap_or_else(|| vec![Vec::new()]);
                 let (Some(bound), true) = (rows.pop(), rows.is_empty()) else {
-                    return Err(Status::invalid_argument("a statement that answers rows takes one row of values"));
+                    return Err(Status::invalid_argument("a query accepts only one row of parameters"));
                 };
                 let bound = with_values(&query, bound)?;
                 let prepared_statement_handle = Some(carried::bound(&bound, &asker, query.sql));
                 DoPutPreparedStatementResult { prepared_statement_handle }.encode_to_vec()
             }
             Command::CommandStatementIngest(_) => {
-                let why = "tables come from nodes: push this one (`unum push`, or the SDK)";
+                let why = "bulk ingestion is not supported; push the table with `unum push` or the SDK";
                 return Err(Status::unimplemented(why));
             }
             other => return Err(not_served(&other)),
@@ -376,7 +380,7 @@ impl FlightService for FlightApi {
             other => {
                 let known: Vec<_> = ACTIONS.iter().map(|(name, _)| *name).collect();
                 return Err(Status::unimplemented(format!(
-                    "there is no action {other:?}; there are {}",
+                    "unknown action {other:?}; supported actions: {}",
                     known.join(", ")
                 )));
             }
@@ -394,14 +398,14 @@ impl FlightService for FlightApi {
     }
 
     async fn list_flights(&self, _: Request<Criteria>) -> Result<Response<Self::ListFlightsStream>, Status> {
-        Err(Status::unimplemented("ask for tables: CommandGetTables"))
+        Err(Status::unimplemented("ListFlights is not supported; use CommandGetTables"))
     }
 
     async fn poll_flight_info(&self, _: Request<FlightDescriptor>) -> Result<Response<PollInfo>, Status> {
-        Err(Status::unimplemented("no answer takes so long: GetFlightInfo"))
+        Err(Status::unimplemented("PollFlightInfo is not supported; use GetFlightInfo"))
     }
 
     async fn do_exchange(&self, _: Request<Streaming<FlightData>>) -> Result<Response<Self::DoExchangeStream>, Status> {
-        Err(Status::unimplemented("there is nothing to exchange"))
+        Err(Status::unimplemented("DoExchange is not supported"))
     }
 }

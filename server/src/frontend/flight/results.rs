@@ -31,7 +31,7 @@ const BOUND_ROWS_MAX: usize = 1_000;
 const BOUND_VALUES_MAX: usize = 100_000;
 
 fn internal(error: &ArrowError) -> Status {
-    Status::internal(format!("internal error: the rows cannot be written: {error}"))
+    Status::internal(format!("internal error: cannot encode the rows: {error}"))
 }
 
 /// Writes a result.
@@ -86,8 +86,8 @@ pub fn without_session(footer: &ResultFooter) -> Result<(), Status> {
     match footer.session {
         None => Ok(()),
         Some(_) => Err(Status::invalid_argument(
-            "a request has no session: what is SET would be over with it; use the options consistency, min_revision, schema and timeout, \
-             as headers (unum-schema) or of a session",
+            "SET does not persist between Flight SQL requests; pass consistency, min_revision, schema and timeout as \
+             headers (such as unum-schema) or session options",
         )),
     }
 }
@@ -125,7 +125,7 @@ pub async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>
 /// # Errors
 /// When they are no Arrow, or too many.
 pub async fn bound(first: FlightData, more: Streaming<FlightData>) -> Result<Option<Vec<Vec<Bound>>>, Status> {
-    let wrong = |error: FlightError| Status::invalid_argument(format!("the values cannot be read: {error}"));
+    let wrong = |error: FlightError| Status::invalid_argument(format!("cannot read the parameters: {error}"));
     let all = stream::once(std::future::ready(Ok(first))).chain(more);
     let all = all.and_then(async |message| plain(&message).map(|()| message)).map_err(FlightError::from);
     let read = async move {
@@ -135,23 +135,24 @@ pub async fn bound(first: FlightData, more: Streaming<FlightData>) -> Result<Opt
             let all = rows.len() + batch.num_rows();
             if all > BOUND_ROWS_MAX || all * batch.num_columns() > BOUND_VALUES_MAX {
                 return Err(Status::invalid_argument(format!(
-                    "a statement is run for {BOUND_ROWS_MAX} rows and {BOUND_VALUES_MAX} values at most; send fewer at a time"
+                    "a statement accepts at most {BOUND_ROWS_MAX} parameter rows and {BOUND_VALUES_MAX} values; send \
+                     fewer at a time"
                 )));
             }
             if let Some(field) = batch.schema().fields().iter().find(|field| !is_plain(field.data_type())) {
-                return Err(Status::invalid_argument(format!("{} is no type of a parameter", field.data_type())));
+                return Err(Status::invalid_argument(format!("unsupported parameter type {}", field.data_type())));
             }
             let more = values(&plain_texts(batch)?).map_err(|error| Status::invalid_argument(error.to_string()))?;
             bytes += more.iter().flatten().map(Bound::bytes).sum::<usize>();
             rows.extend(more);
             if bytes > MESSAGE_BYTES_MAX {
-                return Err(Status::invalid_argument(format!("the values have more than {MESSAGE_BYTES_MAX} bytes")));
+                return Err(Status::invalid_argument(format!("the parameters exceed {MESSAGE_BYTES_MAX} bytes")));
             }
         }
         Ok(batches.schema().is_some_and(|schema| !schema.fields().is_empty()).then_some(rows))
     };
     // Arrow panics over some of what is no Arrow.
-    tokio::spawn(read).await.map_err(|_| Status::invalid_argument("the values are no Arrow"))?
+    tokio::spawn(read).await.map_err(|_| Status::invalid_argument("the parameters are not valid Arrow data"))?
 }
 
 /// Whether an array of that type has no more than its bytes say.
@@ -178,7 +179,7 @@ fn plain_texts(batch: RecordBatch) -> Result<RecordBatch, Status> {
         // How long a text is, is in the lower half of a half of its view.
         bytes += views.iter().map(|view| view & u128::from(u32::MAX)).sum::<u128>();
         if bytes > MESSAGE_BYTES_MAX as u128 {
-            return Err(Status::invalid_argument(format!("the values have more than {MESSAGE_BYTES_MAX} bytes")));
+            return Err(Status::invalid_argument(format!("the parameters exceed {MESSAGE_BYTES_MAX} bytes")));
         }
         arrow::compute::cast(column, &plain).map_err(wrong)
     };
@@ -198,10 +199,10 @@ fn plain(message: &FlightData) -> Result<(), Status> {
         return Ok(());
     }
     let read = arrow::ipc::root_as_message(&message.data_header);
-    let read = read.map_err(|_| Status::invalid_argument("the values are no Arrow"))?;
+    let read = read.map_err(|_| Status::invalid_argument("the parameters are not valid Arrow data"))?;
     let is_packed = read.header_as_record_batch().is_some_and(|batch| batch.compression().is_some());
     match is_packed || read.header_as_dictionary_batch().is_some() {
-        true => Err(Status::invalid_argument("values come as they are: neither compressed nor in dictionaries")),
+        true => Err(Status::invalid_argument("compressed or dictionary-encoded parameters are not supported")),
         false => Ok(()),
     }
 }

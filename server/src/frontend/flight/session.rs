@@ -25,7 +25,7 @@ pub struct Options(BTreeMap<String, String>);
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wrong {
     /// There is none of that name.
-    #[error("there is no option {0:?}; there are consistency, min_revision, schema and timeout")]
+    #[error("unknown option {0:?}; use consistency, min_revision, schema or timeout")]
     Name(String),
     /// It cannot have that value.
     #[error("{0}")]
@@ -45,7 +45,9 @@ fn timeout_ms(text: &str) -> Result<u32, Wrong> {
     };
     match ms.filter(|ms| (1.0..=f64::from(u32::MAX)).contains(ms)) {
         Some(ms) => Ok(ms as u32),
-        None => Err(Wrong::Value(format!("the timeout is {text:?}; write seconds, or as 30s or 500ms"))),
+        None => Err(Wrong::Value(format!(
+            "invalid timeout {text:?}; use a number of seconds or a duration such as 30s or 500ms"
+        ))),
     }
 }
 
@@ -65,7 +67,9 @@ impl Options {
         }
         for name in NAMES {
             if let Some(value) = metadata.get(format!("unum-{}", name.replace('_', "-"))) {
-                let value = value.to_str().map_err(|_| Status::invalid_argument(format!("{name} is no text")))?;
+                let value = value
+                    .to_str()
+                    .map_err(|_| Status::invalid_argument(format!("header {name} must be ASCII text")))?;
                 options.set(name, value).map_err(|error| wrong(&error))?;
             }
         }
@@ -119,7 +123,8 @@ impl Options {
             query.consistency = consistency.parse::<Consistency>().map_err(invalid)?;
         }
         if let Some(revision) = said("min_revision") {
-            let no_number = |_| Wrong::Value(format!("min_revision is {revision:?}; it is a number"));
+            let no_number =
+                |_| Wrong::Value(format!("invalid min_revision {revision:?}; expected a non-negative integer"));
             query.min_revision = revision.parse().map_err(no_number)?;
         }
         let schema = said("schema").unwrap_or_default().to_owned();
@@ -152,6 +157,6 @@ mod tests {
         assert_eq!((query.timeout, query.min_revision), (Duration::from_millis(250), 7));
         assert_eq!(query.session.schema, "ünum; a=b");
         metadata.insert("unum-min-revision", "x".parse().unwrap());
-        assert!(Options::of(&metadata).unwrap_err().message().contains("min_revision is \"x\""));
+        assert!(Options::of(&metadata).unwrap_err().message().contains("invalid min_revision \"x\""));
     }
 }

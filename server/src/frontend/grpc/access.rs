@@ -43,7 +43,7 @@ fn newcomers(node_type: &str, id: &str, replica: u64) -> Result<Newcomers, Inval
         (node_type, "", 0) => node_type.parse().map(Newcomers::OfType),
         (node_type, id, 0) => NodeKey::parse(node_type, id).map(Newcomers::Node),
         ("", "", replica) => Ok(Newcomers::Replica(replica.into())),
-        _ => Err(Invalid::new("the token is to be for nodes and for a replica", "make two of them")),
+        _ => Err(Invalid::new("a token cannot be for both nodes and a replica", "create separate tokens")),
     }
 }
 
@@ -56,13 +56,15 @@ fn requested(
 ) -> Result<CertificateRequest, Invalid> {
     let who = match (node, replica) {
         (Some(node), 0) => Who::Node(node.try_into()?),
-        (None, 0) => return Err(Invalid::new("the message says not who enrolls", "set node or replica")),
+        (None, 0) => return Err(Invalid::new("the enrollment request has no identity", "set node or replica")),
         (None, replica) => Who::Replica(replica.into()),
-        (Some(_), _) => return Err(Invalid::new("the message has a node and a replica", "set one of them")),
+        (Some(_), _) => {
+            return Err(Invalid::new("the enrollment request specifies both a node and a replica", "set one of them"));
+        }
     };
     if hosts.len() > HOSTS_MAX || (!hosts.is_empty() && !matches!(who, Who::Replica(_))) {
-        let what = format!("{who} has {} hosts", hosts.len());
-        return Err(Invalid::new(what, format!("a replica has {HOSTS_MAX} at most, and others none")));
+        let what = format!("{who} requested {} host names", hosts.len());
+        return Err(Invalid::new(what, format!("only replica certificates can have host names, at most {HOSTS_MAX}")));
     }
     Ok(CertificateRequest { who, public_key, hosts })
 }
@@ -97,7 +99,7 @@ impl wire::access_server::Access for AccessApi {
 
     async fn renew(&self, request: Request<wire::RenewRequest>) -> Result<Response<wire::EnrollReply>, Status> {
         let (who, made_at) = (principal(&request)?, request.extensions().get::<MadeAt>().copied());
-        let MadeAt(made_at_us) = made_at.ok_or_else(|| denied("only a certificate is renewed"))?;
+        let MadeAt(made_at_us) = made_at.ok_or_else(|| denied("renewal requires authentication with a certificate"))?;
         let public_key = request.into_inner().public_key;
         self.enrolments.renew(&who, made_at_us, public_key).await.map(reply).map_err(from_propose)
     }

@@ -108,5 +108,5 @@ impl ArrowStream {
 }
 
 fn does_not_encode(error: &ArrowError) -> Status {
-    Status::internal(format!("internal error: the result does not encode: {error}"))
+    Status::internal(format!("internal error: cannot encode the result: {error}"))
 }

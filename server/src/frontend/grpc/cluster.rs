@@ -37,7 +37,7 @@ impl Interceptor for OfCluster {
                 let (meant, own) =
                     (String::from_utf8_lossy(meant.as_bytes()), String::from_utf8_lossy(self.0.as_bytes()));
                 Err(Status::failed_precondition(format!(
-                    "asked for cluster {meant}, and this is a replica of cluster {own}"
+                    "the request is for cluster {meant}, but this is a replica of cluster {own}; check the endpoints"
                 )))
             }
             _ => Ok(request),

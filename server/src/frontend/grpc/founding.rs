@@ -47,7 +47,9 @@ impl Founding for FoundingApi {
         // There are no grants yet.
         let who = principal(&request)?;
         if who != Principal::Anybody && who.user().is_none_or(|user| user.as_str() != ROOT) {
-            return Err(Status::permission_denied(format!("a group is founded by {ROOT}, and not by {who}")));
+            return Err(Status::permission_denied(format!(
+                "only {ROOT} can bootstrap a cluster, but the client is {who}"
+            )));
         }
         match &self.group {
             Founded::NotYet(founder) => {
@@ -55,14 +57,15 @@ impl Founding for FoundingApi {
                 Ok(tonic::Response::new(wire::InitReply { done }))
             }
             Founded::Already(cluster_id) => Err(from_founding(Error::Refused(format!(
-                "cluster {cluster_id} is founded already; `unum status` shows it, and a new replica joins it with --join"
+                "cluster {cluster_id} is already bootstrapped; check it with `unum status`, or add a replica with \
+                 `unumd serve --join`"
             )))),
         }
     }
 
     async fn found(&self, request: Request<wire::FoundRequest>) -> Reply<wire::FoundReply> {
         if self.asks == Asks::Clients {
-            let why = "founders speak with each other where --peer-listen says, as --initial-cluster has to name it";
+            let why = "this is a client port; --initial-cluster must list the --peer-listen addresses";
             return Err(Status::permission_denied(why));
         }
         speaks_as(&principal(&request)?, request.get_ref().from)?;
@@ -72,7 +75,8 @@ impl Founding for FoundingApi {
             Founded::Already(cluster_id) if *cluster_id == founding.cluster_id => {}
             Founded::Already(cluster_id) => {
                 let why = format!(
-                    "another founder is in cluster {cluster_id} already, and the others come into it by themselves"
+                    "cluster {cluster_id} is already bootstrapped on another initial member; the remaining members \
+                     join it automatically"
                 );
                 return Err(from_founding(Error::Refused(why)));
             }

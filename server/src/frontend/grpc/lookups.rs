@@ -197,7 +197,7 @@ impl Stream for Replies {
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let mut watched = lock(&self.0);
         let Some(replies) = &mut watched.replies else {
-            let why = format!("no reply was taken for {} s", TAKES_NOTHING_TIMEOUT.as_secs());
+            let why = format!("the client read no reply for {} s", TAKES_NOTHING_TIMEOUT.as_secs());
             return Poll::Ready(Some(Err(Status::deadline_exceeded(why))));
         };
         let polled = replies.poll_next_unpin(context);

@@ -116,7 +116,8 @@ impl<S> Permitted<S> {
             Some(who) => Err(Status::permission_denied(format!("{who} may not call {}", path.trim_start_matches('/')))),
             None if OPEN.contains(&path) => Ok(()),
             None => Err(Status::unauthenticated(
-                "this cluster wants to know who asks: name certificates of your own with --certs DIR that were not revoked, or log in with --user NAME",
+                "authentication required: the client certificate is missing or was revoked; pass --certs DIR with a \
+                 valid certificate, or log in with --user NAME",
             )),
         }
     }
@@ -142,7 +143,7 @@ impl<S: Service<Request<Body>, Response = Response<Body>>> Service<Request<Body>
 /// Who sent a request.
 pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Status> {
     let shown = request.extensions().get::<Principal>().cloned();
-    shown.ok_or_else(|| Status::permission_denied("nobody has shown who asks"))
+    shown.ok_or_else(|| Status::permission_denied("the request is not authenticated"))
 }
 
 /// The same with his address.

@@ -36,11 +36,11 @@ type Reply<T> = Result<Response<T>, Status>;
 pub(super) fn speaks_as(who: &Principal, from: u64) -> Result<(), Status> {
     match who {
         Principal::Known(who) if *who != Who::Replica(from.into()) => {
-            Err(Status::permission_denied(format!("{who} speaks as replica {from}")))
+            Err(Status::permission_denied(format!("{who} cannot send messages as replica {from}")))
         }
         Principal::Known(_) | Principal::Anybody => Ok(()),
         // Where replicas speak nobody logs in.
-        Principal::LoggedIn { .. } => Err(Status::permission_denied(format!("{who} is no replica"))),
+        Principal::LoggedIn { .. } => Err(Status::permission_denied(format!("{who} is not a replica"))),
     }
 }
 

@@ -81,7 +81,7 @@ impl<T> Drop for Replies<T> {
 }
 
 fn client_gone() -> Status {
-    Status::cancelled("the client has gone")
+    Status::cancelled("the client disconnected")
 }
 
 #[cfg(test)]

@@ -172,8 +172,8 @@ async fn look_up(group: Group, members: MemberAddresses) {
         match tokio::time::timeout(LOOK_UP_TIMEOUT, tokio::net::lookup_host(&member.addr)).await {
             Ok(Ok(found)) => found.for_each(|addr| members.add(addr.ip())),
             // It is known when it speaks.
-            Ok(Err(error)) => tracing::debug!(%error, addr = member.addr, "a member's address is not found"),
-            Err(_) => tracing::debug!(addr = member.addr, "a member's address is not found in time"),
+            Ok(Err(error)) => tracing::debug!(%error, addr = member.addr, "cannot resolve a member's address"),
+            Err(_) => tracing::debug!(addr = member.addr, "timed out resolving a member's address"),
         }
     }
 }

@@ -124,7 +124,7 @@ fn refused(error: &InboundError) {
     static LOG: Seldom = Seldom::new();
     metrics::counter!("unum_replica_messages_refused_total").increment(1);
     if let Some(left_out) = LOG.now() {
-        tracing::warn!(%error, left_out, "a message of another replica is refused");
+        tracing::warn!(%error, left_out, "peer message rejected");
     }
 }
 

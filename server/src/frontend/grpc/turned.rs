@@ -41,7 +41,7 @@ impl Turned {
 
     /// There is no place.
     pub(super) fn has_no_place(&self, stream: TcpStream, why: &str) {
-        let message = format!("replica {} takes no further connection: {why}; ask another replica", self.replica);
+        let message = format!("replica {} has too many connections: {why}; try another replica", self.replica);
         let status = Status::unavailable(message);
         match &self.certificates {
             None => self.tell(ready(Ok(stream)), status),
@@ -55,8 +55,7 @@ impl Turned {
 
     /// It does not show who it is.
     pub(super) fn shows_nothing(&self, stream: TcpStream) {
-        const WHY: &str =
-            "this cluster wants to know who asks: name your certificates with --certs DIR, or in UNUM_CERTS";
+        const WHY: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
         self.tell(ready(Ok(stream)), Status::unauthenticated(WHY));
     }
 

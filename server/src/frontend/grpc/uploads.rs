@@ -70,7 +70,7 @@ impl Open {
             all.remove(&self.address);
         }
         match grows && (own > OF_ADDRESS_MAX || all.values().sum::<usize>() > OPEN_BYTES_MAX) {
-            true => Err(Status::resource_exhausted("too many messages have begun and not ended; send fewer at a time")),
+            true => Err(Status::resource_exhausted("too many partially received messages; send fewer at a time")),
             false => Ok(()),
         }
     }
@@ -134,7 +134,7 @@ impl hyper::body::Body for Watched {
         if frame.is_pending() {
             if let Some(until) = &mut self.until {
                 ready!(until.as_mut().poll(context));
-                let why = format!("a message did not come to its end within {} s", MESSAGE_TIMEOUT.as_secs());
+                let why = format!("a message was not fully received within {} s", MESSAGE_TIMEOUT.as_secs());
                 return Poll::Ready(Some(Err(Status::deadline_exceeded(why))));
             }
             return Poll::Pending;

@@ -69,24 +69,24 @@ impl Asked {
     /// When it is too large, or asks for what there is not.
     pub async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         if let Some(encoding) = head.headers.get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
-            let why = format!("the body is encoded by {encoding:?}; send it as it is");
+            let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
             return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
         }
-        let body = String::from_utf8(whole(body).await?).map_err(|_| Problem::wrong("the body is no UTF-8"))?;
+        let body = String::from_utf8(whole(body).await?).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
         // Some editors mark that a file is UTF-8.
         let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
         let reads_only = head.method != Method::POST;
         let mut said = in_query(head.uri.query().unwrap_or_default())?;
         // No statement begins so.
         if body.trim_start().starts_with('{') {
-            let Members(more) =
-                read_json(&body).map_err(|why| Problem::wrong(format!("the body is no JSON object: {why}")))?;
+            let Members(more) = read_json(&body)
+                .map_err(|why| Problem::wrong(format!("the body is not a valid JSON object: {why}")))?;
             more.into_iter().try_for_each(|(name, value)| add(&mut said, name, value))?;
         } else if !body.is_empty() {
             add(&mut said, "sql".to_owned(), Json::String(body))?;
         }
         let said: Said = serde_json::from_value(Json::Object(said))
-            .map_err(|e| Problem::wrong(format!("the request asks for what there is not: {e}")))?;
+            .map_err(|e| Problem::wrong(format!("invalid request option: {e}")))?;
         let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
         let sql = said
             .sql
@@ -96,7 +96,10 @@ impl Asked {
             query.consistency = consistency.parse().map_err(wrong)?;
         }
         if said.params.len() > PARAMETERS_MAX {
-            return Err(Problem::wrong(format!("{} parameters; there may be {PARAMETERS_MAX}", said.params.len())));
+            return Err(Problem::wrong(format!(
+                "the request has {} parameters; the limit is {PARAMETERS_MAX}",
+                said.params.len()
+            )));
         }
         query.parameters = said.params.into_iter().map(value).collect::<Result<_, _>>()?;
         query.min_revision = said.min_revision;
@@ -120,7 +123,7 @@ fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     match key {
         // All that forgot theirs would have the same.
         Some(key) if key.is_empty() || key.len() > CHANGE_KEY_BYTES_MAX || other.is_some() => {
-            Err(Problem::wrong(format!("{CHANGE_KEY} has one value, of 1 to {CHANGE_KEY_BYTES_MAX} bytes")))
+            Err(Problem::wrong(format!("{CHANGE_KEY} must have a single value of 1 to {CHANGE_KEY_BYTES_MAX} bytes")))
         }
         key => Ok(key),
     }
@@ -128,10 +131,10 @@ fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
 
 /// The body of a request.
 async fn whole(body: Body) -> Result<Vec<u8>, Problem> {
-    let late = |_| Problem::wrong("the body of the request takes too long").with_status(StatusCode::REQUEST_TIMEOUT);
+    let late = |_| Problem::wrong("timed out reading the request body").with_status(StatusCode::REQUEST_TIMEOUT);
     let read = tokio::time::timeout(BODY_TIMEOUT, read(body, MESSAGE_BYTES_MAX)).await.map_err(late)?;
     // Half a statement is another one.
-    let bytes = read.map_err(|error| Problem::wrong(format!("the body of the request breaks off: {error}")))?;
+    let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
     bytes.ok_or_else(|| {
         let why = format!("the request is larger than {MESSAGE_BYTES_MAX} bytes; bind long values, or push them");
         Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
@@ -189,7 +192,7 @@ impl<'de> Deserialize<'de> for Members {
 /// Reads JSON, if its numbers come through as they are: another one would match other rows.
 fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     if let Some(number) = numbers(json).find(|number| !is_kept(number)) {
-        return Err(format!("{number} has more digits than a number can have here; send it as a text"));
+        return Err(format!("{number} cannot be represented without losing digits; send it as a string"));
     }
     serde_json::from_str(json).map_err(|error| error.to_string())
 }
@@ -219,7 +222,7 @@ fn is_kept(number: &str) -> bool {
 
 fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Problem> {
     match said.contains_key(&name) {
-        true => Err(Problem::wrong(format!("{name} is said twice"))),
+        true => Err(Problem::wrong(format!("{name} is specified twice"))),
         false => {
             said.insert(name, value);
             Ok(())
@@ -231,12 +234,12 @@ fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Pr
 fn in_query(query: &str) -> Result<Map<String, Json>, Problem> {
     let mut said = Map::new();
     if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {
-        return Err(Problem::wrong("the query string is no UTF-8"));
+        return Err(Problem::wrong("the query string is not valid UTF-8"));
     }
     for (name, text) in url::form_urlencoded::parse(query.as_bytes()) {
         let value = match name.as_ref() {
             "params" | "min_revision" | "timeout_ms" => read_json(&text)
-                .map_err(|why| Problem::wrong(format!("{name} is {text:?}; write it as JSON has it: {why}")))?,
+                .map_err(|why| Problem::wrong(format!("{name} must be valid JSON, got {text:?}: {why}")))?,
             _ => Json::String(text.into_owned()),
         };
         add(&mut said, name.into_owned(), value)?;
@@ -252,11 +255,11 @@ fn value(json: Json) -> Result<Value, Problem> {
             (Some(number), ..) => Value::Int64(number),
             (_, Some(number), _) => Value::UInt64(number),
             (.., Some(number)) => Value::Float64(number),
-            _ => return Err(Problem::wrong(format!("the parameter {number} is no number that there is"))),
+            _ => return Err(Problem::wrong(format!("parameter {number} is out of range"))),
         },
         Json::String(text) => Value::Text(text),
         Json::Array(_) | Json::Object(_) => {
-            return Err(Problem::wrong(format!("the parameter {json} is neither text, number, true, false nor null")));
+            return Err(Problem::wrong(format!("parameter {json} must be a string, number, boolean or null")));
         }
     })
 }

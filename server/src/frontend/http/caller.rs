@@ -41,7 +41,7 @@ impl Trusted {
 
 /// What a host hears that is not trusted.
 pub fn not_for_all() -> (StatusCode, &'static str) {
-    (StatusCode::FORBIDDEN, "this is for hosts that --metrics-from names\n")
+    (StatusCode::FORBIDDEN, "access is limited to this host and the hosts listed in --metrics-from\n")
 }
 
 /// Who is at the other end of a connection.
@@ -91,22 +91,24 @@ impl Caller {
                 Claim::Password(user, password) if password.is_empty() => Ok((Principal::Anybody, user)),
                 // Nobody may believe that it was looked at.
                 Claim::Password(..) | Claim::Token(_) => {
-                    Err(Problem::not_known("nobody shows who he is in this cluster: leave password and token out"))
+                    Err(Problem::not_known("authentication is disabled on this cluster; omit the password or token"))
                 }
             };
         }
         if !self.is_private {
-            return Err(Problem::forbidden("this cluster asks who one is: ask with https://"));
+            return Err(Problem::forbidden("this cluster requires TLS; connect with https://"));
         }
         let who = match claim {
             Claim::Password(user, password) => log_ins.log_in_again(&user, password, &self.host()).await?,
             Claim::Token(token) => log_ins.whose(&token).map_err(Problem::not_known)?,
             Claim::Nothing => match &self.shown {
                 Some(who @ Principal::Known(Who::User(_))) => who.clone(),
-                Some(other) => return Err(Problem::forbidden(format!("{other} may not ask; users do"))),
+                Some(other) => {
+                    return Err(Problem::forbidden(format!("{other} may not run queries; authenticate as a user")));
+                }
                 None => {
                     return Err(Problem::not_known(
-                        "this cluster asks who one is: name user and password, or show a certificate",
+                        "authentication required: send a user and password, a bearer token, or a client certificate",
                     ));
                 }
             },
@@ -125,14 +127,14 @@ pub fn is_no_page(head: &Parts, is_open: bool) -> Result<(), Problem> {
     const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
     let is_typed = head.headers.get(SITE).is_none_or(|site| site == "none");
     if head.headers.contains_key(ORIGIN) || !is_typed {
-        return Err(Problem::forbidden("pages of browsers may not ask here; have their server ask"));
+        return Err(Problem::forbidden("requests from browser pages are rejected; call the API from a backend"));
     }
     let host = head.headers.get(HOST).and_then(|host| host.to_str().ok());
     let host = host.or_else(|| head.uri.authority().map(Authority::as_str)).unwrap_or_default();
     match is_open && !is_of_this_network(host) {
         true => Err(Problem::forbidden(format!(
-            "a page could have brought its reader to {host:?}: where nobody shows who he is, ask by an address, a name without a dot, or one \
-             that no public name server has (.local, .internal)"
+            "host {host:?} is rejected to prevent DNS rebinding while authentication is disabled; use an IP address, \
+             a host name without dots, or a private domain (.local, .internal)"
         ))),
         false => Ok(()),
     }

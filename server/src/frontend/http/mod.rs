@@ -99,7 +99,7 @@ async fn serve_routes(listener: Listener, mut door: Door, stop: CancellationToke
                     let (certificates, door, stop) = (certificates.clone(), Arc::clone(&door), stop.clone());
                     served.spawn(async move {
                         if let Err(error) = serve_one(connection, certificates.as_ref(), &door, stop).await {
-                            tracing::debug!(%error, "a connection over HTTP has ended");
+                            tracing::debug!(%error, "HTTP connection closed");
                         }
                     });
                 }
@@ -144,7 +144,7 @@ async fn serve_one(
 fn nothing_here(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
     move |method, uri| {
         let why = format!(
-            "there is no {method} {}; POST /v1/query asks in SQL, and /v1/openapi.json describes it",
+            "no route for {method} {}; send SQL to POST /v1/query, which /v1/openapi.json describes",
             uri.path()
         );
         ready(Problem::wrong(why).with_status(status))

@@ -58,20 +58,20 @@ async fn ready(
     let mut parts = vec![
         match leader {
             Some(leader) => format!("[+]leader: replica {leader}"),
-            None => "[-]leader: none is heard".to_owned(),
+            None => "[-]leader: none reachable".to_owned(),
         },
         match &ready {
-            Ok(()) => "[+]barrier: a linearizable read can be answered".to_owned(),
+            Ok(()) => "[+]barrier: linearizable reads are available".to_owned(),
             Err(error) => format!("[-]barrier: {error}"),
         },
         match probes.query.runs_nothing() {
-            None => "[+]admission: queries are taken".to_owned(),
+            None => "[+]admission: accepting queries".to_owned(),
             Some(why) => format!("[-]admission: {why}"),
         },
         // Reads go on.
         match probes.disk.exhausted() {
             None => format!("[+]disk: {} bytes free", probes.disk.free_bytes()),
-            Some(why) => format!("[!]disk: pushes are refused: {why}"),
+            Some(why) => format!("[!]disk: rejecting pushes: {why}"),
         },
         format!("[+]version: {}", env!("CARGO_PKG_VERSION")),
     ];

@@ -57,7 +57,7 @@ pub struct QueryApi {
 
 /// The result breaks off.
 #[derive(Debug, thiserror::Error)]
-#[error("the result breaks off")]
+#[error("the result is incomplete")]
 struct BrokenOff;
 
 /// `/v1/query` and what describes it.
@@ -127,7 +127,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         }
     }
     if !goes_in_pieces {
-        let why = "an answer this long is sent over HTTP/1.1 alone: over HTTP/1.0 one that breaks off looks whole";
+        let why = "a result of this size requires HTTP/1.1, because HTTP/1.0 clients cannot detect truncation";
         return Err(Problem::wrong(why).with_status(StatusCode::HTTP_VERSION_NOT_SUPPORTED));
     }
     headers.insert(TRAILER, HeaderValue::from_static("unum-rows, unum-warnings"));
@@ -177,7 +177,8 @@ fn known_last(footer: &ResultFooter) -> HeaderMap {
 /// Nothing is kept between two requests.
 fn without_session(mut footer: ResultFooter) -> ResultFooter {
     if footer.session.is_some() {
-        let why = "a request has no session: what was SET is over with it; say it with each one (schema, consistency, timeout_ms)";
+        let why =
+            "SET does not persist between HTTP requests; pass schema, consistency and timeout_ms with each request";
         footer.warnings.push(why.to_owned());
     }
     footer

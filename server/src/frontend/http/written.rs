@@ -94,7 +94,7 @@ pub struct Written {
 }
 
 fn of_arrow(error: arrow::error::ArrowError) -> sql::Error {
-    sql::Error::Internal(format!("the rows cannot be written: {error}"))
+    sql::Error::Internal(format!("cannot encode the rows: {error}"))
 }
 
 /// The names of columns, each once: an object has no two members of one name.

@@ -118,14 +118,14 @@ impl Method {
 
     /// What was compressed, if it is as long as it says.
     fn unpacked(self, body: &[u8], length: usize) -> Result<Vec<u8>, Broken> {
-        let malformed = |why: String| Broken::Malformed(format!("it does not decompress: {why}"));
+        let malformed = |why: String| Broken::Malformed(format!("decompression failed: {why}"));
         let plain = match self {
             Self::Zlib => inflated(body, length),
             Self::Zstd => zstd::bulk::decompress(body, length),
         };
         match plain.map_err(|error| malformed(error.to_string()))? {
             plain if plain.len() == length => Ok(plain),
-            _ => Err(malformed("it is shorter than it says".to_owned())),
+            _ => Err(malformed("the data is shorter than its declared length".to_owned())),
         }
     }
 }
@@ -140,7 +140,7 @@ fn inflated(body: &[u8], length: usize) -> io::Result<Vec<u8>> {
     impl Write for Bounded {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             if self.plain.len() + bytes.len() > self.length {
-                return Err(io::Error::other("it is longer than it says"));
+                return Err(io::Error::other("the data is longer than its declared length"));
             }
             self.plain.extend_from_slice(bytes);
             Ok(bytes.len())

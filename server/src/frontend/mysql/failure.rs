@@ -36,7 +36,7 @@ impl Failure {
 
     /// There is no place for another connection.
     pub fn too_many_connections(why: &str) -> Self {
-        Self::new(1040, b"08004", format!("too many connections: {why}; ask another replica"))
+        Self::new(1040, b"08004", format!("too many connections: {why}; try another replica"))
     }
 
     /// The replica ends.
@@ -56,7 +56,7 @@ impl Failure {
 
     /// What is said could be read by others.
     pub fn insecure() -> Self {
-        let why = "this cluster asks who one is: connect with TLS (--ssl-mode=REQUIRED, or --ssl)";
+        let why = "this cluster requires TLS; connect with --ssl-mode=REQUIRED (mysql) or --ssl (mariadb)";
         Self::new(3159, GENERAL, why.to_owned())
     }
 
@@ -67,25 +67,26 @@ impl Failure {
 
     /// A command that is not there.
     pub fn unknown_command(command: u8) -> Self {
-        Self::new(1047, CONNECTION, format!("the command {command:#04x} is not known here"))
+        Self::new(1047, CONNECTION, format!("unknown command {command:#04x}"))
     }
 
     /// A prepared statement that is not there.
     pub fn unknown_statement(id: u32) -> Self {
-        Self::new(1243, GENERAL, format!("there is no prepared statement {id}; prepare it on this connection"))
+        Self::new(1243, GENERAL, format!("unknown prepared statement {id}; prepare it on this connection"))
     }
 
     /// One prepared statement more than there may be.
     pub fn too_many_statements(max: usize) -> Self {
         let why = format!(
-            "a connection has {max} prepared statements at most, and 8 MiB of them; close some, or begin another connection"
+            "a connection is limited to {max} prepared statements and 8 MiB in total; close some or open another \
+             connection"
         );
         Self::new(1461, SYNTAX, why)
     }
 
     /// The values of a prepared statement are not what they say.
     pub fn wrong_arguments(why: impl std::fmt::Display) -> Self {
-        Self::new(1210, GENERAL, format!("wrong arguments of a prepared statement: {why}"))
+        Self::new(1210, GENERAL, format!("invalid prepared statement parameters: {why}"))
     }
 
     /// As a packet.

@@ -113,14 +113,14 @@ fn name(bytes: &[u8]) -> Result<String, Broken> {
     let name = text(bytes)?;
     match name.chars().count() {
         ..=DESCRIPTION_CHARS_MAX => Ok(name),
-        chars => {
-            Err(Broken::Malformed(format!("the user has {chars} characters, and may have {DESCRIPTION_CHARS_MAX}")))
-        }
+        chars => Err(Broken::Malformed(format!(
+            "the user name has {chars} characters; the limit is {DESCRIPTION_CHARS_MAX}"
+        ))),
     }
 }
 
 fn text(bytes: &[u8]) -> Result<String, Broken> {
-    std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Broken::Malformed("a name is no UTF-8".to_owned()))
+    std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Broken::Malformed("a name is not valid UTF-8".to_owned()))
 }
 
 fn salt() -> [u8; SALT_BYTES] {
@@ -184,7 +184,7 @@ impl Doorkeeper {
         let said: HandshakeResponse<'_> = parsed(&hello.packet, ())?;
         let both = said.capabilities() & (OWN | CapabilityFlags::CLIENT_SSL);
         if !both.contains(CapabilityFlags::CLIENT_PROTOCOL_41) {
-            return Err(Broken::Malformed("the client speaks a protocol older than MySQL 4.1".to_owned()).into());
+            return Err(Broken::Malformed("client protocols older than MySQL 4.1 are not supported".to_owned()).into());
         }
         let schema = said.db_name().filter(|name| !name.is_empty()).map(text).transpose()?;
         let user = name(said.user())?;
@@ -252,7 +252,7 @@ impl Doorkeeper {
             return Err(Refused::Told(Failure::denied(
                 user,
                 host,
-                "it needs a password, or a certificate of that name",
+                "a password or a client certificate for this user is required",
             )));
         }
         let scramble = Scramble { salt, answer };

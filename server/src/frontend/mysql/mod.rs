@@ -47,7 +47,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
                 let (services, stop) = (services.clone(), stop.clone());
                 served.spawn(async move {
                     if let Err(broken) = one(connection, &services, &stop).await {
-                        tracing::debug!(%broken, "a connection of a MySQL client has ended");
+                        tracing::debug!(%broken, "MySQL connection closed");
                     }
                 });
             }

@@ -20,10 +20,10 @@ pub enum Broken {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// More than a packet may have.
-    #[error("a packet of {0} bytes came, and there may be {PACKET_BYTES_MAX} (max_allowed_packet)")]
+    #[error("a packet of {0} bytes exceeds the limit of {PACKET_BYTES_MAX} (max_allowed_packet)")]
     TooLarge(usize),
     /// The other side speaks another protocol, or has lost its place.
-    #[error("the packets came out of order")]
+    #[error("packets received out of order")]
     OutOfOrder,
     /// What is in it is not what it says.
     #[error("malformed packet: {0}")]

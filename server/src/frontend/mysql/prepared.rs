@@ -55,7 +55,7 @@ impl Prepared {
             return Err(Failure::too_many_statements(STATEMENTS_MAX));
         }
         if parameters > PARAMETERS_MAX {
-            let why = format!("it has {parameters} places for them, and may have {PARAMETERS_MAX}");
+            let why = format!("the statement has {parameters} placeholders; the limit is {PARAMETERS_MAX}");
             return Err(Failure::wrong_arguments(why));
         }
         self.last = self.last.wrapping_add(1);
@@ -104,7 +104,7 @@ impl Prepared {
         take(&mut packet, 5)?;
         let ahead = std::mem::take(&mut statement.ahead);
         if std::mem::take(&mut statement.is_too_long) {
-            let why = format!("what was sent ahead has no place, or more than {PACKET_BYTES_MAX} bytes");
+            let why = format!("long data was sent for an unknown parameter or exceeds {PACKET_BYTES_MAX} bytes");
             return Err(Failure::wrong_arguments(why));
         }
         if statement.parameters == 0 {
@@ -116,7 +116,7 @@ impl Prepared {
             statement.types = types.chunks_exact(2).map(|one| type_of(one[0], one[1])).collect::<Result<_, _>>()?;
         }
         if statement.types.len() != statement.parameters {
-            return Err(Failure::wrong_arguments("their types never came"));
+            return Err(Failure::wrong_arguments("the parameter types were not sent"));
         }
         let mut rest = ParseBuf(packet);
         let mut values = Vec::with_capacity(statement.parameters);
@@ -159,7 +159,7 @@ fn type_of(number: u8, flags: u8) -> Result<(ColumnType, bool), Failure> {
     });
     known
         .map(|known| (known, flags & 0x80 != 0))
-        .ok_or_else(|| Failure::wrong_arguments(format!("there is no type {number}")))
+        .ok_or_else(|| Failure::wrong_arguments(format!("unknown type {number}")))
 }
 
 /// What is no UTF-8 is no text.

@@ -355,7 +355,7 @@ impl<'a> Session<'a> {
         // Who did not say that he sends several may have been made to.
         if last > 0 && !self.both.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS) {
             let why =
-                "the text has several statements, and this client did not say that it sends such (multi statements)";
+                "the query contains several statements; enable multi statements in the client, or send them separately";
             return Err(sql::Error::Syntax(why.to_owned()).into());
         }
         for (at, statement) in statements.into_iter().enumerate() {
@@ -459,11 +459,15 @@ impl<'a> Session<'a> {
 /// A statement, or several: no more of them than one may be, for they are split where other connections wait.
 fn text(packet: &[u8]) -> Result<&str, Ended> {
     if packet.len() > SQL_BYTES_MAX {
-        let why = format!("the text has {} bytes, and may have {SQL_BYTES_MAX}; bind long values", packet.len());
+        let why = format!(
+            "the statement has {} bytes; the limit is {SQL_BYTES_MAX}: bind long values as parameters",
+            packet.len()
+        );
         return Err(sql::Error::Syntax(why).into());
     }
     std::str::from_utf8(packet).map_err(|error| {
-        let why = format!("the statement is no UTF-8 from byte {} on; all text is utf8mb4 here", error.valid_up_to());
+        let why =
+            format!("the statement is not valid UTF-8 at byte {}; use the utf8mb4 character set", error.valid_up_to());
         sql::Error::Syntax(why).into()
     })
 }

@@ -81,7 +81,7 @@ impl Wire {
         revocations: &Revocations,
     ) -> Result<(Self, Option<Principal>), Broken> {
         let Stream::Left(connection) = self.stream else {
-            return Err(Broken::Malformed("it is encrypted already".to_owned()));
+            return Err(Broken::Malformed("the connection already uses TLS".to_owned()));
         };
         let (stream, shown) = secured::secure(connection, certificates, revocations).await?;
         Ok((Self { stream: Stream::Right(Box::new(stream)), ..self }, shown))

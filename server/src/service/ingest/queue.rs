@@ -82,12 +82,12 @@ impl Entrance {
         let kept = bytes + push.tables.iter().map(|table| schema_bytes(&table.schema)).sum::<usize>();
         let room = u32::try_from(kept).ok().and_then(|kept| Arc::clone(&self.room).try_acquire_many_owned(kept).ok());
         let room = room.ok_or_else(|| {
-            exhausted(format!("more than {QUEUED_BYTES_MAX} bytes of pushes wait at replica {replica}"))
+            exhausted(format!("more than {QUEUED_BYTES_MAX} bytes of pushes are queued at replica {replica}"))
         })?;
         let (answer, outcome) = oneshot::channel();
         self.pushes
             .try_send(Waiting { push, bytes, since: Instant::now(), answer, room })
-            .map_err(|_| exhausted(format!("more than {QUEUED_PUSHES_MAX} pushes wait at replica {replica}")))?;
+            .map_err(|_| exhausted(format!("more than {QUEUED_PUSHES_MAX} pushes are queued at replica {replica}")))?;
         // A batch that is dropped on its way may be in the log.
         outcome.await.unwrap_or_else(|_| Err(unknown("the replica is stopping".into())))
     }
@@ -150,7 +150,7 @@ impl Queue {
         metrics::counter!("unum_pushes_late_total").increment(1);
         let (replica, waited) = (self.replica, WAIT_MAX.as_millis());
         late.answer(Err(exhausted(format!(
-            "replica {replica} could not write it within {waited} ms: more pushes come than can be written, or no majority answers"
+            "replica {replica} could not write the push within {waited} ms: the cluster is overloaded or has no quorum"
         ))));
     }
 }
@@ -228,7 +228,7 @@ mod tests {
         let mut batch = queue.batch().await.unwrap();
         let retry = late.await.unwrap_err();
         assert_eq!(retry.reason, RetryReason::ResourceExhausted);
-        assert!(retry.message.contains("replica 7 could not write it within 2000 ms"), "{retry:?}");
+        assert!(retry.message.contains("replica 7 could not write the push within 2000 ms"), "{retry:?}");
         let only = batch.pop().unwrap();
         assert!(batch.is_empty());
         only.answer(Ok(PushOutcome::RowsNeeded));

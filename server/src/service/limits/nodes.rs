@@ -77,16 +77,13 @@ pub(super) fn over(
         return None;
     }
     let not_yet = || coming.iter().filter(|(key, _)| !state.nodes.contains_key(*key)).map(|(_, ip)| ip);
-    let remedy = "remove some with `DROP NODE`, or raise limits.nodes_max";
+    let remedy = "remove nodes with `DROP NODE`, or raise limits.nodes_max";
     if state.addresses.nodes() + not_yet().count() >= nodes_max {
-        return Some(format!("node {key} would be one too many; the limit is {nodes_max} nodes: {remedy}"));
+        return Some(format!("node {key} exceeds the node quota; the limit is {nodes_max} nodes: {remedy}"));
     }
     let of_address = state.addresses.nodes_of(&node.ip) + not_yet().filter(|ip| **ip == node.ip).count();
     (of_address >= of_one && of_one < nodes_max).then(|| {
-        format!(
-            "node {key} would be one too many of address {:?}, which has {of_address}; the other places are for others: {remedy}",
-            node.ip
-        )
+        format!("node {key} exceeds the node quota of address {:?}, which has {of_address} nodes; {remedy}", node.ip)
     })
 }
 

@@ -42,14 +42,15 @@ pub fn find(dir: &Path) -> Result<PathBuf, Error> {
     let is_there = |number: u64| stores.iter().any(|(known, _)| *known == number);
     let current = match std::fs::read_to_string(&path) {
         // A name that was cut off could be another one.
-        Ok(name) => {
-            name.strip_suffix('\n').and_then(number).filter(|number| is_there(*number)).ok_or_else(|| {
-                Error::Corrupt(format!("{} names {name:?}, and there is no such store", path.display()))
-            })?
-        }
+        Ok(name) => name.strip_suffix('\n').and_then(number).filter(|number| is_there(*number)).ok_or_else(|| {
+            Error::Corrupt(format!("{} refers to store {name:?}, which does not exist", path.display()))
+        })?,
         Err(error) if error.kind() == ErrorKind::NotFound && (stores.is_empty() || is_there(0)) => 0,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return Err(Error::Corrupt(format!("{} is missing, which names the store", path.display())));
+            return Err(Error::Corrupt(format!(
+                "{} is missing; this file identifies the current store",
+                path.display()
+            )));
         }
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             return Err(Error::Corrupt(format!("{}: {error}", path.display())));

@@ -1,6 +1,6 @@
 //! The engine on sled 0.34.
 //!
-//! What was measured and why each rule stands: `docs/decisions/0002-sled.md`. In short: sled's `flush` does not
+//! What was measured and why each rule stands: `docs/design/storage.md`. In short: sled's `flush` does not
 //! reach the medium on Linux, so it is followed by a `sync_data` of sled's own file; sled's background flusher is
 //! off; nobody calls `flush_async`.
 //!
@@ -95,11 +95,11 @@ fn remove(mut store: Arc<Opened>) {
     // The next start removes what is left.
     let removing = std::thread::Builder::new().name("unum-old-store".into()).spawn(move || {
         if let Err(error) = remove() {
-            tracing::warn!(%error, "a store that was written anew is not removed");
+            tracing::warn!(%error, "cannot remove an obsolete store after compaction");
         }
     });
     if let Err(error) = removing {
-        tracing::warn!(%error, "a store that was written anew is not removed");
+        tracing::warn!(%error, "cannot remove an obsolete store after compaction");
     }
 }
 
@@ -182,7 +182,7 @@ impl Engine for SledEngine {
 }
 
 fn give_up(successor: Next, error: &Error) {
-    tracing::warn!(%error, "the store is not written anew; it stays as large as it is");
+    tracing::warn!(%error, "store compaction failed; no disk space was reclaimed");
     if let Next::Copied(new) = successor {
         remove(Arc::new(new.opened));
     }

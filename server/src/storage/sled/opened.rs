@@ -146,7 +146,7 @@ fn open_or_set_snapshots_aside(dir: &Path) -> Result<Trees, Error> {
     };
     match open() {
         Err(Error::Corrupt(why)) if set_snapshots_aside(dir)? => {
-            tracing::warn!(why, "sled did not open; its page-table snapshots are set aside, it is tried once more");
+            tracing::warn!(why, "cannot open sled; retrying with its page-table snapshots set aside");
             open()
         }
         opened => opened,
@@ -192,7 +192,7 @@ fn is_locked(error: &sled::Error) -> bool {
 /// the newest. The log has everything it had.
 fn remove_half_made_snapshots(dir: &Path) -> Result<(), Error> {
     for path in files(dir, |name| name.ends_with(".generating"))? {
-        tracing::warn!(path = %path.display(), "removing a half-made sled snapshot");
+        tracing::warn!(path = %path.display(), "removing an incomplete sled snapshot");
         std::fs::remove_file(&path).map_err(|e| io(&path, &e))?;
     }
     Ok(())
