@@ -17,7 +17,7 @@ use crate::table::PublishedTable;
 
 pub(super) const TABLE: PublishedTable = PublishedTable {
     name: "node_info",
-    comment: "one row that describes the host: how busy it is, what it is, what runs on it",
+    comment: "Host utilization, hardware and software; one row per node",
     columns: COLUMNS,
 };
 
@@ -31,44 +31,44 @@ typed_rows! {
         let rate = |bytes: Option<u64>| bytes.filter(|_| now.seconds > 0.0).map(|bytes| round(bytes as f64 / now.seconds));
         let boot = system.and_then(|_| System::boot_time().ok()).and_then(known);
     }
-    "cpu": Float64, "percent busy since the last push, of all cores or of what the process may use of them" => cpu.map(round);
-    "net": Float64, "bytes/s received and sent; what is loopback or goes through another device, too, is left out" => rate(traffic.map(|bytes| bytes.received.saturating_add(bytes.sent)));
-    "memory": Float64, "percent used" => memory.and_then(|memory| percent(memory.used, memory.total));
-    "disk": Float64, "percent used of what can be used over all disks, as df counts" => disk.and_then(|disk| percent(disk.used, disk.usable()));
-    "node_type": Text, "kind of node" => node.key.node_type.as_str();
-    "ip": Text, "the node's address" => node.ip.as_str();
-    "id": Text, "unique within the type" => node.key.id.as_str();
-    "load1": Float64, "load average of one minute" => load.as_ref().map(|load| load.one);
-    "load5": Float64, "load average of five minutes" => load.as_ref().map(|load| load.five);
-    "load15": Float64, "load average of fifteen minutes" => load.as_ref().map(|load| load.fifteen);
-    "cpu_iowait": Float64, "percent of the host's CPU time waiting for disks; Linux only" => iowait.map(round);
-    "memory_total": UInt64, "bytes: the host's, or what the process may use if that is less" => memory.map(|memory| memory.total);
-    "memory_used": UInt64, "bytes of that" => memory.map(|memory| memory.used);
-    "swap_total": UInt64, "bytes" => swap.map(|swap| swap.total);
-    "swap_used": UInt64, "bytes" => swap.map(|swap| swap.used);
-    "disk_total": UInt64, "bytes of all disks" => disk.map(|disk| disk.total);
-    "disk_used": UInt64, "bytes" => disk.map(|disk| disk.used);
-    "net_recv": Float64, "bytes/s" => rate(traffic.map(|bytes| bytes.received));
-    "net_sent": Float64, "bytes/s" => rate(traffic.map(|bytes| bytes.sent));
-    "cores": UInt64, "logical cores of the host" => system.and_then(|system| known(system.cpus().len() as u64));
-    "physical_cores": UInt64, "physical cores" => system.and_then(|_| System::physical_core_count().ok()).and_then(|cores| known(cores as u64));
-    "hostname": Text, "the host's name" => system.and_then(|_| System::host_name().ok());
-    "os": Text, "operating system and its version" => system.and_then(|_| System::long_os_version().ok());
-    "kernel": Text, "kernel version" => system.and_then(|_| System::kernel_version().ok());
+    "cpu": Float64, "CPU usage since the last push, in percent of all cores or of the cgroup limit" => cpu.map(round);
+    "net": Float64, "Bytes received and sent per second, excluding loopback and stacked interfaces" => rate(traffic.map(|bytes| bytes.received.saturating_add(bytes.sent)));
+    "memory": Float64, "Memory usage in percent" => memory.and_then(|memory| percent(memory.used, memory.total));
+    "disk": Float64, "Usage of all disks in percent, calculated as by df" => disk.and_then(|disk| percent(disk.used, disk.usable()));
+    "node_type": Text, "Node type" => node.key.node_type.as_str();
+    "ip": Text, "Node address" => node.ip.as_str();
+    "id": Text, "Node ID, unique within the node type" => node.key.id.as_str();
+    "load1": Float64, "1-minute load average" => load.as_ref().map(|load| load.one);
+    "load5": Float64, "5-minute load average" => load.as_ref().map(|load| load.five);
+    "load15": Float64, "15-minute load average" => load.as_ref().map(|load| load.fifteen);
+    "cpu_iowait": Float64, "Percent of host CPU time spent in I/O wait (Linux only)" => iowait.map(round);
+    "memory_total": UInt64, "Host memory in bytes, or the cgroup limit if lower" => memory.map(|memory| memory.total);
+    "memory_used": UInt64, "Used memory in bytes" => memory.map(|memory| memory.used);
+    "swap_total": UInt64, "Total swap in bytes" => swap.map(|swap| swap.total);
+    "swap_used": UInt64, "Used swap in bytes" => swap.map(|swap| swap.used);
+    "disk_total": UInt64, "Total size of all disks in bytes" => disk.map(|disk| disk.total);
+    "disk_used": UInt64, "Used disk space in bytes" => disk.map(|disk| disk.used);
+    "net_recv": Float64, "Bytes received per second" => rate(traffic.map(|bytes| bytes.received));
+    "net_sent": Float64, "Bytes sent per second" => rate(traffic.map(|bytes| bytes.sent));
+    "cores": UInt64, "Logical CPU cores" => system.and_then(|system| known(system.cpus().len() as u64));
+    "physical_cores": UInt64, "Physical CPU cores" => system.and_then(|_| System::physical_core_count().ok()).and_then(|cores| known(cores as u64));
+    "hostname": Text, "Host name" => system.and_then(|_| System::host_name().ok());
+    "os": Text, "Operating system name and version" => system.and_then(|_| System::long_os_version().ok());
+    "kernel": Text, "Kernel version" => system.and_then(|_| System::kernel_version().ok());
     "arch": Text, "CPU architecture" => System::cpu_arch();
-    "version": Text, "the version of what runs there, as the node says" => node.version.as_str();
-    "booted_at": Timestamp, "when the host booted" => boot.map(|boot| boot as i64 * 1_000_000);
-    "uptime_s": UInt64, "seconds since the host booted" => system.and_then(|_| System::uptime().ok()).and_then(known);
-    "started_at": Timestamp, "when the publisher started, or the database that an agent reads" => now.started_at_us;
-    "processes": UInt64, "processes on the host; Linux only" => system.and_then(|_| super::linux::processes());
-    "cpu_limit": Float64, "cores that the process's control group may use; NULL: all" => bounds.cpus.map(|cpus| round(cpus.limit));
-    "memory_limit": UInt64, "bytes that it may use; NULL: all" => bounds.memory.map(|memory| memory.limit);
-    "pids_limit": UInt64, "processes and threads that it may have; NULL: as the host" => bounds.pids;
-    "process_cpu": Float64, "percent of one core that the node's own process uses, where an agent reads a database" => None::<f64>;
-    "process_memory": UInt64, "bytes that it has" => None::<u64>;
-    "process_heap": UInt64, "bytes of its heap, where it tells" => None::<u64>;
-    "process_open_files": UInt64, "files that it has open" => None::<u64>;
-    "process_threads": UInt64, "its threads" => None::<u64>;
+    "version": Text, "Software version reported by the node" => node.version.as_str();
+    "booted_at": Timestamp, "Host boot time" => boot.map(|boot| boot as i64 * 1_000_000);
+    "uptime_s": UInt64, "Host uptime in seconds" => system.and_then(|_| System::uptime().ok()).and_then(known);
+    "started_at": Timestamp, "Start time of the publisher or the monitored database" => now.started_at_us;
+    "processes": UInt64, "Number of processes (Linux only)" => system.and_then(|_| super::linux::processes());
+    "cpu_limit": Float64, "Cgroup CPU limit in cores; NULL if unlimited" => bounds.cpus.map(|cpus| round(cpus.limit));
+    "memory_limit": UInt64, "Cgroup memory limit in bytes; NULL if unlimited" => bounds.memory.map(|memory| memory.limit);
+    "pids_limit": UInt64, "Cgroup limit on processes and threads; NULL if unlimited" => bounds.pids;
+    "process_cpu": Float64, "CPU usage of the monitored database process, in percent of one core" => None::<f64>;
+    "process_memory": UInt64, "Memory of the database process in bytes" => None::<u64>;
+    "process_heap": UInt64, "Heap of the database process in bytes, if reported" => None::<u64>;
+    "process_open_files": UInt64, "Open files of the database process" => None::<u64>;
+    "process_threads": UInt64, "Threads of the database process" => None::<u64>;
 }
 
 /// What a row is made of.

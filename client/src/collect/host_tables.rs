@@ -196,7 +196,7 @@ impl HostTables {
 }
 
 fn other_answer() -> Silence {
-    Silence::Fails("it answered another question".into())
+    Silence::Fails("the helper process sent an unexpected reply".into())
 }
 
 impl Static {

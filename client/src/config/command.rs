@@ -52,7 +52,7 @@ impl Ended {
     pub fn output_of_success(self) -> Result<Vec<u8>, String> {
         match self.status.success() {
             true => Ok(self.output),
-            false => Err(format!("it ended with {}: {}", self.status, self.error)),
+            false => Err(format!("command failed with {}: {}", self.status, self.error)),
         }
     }
 }
@@ -77,7 +77,9 @@ impl Commands {
         if let Some((group, since)) = left.as_mut() {
             if !group.has_ended() {
                 let since = humantime::format_rfc3339_seconds(*since);
-                return Err(format!("it was killed at {since} and has not ended; it is not run again before"));
+                return Err(format!(
+                    "command was killed at {since} but has not exited; it will not run again until it exits"
+                ));
             }
             *left = None;
         }
@@ -89,7 +91,7 @@ impl Commands {
                     *left = Some((group, SystemTime::now()));
                 }
                 let time = humantime::format_duration(timeout);
-                Err(format!("it did not end within {time} and was killed"))
+                Err(format!("command timed out after {time} and was killed"))
             }
         }
     }
@@ -99,7 +101,7 @@ fn started(command: &str, variables: &[(&str, &str)]) -> Result<Child, String> {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(command).envs(variables.iter().copied());
     shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    shell.process_group(0).spawn().map_err(|e| format!("it does not start: {e}"))
+    shell.process_group(0).spawn().map_err(|e| format!("cannot start the command: {e}"))
 }
 
 /// What it came to; none if it did not end in time.
@@ -111,7 +113,7 @@ async fn ended(
 ) -> Result<Option<Ended>, String> {
     let pipes = (group.child.stdin.take(), group.child.stdout.take(), group.child.stderr.take());
     let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
-        return Err("it has no pipes".to_owned());
+        return Err("cannot open pipes to the command".to_owned());
     };
     // A command that does not read is no failure.
     let written = tokio::spawn(async move {
@@ -139,7 +141,7 @@ async fn ended(
             let error = String::from_utf8_lossy(&error).trim().to_owned();
             Ok(Some(Ended { status, output, error }))
         }
-        Ok(Err(error)) => Err(format!("its end is not known: {error}")),
+        Ok(Err(error)) => Err(format!("cannot get the command's exit status: {error}")),
         Err(_) => Ok(None),
     }
 }
@@ -276,7 +278,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let command = format!("sleep 600 & echo $! > {}; sleep 600", file.path().display());
         let told = ended(&command, Duration::from_millis(500)).await.unwrap_err();
-        assert!(told.contains("did not end within 500ms and was killed"), "{told}");
+        assert!(told.contains("timed out after 500ms and was killed"), "{told}");
         let left: i32 = std::fs::read_to_string(file.path()).unwrap().trim().parse().unwrap();
         let is_gone = || {
             let state = std::fs::read_to_string(format!("/proc/{left}/stat")).unwrap_or_default();

@@ -53,7 +53,7 @@ pub async fn run(
                 Some(APPLIED) => ConfigOutcome::Applied,
                 Some(NEEDS_RESTART) => ConfigOutcome::NeedsRestart,
                 Some(REJECTED) => ConfigOutcome::Rejected(ended.error),
-                Some(code) => ConfigOutcome::Failed(format!("--on-config ended with {code}: {}", ended.error)),
+                Some(code) => ConfigOutcome::Failed(format!("--on-config exited with status {code}: {}", ended.error)),
                 None => ConfigOutcome::Failed(format!("--on-config was killed by a signal: {}", ended.error)),
             };
             (said, of_all)
@@ -106,9 +106,9 @@ mod tests {
         assert_eq!(one("echo no >&2; exit 2", LONG).await, ConfigOutcome::Rejected("no".into()));
         assert_eq!(one("exit 3", LONG).await, ConfigOutcome::NeedsRestart);
         let ConfigOutcome::Failed(why) = one("echo broken >&2; exit 9", LONG).await else { panic!("it failed") };
-        assert!(why.contains("ended with 9: broken"), "{why}");
+        assert!(why.contains("exited with status 9: broken"), "{why}");
         let late = one("sleep 60", Duration::from_millis(50)).await;
-        assert!(matches!(&late, ConfigOutcome::Failed(why) if why.contains("did not end")), "{late:?}");
+        assert!(matches!(&late, ConfigOutcome::Failed(why) if why.contains("timed out")), "{late:?}");
     }
 
     #[tokio::test]

@@ -20,7 +20,9 @@ impl FromStr for SettableKeys {
         // Without any nothing may be set.
         let regex = if patterns.is_empty() { "[^\\s\\S]".to_owned() } else { format!("^(?:{})$", patterns.join("|")) };
         let regex = Regex::new(&regex);
-        regex.map(|regex| Self(Some(regex))).map_err(|e| Invalid::new(e.to_string(), "name fewer keys, as log.*"))
+        regex
+            .map(|regex| Self(Some(regex)))
+            .map_err(|e| Invalid::new(e.to_string(), "list fewer keys, or use a pattern such as log.*"))
     }
 }
 
@@ -40,8 +42,10 @@ impl SettableKeys {
         let outcomes = if settable.is_empty() { Vec::new() } else { set(settable).await };
         let mut outcomes = outcomes.into_iter();
         let outcome = |key: String| match self.has(&key) {
-            true => outcomes.next().unwrap_or_else(|| ConfigOutcome::Failed("nobody said what came of it".into())),
-            false => ConfigOutcome::Rejected(format!("the agent of the node lets nobody set {key} (--config-keys)")),
+            true => {
+                outcomes.next().unwrap_or_else(|| ConfigOutcome::Failed("no outcome was reported for this key".into()))
+            }
+            false => ConfigOutcome::Rejected(format!("the node's agent does not allow setting {key} (--config-keys)")),
         };
         keys.into_iter().map(outcome).collect()
     }
@@ -77,7 +81,7 @@ mod tests {
         let outcomes = keys.set(vec![request("a"), request("b"), request("c")], set).await;
         assert!(matches!(
             &outcomes[..],
-            [ConfigOutcome::Applied, ConfigOutcome::Rejected(why), ConfigOutcome::NeedsRestart] if why.contains("set b")
+            [ConfigOutcome::Applied, ConfigOutcome::Rejected(why), ConfigOutcome::NeedsRestart] if why.contains("setting b")
         ));
     }
 }

@@ -81,7 +81,8 @@ impl Subscriber {
     async fn run(mut self) {
         if let Some(certificates) = self.endpoints.certificates() {
             let key = certificates.opening_key().await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "secrets that are set on the node from now on open as long as this process runs");
+                tracing::warn!(%error, "using a temporary sealing key; secrets set on this node from now on cannot be \
+                     decrypted after a restart");
                 OpeningKey::generate()
             });
             self.opening_key = Some(key);
@@ -90,9 +91,9 @@ impl Subscriber {
             let endpoint = self.endpoints.current();
             match self.watch(&endpoint).await {
                 Attempt::Final(error) | Attempt::Certain(error) => {
-                    tracing::warn!(%error, "the subscription to the configuration failed")
+                    tracing::warn!(%error, "configuration subscription failed")
                 }
-                broken => tracing::debug!(why = broken.into_why(), "the subscription to the configuration broke off"),
+                broken => tracing::debug!(why = broken.into_why(), "configuration subscription disconnected"),
             }
             self.endpoints.advance_from(&endpoint);
             tokio::time::sleep(RECONNECT_PAUSE).await;
@@ -120,11 +121,14 @@ impl Subscriber {
             for values in by_change(values) {
                 if let Err(error) = self.set(values).await {
                     // The reports are sent again when the replica tells what is wanted again.
-                    return Attempt::Retry(format!("reports were not taken: {error}"));
+                    return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
                 }
             }
             if std::mem::take(&mut self.is_unreadable) {
-                return Attempt::Retry("a secret was sealed to another key; the replica is told this one again".into());
+                return Attempt::Retry(
+                    "a secret was sealed with a different key; sending the current public key to the replica again"
+                        .into(),
+                );
             }
         }
     }
@@ -180,12 +184,12 @@ impl Subscriber {
         let mut outcomes = match outcomes {
             Ok(outcomes) => outcomes.into_iter(),
             Err(error) => {
-                let why = format!("what applies it panicked: {error}");
+                let why = format!("the configuration handler panicked: {error}");
                 vec![ConfigOutcome::Failed(why); requests.len()].into_iter()
             }
         };
         for ConfigRequest { change, key, attempt, .. } in requests {
-            let nothing = || ConfigOutcome::Failed("what applies it says nothing of this key".into());
+            let nothing = || ConfigOutcome::Failed("the configuration handler returned no outcome for this key".into());
             reports.push(ConfigReport::new(change, key, outcomes.next().unwrap_or_else(nothing), attempt));
         }
         self.done(reports)
@@ -208,7 +212,7 @@ impl Subscriber {
             (ConfigValue::Sealed(sealed), Some(own)) => {
                 own.open(&self.node, key, sealed).map_err(|error| error.to_string())
             }
-            (ConfigValue::Sealed(_), None) => Err("the node has no key that opens secrets".to_owned()),
+            (ConfigValue::Sealed(_), None) => Err("the node has no key to decrypt secrets".to_owned()),
         }
     }
 

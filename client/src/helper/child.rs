@@ -33,16 +33,16 @@ impl Child {
         #[cfg(unix)]
         command.process_group(0);
         let started = command.kill_on_drop(true).spawn();
-        let mut process = started.map_err(|e| format!("{} does not start: {e}", program.display()))?;
+        let mut process = started.map_err(|e| format!("cannot start {}: {e}", program.display()))?;
         match (process.stdin.take(), process.stdout.take()) {
             (Some(to), Some(from)) => Ok(Self { process, to, from }),
-            _ => Err("a child without pipes".into()),
+            _ => Err("cannot open pipes to the helper process".into()),
         }
     }
 
     pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(&mut self, question: &Q) -> Result<A, String> {
         let question = encoded(question)?;
-        let ended = |e: std::io::Error| format!("the helper ended: {e}");
+        let ended = |e: std::io::Error| format!("the helper process exited: {e}");
         self.to.write_all(&question).await.map_err(ended)?;
         let mut prefix = [0; LENGTH_BYTES];
         self.from.read_exact(&mut prefix).await.map_err(ended)?;

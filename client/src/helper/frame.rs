@@ -10,9 +10,10 @@ pub(super) const MESSAGE_BYTES_MAX: usize = crate::rows::TEXT_BYTES_MAX + 1024 *
 pub(super) const LENGTH_BYTES: usize = 4;
 
 pub(super) fn encoded<M: Serialize>(message: &M) -> Result<Vec<u8>, String> {
-    let bytes = postcard::to_extend(message, vec![0; LENGTH_BYTES]).map_err(|e| format!("it cannot be sent: {e}"))?;
+    let bytes = postcard::to_extend(message, vec![0; LENGTH_BYTES])
+        .map_err(|e| format!("cannot encode helper message: {e}"))?;
     let length = bytes.len() - LENGTH_BYTES;
-    let too_long = || format!("a message of {length} bytes; the limit is {MESSAGE_BYTES_MAX}");
+    let too_long = || format!("helper message has {length} bytes; the limit is {MESSAGE_BYTES_MAX}");
     let length = u32::try_from(length).ok().filter(|_| length <= MESSAGE_BYTES_MAX).ok_or_else(too_long)?;
     let mut bytes = bytes;
     bytes[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
@@ -23,7 +24,7 @@ pub(super) fn encoded<M: Serialize>(message: &M) -> Result<Vec<u8>, String> {
 pub(super) fn length(bytes: [u8; LENGTH_BYTES]) -> Result<usize, String> {
     let length = u32::from_le_bytes(bytes) as usize;
     if length > MESSAGE_BYTES_MAX {
-        return Err(format!("a message of {length} bytes; the limit is {MESSAGE_BYTES_MAX}"));
+        return Err(format!("helper message has {length} bytes; the limit is {MESSAGE_BYTES_MAX}"));
     }
     Ok(length)
 }
@@ -56,5 +57,5 @@ pub(crate) mod as_bytes {
 }
 
 pub(super) fn decoded<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
-    postcard::from_bytes(bytes).map_err(|e| format!("what came is no message: {e}"))
+    postcard::from_bytes(bytes).map_err(|e| format!("cannot decode helper message: {e}"))
 }

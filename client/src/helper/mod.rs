@@ -81,8 +81,8 @@ impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             // A time and no duration: the same fault is told in the same words.
-            Self::Hangs { since } => write!(f, "no answer since {}", humantime::format_rfc3339_seconds(*since)),
-            Self::Fails(why) => write!(f, "no answer: {why}"),
+            Self::Hangs { since } => write!(f, "no response since {}", humantime::format_rfc3339_seconds(*since)),
+            Self::Fails(why) => write!(f, "no response: {why}"),
         }
     }
 }

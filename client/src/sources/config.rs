@@ -75,10 +75,10 @@ pub(super) fn outcome(entries: &[ConfigEntry], key: &str, value: &str) -> Config
             let kinds = [data_type, &ConfigType::Size, &ConfigType::Duration];
             match now == value || kinds.iter().any(|kind| kind.same(now, value)) {
                 true => ConfigOutcome::Applied,
-                false => ConfigOutcome::Rejected(format!("it has made {now} of it")),
+                false => ConfigOutcome::Rejected(format!("the server reports {now} instead of the requested value")),
             }
         }
-        _ => ConfigOutcome::Rejected(format!("there is no setting {key}")),
+        _ => ConfigOutcome::Rejected(format!("unknown setting {key}")),
     }
 }
 

@@ -47,7 +47,7 @@ impl Printed {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
         let kind = spec.kind;
         let table =
-            spec.table.clone().ok_or_else(|| format!("a {kind} source needs the name of its table: table = \"…\""))?;
+            spec.table.clone().ok_or_else(|| format!("a {kind} source requires a table name; add table = \"…\""))?;
         table.parse::<unum_proto::model::TableName>().map_err(|e| e.to_string())?;
         let from = match (kind, &spec.command, &spec.path) {
             (Kind::Command, Some(command), None) => From::Command(command.clone(), Commands::default()),
@@ -55,8 +55,8 @@ impl Printed {
                 let shared = SharedFile::new(program, path, TEXT_BYTES_MAX as u64);
                 From::File(Box::new(Mutex::new(File { shared, last: None })))
             }
-            (Kind::Command, ..) => return Err("a command source needs its command, and no path".into()),
-            _ => return Err("a file source needs its path, and no command".into()),
+            (Kind::Command, ..) => return Err("a command source requires `command` and does not accept `path`".into()),
+            _ => return Err("a file source requires `path` and does not accept `command`".into()),
         };
         let reading = TextReading {
             format: spec.format,
@@ -79,7 +79,7 @@ impl Printed {
                 let stamp = last.as_ref().map(|(stamp, _)| *stamp);
                 match (file.read(stamp).await?, &last) {
                     (None, Some((_, table))) => Ok(table.clone()),
-                    (None, None) => Err("a file that nobody has read is said to be known".into()),
+                    (None, None) => Err("internal error: the file is reported as unchanged but is not cached".into()),
                     (Some(contents), _) => {
                         let table = self.parsed(contents.bytes, Some(file.path().to_owned())).await?;
                         *last = Some((contents.stamp, table.clone()));
@@ -101,7 +101,7 @@ impl Printed {
         }
         let (reading, table) = (self.reading.clone(), self.table.clone());
         let read = move || reading.table(&table, path.as_deref(), &bytes);
-        let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("its rows were not read: {e}"))?;
+        let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
         let rows = match read {
             Ok(rows) => rows,
             Err(error) if error.to_string().contains(NO_ROWS) => return Ok(none(&columns)),
@@ -128,6 +128,6 @@ impl Source for Printed {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        Settled::rejected("a table that is printed has no settings", requests.len())
+        Settled::rejected("command and file sources have no settings", requests.len())
     }
 }

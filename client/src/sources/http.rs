@@ -63,7 +63,7 @@ impl Answer {
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.ok()?;
         serde_json::from_slice(&self.body)
-            .map_err(|e| format!("what it answers is no JSON as expected: {e}: {}", self.told()))
+            .map_err(|e| format!("response is not the expected JSON: {e}: {}", self.told()))
     }
 
     pub(super) fn ok(&self) -> Result<(), String> {
@@ -84,13 +84,13 @@ impl Http {
     /// The one at a source's url.
     pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
         let url = url::Url::parse(spec.url()?)
-            .map_err(|_| format!("the url of a {} source is none; write it as http://host:port", spec.kind))?;
+            .map_err(|_| format!("invalid url for a {} source; use http://host:port", spec.kind))?;
         let tls = match url.scheme() {
             "http" => None,
             "https" => Some(TlsClient(Arc::new(tls::client_config(&spec.tls)?))),
             other => {
                 return Err(format!(
-                    "the url of a {} source begins with http:// or https://, not {other}://",
+                    "the url of a {} source must start with http:// or https://, not {other}://",
                     spec.kind
                 ));
             }
@@ -129,7 +129,7 @@ impl Http {
 
     /// Dropping it ends the connection.
     async fn ask(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
-        let told = format!("{method} {path}: no answer within {}", humantime::format_duration(self.timeout));
+        let told = format!("{method} {path}: no response within {}", humantime::format_duration(self.timeout));
         let path = format!("{}{path}", self.base);
         let exchange = self.exchange(method, &path, body);
         tokio::time::timeout(self.timeout, exchange).await.unwrap_or(Err(told))
@@ -178,7 +178,9 @@ where
     }));
     let answer = sender.send_request(request).await.map_err(|e| e.to_string())?;
     let status = answer.status().as_u16();
-    let body =
-        Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await.map_err(|e| format!("the answer: {e}"))?;
+    let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX)
+        .collect()
+        .await
+        .map_err(|e| format!("cannot read the response: {e}"))?;
     Ok(Answer { status, body: body.to_bytes() })
 }

@@ -160,7 +160,7 @@ impl Page {
         taken.truncate(filter.rows_max);
         let missing = (self.over > 0).then(|| {
             let why = format!("{} of {} samples are published", taken.len(), taken.len() + self.over);
-            Missing::new("metrics", why, "name those that count with allow, or raise rows_max")
+            Missing::new("metrics", why, "select metrics with `allow`, or raise rows_max")
         });
         let mut rows = Rows::of(&tables::METRICS);
         let names = tables::METRICS.columns.iter().map(|(name, ..)| *name);

@@ -127,7 +127,7 @@ impl Pd {
         }
         let now = self.members().await?.leader.map(|leader| leader.name);
         if now.as_deref() != Some(name) {
-            return Err("the lead of PD moved while its tables were read".into());
+            return Err("the PD leader changed while its tables were being read".into());
         }
         if !wanted.has("pd_members") {
             tables.remove(0);
@@ -167,7 +167,7 @@ impl Source for Pd {
                 Err(why) => reading.missing.push(Missing::new("pd_health", why, "")),
             }
         }
-        let no_leader = "it comes back with a leader";
+        let no_leader = "available again once PD has a leader";
         let (own, clusters) = match self.get("config").await {
             Ok(settings) => {
                 *self.name.lock().await = settings["name"].as_str().map(str::to_owned);
@@ -203,8 +203,9 @@ impl Source for Pd {
             Err(why) => return Settled::failed(&why, requests.len()),
         };
         if leader.is_none() || leader != *self.name.lock().await {
-            let leader = leader.unwrap_or_else(|| "nobody".to_owned());
-            let why = format!("this member would hand the change on to the leader, which is {leader}; set it there");
+            let leader = leader.unwrap_or_else(|| "none".to_owned());
+            let why =
+                format!("this PD member is not the leader (current leader: {leader}); apply the change to the leader");
             return Settled::rejected(&why, requests.len());
         }
         let mut outcomes = Vec::with_capacity(requests.len());

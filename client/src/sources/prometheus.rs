@@ -31,6 +31,6 @@ impl Source for Prometheus {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        Settled::rejected("a page of metrics has no settings", requests.len())
+        Settled::rejected("a prometheus source has no settings", requests.len())
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Redis {
 impl Redis {
     pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
         // What it says of a wrong url may have the password in it.
-        let wrong = |_: RedisError| "the url of a redis source is none; write it as redis://user@host:6379".to_owned();
+        let wrong = |_: RedisError| "invalid url for a redis source; use redis://user@host:6379".to_owned();
         let info = spec.url()?.into_connection_info().map_err(wrong)?;
         Ok(Self { info, spec: spec.clone(), counters: Mutex::default(), connection: Mutex::new(None) })
     }

@@ -62,7 +62,7 @@ pub(super) fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
     table.rows.truncate(most);
     let lists = ["processlist", "transactions", "lock_waits"];
     let name = lists.into_iter().find(|name| table.schema.name.as_str() == *name).filter(|_| is_cut)?;
-    Some(Missing::new(name, format!("there are more than the {most} rows that are published"), "raise rows_max"))
+    Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max"))
 }
 
 impl fmt::Display for Missing {
@@ -126,8 +126,11 @@ impl Settled {
 /// What is said where a server takes another value than the one that was wanted.
 pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
     match is_back {
-        true => format!("the server would make {made} of it, and has its old value again; set what it would make"),
-        false => format!("the server has made {made} of it, and does not take its old value again"),
+        true => format!(
+            "the server adjusted the value to {made}, so the previous value was restored; set the \
+             adjusted value instead"
+        ),
+        false => format!("the server adjusted the value to {made}, and the previous value could not be restored"),
     }
 }
 
@@ -148,7 +151,7 @@ impl Wanted {
         let Some(named) = named else { return Ok(Self(all.to_vec())) };
         let find = |name: &String| {
             let found = all.iter().find(|table| **table == name.as_str()).copied();
-            found.ok_or_else(|| format!("{kind} has no table {name}; it has {}", all.join(", ")))
+            found.ok_or_else(|| format!("{kind} has no table {name}; available tables: {}", all.join(", ")))
         };
         named.iter().map(find).collect::<Result<_, _>>().map(Self)
     }

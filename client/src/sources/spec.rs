@@ -315,7 +315,7 @@ pub fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, 
     let text = String::deserialize(deserializer)?;
     let duration = humantime::parse_duration(&text).map_err(|e| serde::de::Error::custom(format!("{text:?}: {e}")))?;
     match duration < DURATION_MIN {
-        true => Err(serde::de::Error::custom(format!("{text:?} is too short; write 100ms or more"))),
+        true => Err(serde::de::Error::custom(format!("{text:?} is too short; the minimum is 100ms"))),
         false => Ok(duration),
     }
 }

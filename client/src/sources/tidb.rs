@@ -75,7 +75,8 @@ impl Source for Tidb {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        let why = "TiDB takes no settings of its file while it runs; its variables are set by SQL: name a source of kind mysql, too";
+        let why = "TiDB config file settings cannot be changed at runtime; to set system variables, add \
+             a source of kind mysql";
         Settled::rejected(why, requests.len())
     }
 }

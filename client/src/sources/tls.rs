@@ -28,7 +28,7 @@ pub(super) fn client_config(tls: &Tls) -> Result<ClientConfig, String> {
             builder.with_client_auth_cert(certificates_in(cert)?, read).map_err(|e| format!("{}: {e}", cert.display()))
         }
         (None, None) => Ok(builder.with_no_client_auth()),
-        _ => Err("tls.cert and tls.key go together".into()),
+        _ => Err("tls.cert and tls.key must be set together".into()),
     }
 }
 

@@ -18,12 +18,12 @@ use crate::table::PublishedTable;
 
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "hardware",
-    comment: "what the host is made of: CPU, memory, disks, network devices, board",
+    comment: "Host hardware: CPU, memory, disks, network interfaces and mainboard",
     columns: &[
-        ("device_type", DataType::Text, "cpu, memory, disk, net, block, product, board, chassis or bios"),
-        ("device_name", DataType::Text, "which of that type: cpu, sda1, eth0 …"),
-        ("name", DataType::Text, "which property"),
-        ("value", DataType::Text, "the property; sizes in bytes, percents as shares of 1"),
+        ("device_type", DataType::Text, "Device type: cpu, memory, disk, net, block, product, board, chassis or bios"),
+        ("device_name", DataType::Text, "Device name, such as cpu, sda1 or eth0"),
+        ("name", DataType::Text, "Property name"),
+        ("value", DataType::Text, "Property value; sizes are in bytes, percentages are fractions of 1"),
     ],
 };
 

@@ -19,12 +19,12 @@ use crate::table::PublishedTable;
 
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "load",
-    comment: "how busy the host is: CPU, memory, network, disks, pressure stall",
+    comment: "Host load: CPU, memory, network, disks and pressure stall information",
     columns: &[
-        ("device_type", DataType::Text, "cpu, memory, net, io, disk or psi"),
-        ("device_name", DataType::Text, "which of that type: usage, virtual, eth0, sda …"),
-        ("name", DataType::Text, "what is measured"),
-        ("value", DataType::Text, "the measure; bytes, counts, rates per second, or shares of 1"),
+        ("device_type", DataType::Text, "Device type: cpu, memory, net, io, disk or psi"),
+        ("device_name", DataType::Text, "Device name, such as usage, virtual, eth0 or sda"),
+        ("name", DataType::Text, "Metric name"),
+        ("value", DataType::Text, "Metric value: bytes, a count, a rate per second or a fraction of 1"),
     ],
 };
 

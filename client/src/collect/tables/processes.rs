@@ -21,21 +21,21 @@ typed_rows! {
         let words: Vec<_> = process.cmd().iter().filter(|_| has_command).map(|word| word.to_string_lossy()).collect();
         let command = (!words.is_empty()).then(|| clipped(redacted(&words.join(" "), [])));
     }
-    "pid": UInt64, "process id" => pid;
-    "ppid": UInt64, "its parent's" => process.parent().map(Pid::as_u32);
-    "user": Text, "whose it is: a name, or the id if it has none" => user.map(|id| users.get(&id).cloned().unwrap_or(id));
-    "name": Text, "short name" => clipped(process.name().to_string_lossy().into_owned());
-    "state": Text, "running, sleeping, zombie …" => process.status().to_string().to_lowercase();
-    "cpu": Float64, "percent of one core since the last push" => (f64::from(process.cpu_usage()) * 100.0).round() / 100.0;
-    "memory": UInt64, "bytes resident" => process.memory();
-    "threads": UInt64, "threads; Linux only" => threads;
-    "started_at": Timestamp, "when it started" => i64::try_from(process.start_time().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-    "command": Text, "command line, what looks like a secret masked; NULL for a kernel thread, and unless the agent has --command-lines" => command;
+    "pid": UInt64, "Process ID" => pid;
+    "ppid": UInt64, "Parent process ID" => process.parent().map(Pid::as_u32);
+    "user": Text, "Owner's user name, or user ID if there is no name" => user.map(|id| users.get(&id).cloned().unwrap_or(id));
+    "name": Text, "Process name" => clipped(process.name().to_string_lossy().into_owned());
+    "state": Text, "Process state, such as running, sleeping or zombie" => process.status().to_string().to_lowercase();
+    "cpu": Float64, "CPU usage since the last push, in percent of one core" => (f64::from(process.cpu_usage()) * 100.0).round() / 100.0;
+    "memory": UInt64, "Resident memory in bytes" => process.memory();
+    "threads": UInt64, "Number of threads (Linux only)" => threads;
+    "started_at": Timestamp, "Process start time" => i64::try_from(process.start_time().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
+    "command": Text, "Command line with likely secrets masked; NULL for kernel threads or if the agent runs without --command-lines" => command;
 }
 
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "processes",
-    comment: "the busiest processes of the host, by CPU time and then by memory",
+    comment: "Top processes on the host, ranked by CPU time, then memory",
     columns: COLUMNS,
 };
 

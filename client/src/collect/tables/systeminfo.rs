@@ -13,12 +13,12 @@ use crate::collect::files;
 
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "systeminfo",
-    comment: "how the host's system is set up: kernel parameters, operating system, time zone",
+    comment: "Host system settings: kernel parameters, operating system and time zone",
     columns: &[
-        ("system_type", DataType::Text, "always system"),
-        ("system_name", DataType::Text, "sysctl, kernel or os"),
-        ("name", DataType::Text, "which parameter, sysctl's in dotted form"),
-        ("value", DataType::Text, "its value"),
+        ("system_type", DataType::Text, "Always the value system"),
+        ("system_name", DataType::Text, "Category: sysctl, kernel or os"),
+        ("name", DataType::Text, "Parameter name; sysctl names use dotted notation"),
+        ("value", DataType::Text, "Parameter value"),
     ],
 };
 

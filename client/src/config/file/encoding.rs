@@ -21,7 +21,7 @@ impl Encoded {
     /// What a file has.
     pub(super) fn of(bytes: &[u8]) -> Result<Self, String> {
         if bytes.contains(&0) {
-            return Err("it has zero bytes, and is no text, or UTF-16; write it as UTF-8".into());
+            return Err("file contains NUL bytes (binary data or UTF-16); save it as UTF-8".into());
         }
         let (bytes, encoding) = match bytes.strip_prefix(MARK) {
             Some(rest) => (rest, Encoding::Utf8WithMark),
@@ -33,7 +33,7 @@ impl Encoded {
                 // Each byte is the character of its number.
                 Ok(Self { text: bytes.iter().map(|byte| char::from(*byte)).collect(), encoding: Encoding::Latin1 })
             }
-            Err(error) => Err(format!("it is no UTF-8: {error}")),
+            Err(error) => Err(format!("file is not valid UTF-8: {error}")),
         }
     }
 
@@ -44,7 +44,8 @@ impl Encoded {
             Encoding::Utf8WithMark => Ok([MARK, text.as_bytes()].concat()),
             Encoding::Latin1 => {
                 let byte = |c: char| {
-                    u8::try_from(u32::from(c)).map_err(|_| format!("{c:?} is not in Latin-1, which the file is in"))
+                    u8::try_from(u32::from(c))
+                        .map_err(|_| format!("{c:?} cannot be represented in Latin-1, the file's encoding"))
                 };
                 text.chars().map(byte).collect()
             }
@@ -64,7 +65,7 @@ mod tests {
         }
         let latin = Encoded::of(b"a = \xe4\n").unwrap();
         assert_eq!(latin.bytes_of("a = \u{f6}\n").unwrap(), b"a = \xf6\n");
-        assert!(latin.bytes_of("a = \u{20ac}").unwrap_err().contains("not in Latin-1"));
+        assert!(latin.bytes_of("a = \u{20ac}").unwrap_err().contains("cannot be represented in Latin-1"));
         assert!(Encoded::of(b"a\0=\0").is_err());
     }
 }

@@ -41,7 +41,8 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         }
         let Some(equals) = line.find('=').filter(|equals| !line[..*equals].contains(':')) else {
             return Err(format!(
-                "line {}: {content:?} is no key = value; if this is no INI file, name its --config-format",
+                "line {}: expected key = value, found {content:?}; if this is not an INI file, \
+                 specify --config-format",
                 line_number(text, at)
             ));
         };
@@ -102,16 +103,18 @@ pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, S
     // What some put another value in the place of, or read as a word of theirs.
     let is_word = |c: &char| "%$!(){}&|^~".contains(*c);
     if let Some(odd) = value.chars().find(is_word).filter(|_| !before.contains(|c: char| is_word(&c))) {
-        return Err(format!("{value:?} has {odd:?}, which not everybody reads the same; write it in the file"));
+        return Err(format!(
+            "{value:?} contains {odd:?}, which INI parsers interpret differently; edit the file manually"
+        ));
     }
     let has = |odd: &str| value.contains(|c: char| odd.contains(c) || c.is_control());
     match style {
         Style::Quoted(quote) if !has("\"'`\\") => Ok(format!("{quote}{value}{quote}")),
         Style::Plain if value.trim() == value && !has(";#\"'`\\") => Ok(value.to_owned()),
-        Style::ReadOnly => Err("what stands there is read in several ways; write it in the file".to_owned()),
+        Style::ReadOnly => Err("the current value is ambiguous; edit the file manually".to_owned()),
         _ => Err(format!(
-            "{value:?} cannot stand in an INI file so that everybody reads the same: it has a comment, quotes, a backslash, \
-             or blanks around it"
+            "{value:?} cannot be written safely to an INI file: it contains a comment or control \
+             character, quotes, a backslash or surrounding whitespace"
         )),
     }
 }

@@ -97,7 +97,7 @@ impl std::str::FromStr for Format {
         let found = FORMATS.iter().find(|(_, known, _)| *known == name);
         found.map(|(format, ..)| *format).ok_or_else(|| {
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
-            format!("{text:?} is no format of a config file; use {}", names.join(", "))
+            format!("unknown config file format {text:?}; use one of {}", names.join(", "))
         })
     }
 }
@@ -110,7 +110,7 @@ impl Format {
         found.map(|(format, ..)| *format).ok_or_else(|| {
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
             format!(
-                "the name of {} does not say how it is written; name its --config-format: {}",
+                "cannot infer the format of {} from its name; specify --config-format: {}",
                 path.display(),
                 names.join(", ")
             )
@@ -189,7 +189,7 @@ impl Format {
         let before = &encoded.text;
         let scalars = self.parse(before).map_err(ConfigOutcome::Failed)?;
         let Some(scalar) = scalars.get(key) else {
-            return Err(ConfigOutcome::Rejected(format!("there is no key {key}")));
+            return Err(ConfigOutcome::Rejected(format!("unknown key {key}")));
         };
         scalar.data_type.check(value).map_err(|remedy| {
             ConfigOutcome::Rejected(format!("{key} is of type {} in the file; {remedy}", scalar.data_type))
@@ -204,11 +204,12 @@ impl Format {
             others.map(|(key, scalar)| (key.clone(), (scalar.value.clone(), scalar.default.clone()))).collect()
         };
         let check =
-            self.parse(&after).map_err(|e| ConfigOutcome::Rejected(format!("{key} with the value {value:?}: {e}")))?;
+            self.parse(&after).map_err(|e| ConfigOutcome::Rejected(format!("cannot set {key} to {value:?}: {e}")))?;
         let is_set = |now: &Scalar| now.value.as_ref().is_some_and(|now| scalar.data_type.same(now, value));
         if !check.get(key).is_some_and(is_set) || others(&check) != others(&scalars) {
             let why = format!(
-                "{key} with the value {value:?} would not read back as that, or something else would change; write it in the file"
+                "cannot set {key} to {value:?}: the value would not read back unchanged, or another \
+                 setting would change; edit the file manually"
             );
             return Err(ConfigOutcome::Rejected(why));
         }
@@ -314,7 +315,9 @@ impl ConfigFile {
         let mut bytes = changed.before;
         for (key, value) in changed.set.iter().filter(|(key, _)| !keys.contains(&key.as_str())) {
             let with = self.format.replaced(&bytes, key, value);
-            bytes = with.map_err(|outcome| self.told(format!("{key} cannot be kept alone: {outcome:?}")))?;
+            bytes = with.map_err(|outcome| {
+                self.told(format!("cannot keep {key} while reverting the other keys: {outcome:?}"))
+            })?;
         }
         if bytes != changed.after.bytes {
             let stamp = self.file.replace(&changed.after, bytes.clone()).await?;
@@ -327,7 +330,7 @@ impl ConfigFile {
         let known = self.known.take();
         let contents = match self.file.read(known.as_ref().map(|known| known.stamp)).await? {
             Some(contents) => contents,
-            None => known.ok_or("it is said to be known, and is not")?,
+            None => known.ok_or("internal error: the file is reported as unchanged but is not cached")?,
         };
         self.known = Some(contents.clone());
         Ok(contents)

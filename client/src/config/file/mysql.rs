@@ -28,7 +28,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
     for (at, line) in lines(text) {
         let here = || format!("line {}", line_number(text, at));
         if line.len() > LINE_BYTES_MAX {
-            return Err(format!("{} has more than {LINE_BYTES_MAX} bytes, and would be read in parts", here()));
+            return Err(format!("{} exceeds {LINE_BYTES_MAX} bytes, so the server would split it", here()));
         }
         let indent = line.len() - line.trim_start().len();
         let content = &line[indent..];
@@ -47,12 +47,14 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             continue;
         }
         if let Some(rest) = content.strip_prefix('[') {
-            let name =
-                rest.split_once(']').map(|(name, _)| name).ok_or_else(|| format!("{}: a group without ]", here()))?;
+            let name = rest
+                .split_once(']')
+                .map(|(name, _)| name)
+                .ok_or_else(|| format!("{}: group header is missing ]", here()))?;
             group = Some(name.trim().to_owned());
             continue;
         }
-        let group = group.as_ref().ok_or_else(|| format!("{}: an option before the first [group]", here()))?;
+        let group = group.as_ref().ok_or_else(|| format!("{}: option appears before the first [group]", here()))?;
         let shown = &content[..end_of_value(content)];
         let scalar = match shown.find('=') {
             Some(equals) => {
@@ -141,7 +143,7 @@ fn decoded(raw: &str) -> String {
 
 pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, String> {
     if style == Style::Plain && before.parse::<f64>().is_ok() && !is_number_or_truth(value) {
-        return Err(format!("it is a number in the file, and {value:?} is none; write it as 100, 16M or ON"));
+        return Err(format!("the current value is numeric but {value:?} is not; use a value such as 100, 16M or ON"));
     }
     // Beyond ASCII a byte may be a blank to the server.
     let is_odd = |c: char| matches!(c, '#' | '\'' | '"' | '\\') || c.is_control() || !c.is_ascii();
@@ -160,7 +162,7 @@ pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, S
             '\u{8}' => written.push_str("\\b"),
             '\\' | '"' | '\'' => written.extend(['\\', c]),
             c if c.is_control() => {
-                return Err(format!("{value:?} has a character that cannot stand in an option file"));
+                return Err(format!("{value:?} contains a control character that is not allowed in an option file"));
             }
             c => written.push(c),
         }

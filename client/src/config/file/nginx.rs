@@ -29,9 +29,9 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         match token {
             Token::Word { .. } => words.push(token),
             Token::Open(at) => {
-                let name = first(&words).ok_or_else(|| format!("{}: a block without a name", here(*at)))?;
+                let name = first(&words).ok_or_else(|| format!("{}: block has no name", here(*at)))?;
                 if name.ends_with("_by_lua_block") || name.ends_with("_block") {
-                    return Err(format!("{}: {name} is code, and no configuration", here(*at)));
+                    return Err(format!("{}: {name} contains embedded code, which is not supported", here(*at)));
                 }
                 let path = joined(open.last().map_or("", String::as_str), name);
                 let number = taken.entry(path.clone()).or_default();
@@ -42,12 +42,12 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             }
             Token::Close(at) => {
                 if !words.is_empty() {
-                    return Err(format!("{}: a directive without its ;", here(*at)));
+                    return Err(format!("{}: missing ; after directive", here(*at)));
                 }
-                open.pop().ok_or_else(|| format!("{}: a }} too many", here(*at)))?;
+                open.pop().ok_or_else(|| format!("{}: unexpected }}", here(*at)))?;
             }
             Token::End(at) => {
-                let name = first(&words).ok_or_else(|| format!("{}: a ; without a directive", here(*at)))?;
+                let name = first(&words).ok_or_else(|| format!("{}: unexpected ;", here(*at)))?;
                 let key = joined(open.last().map_or("", String::as_str), name);
                 found.add(key, directive(text, &words[1..], *at));
                 words.clear();
@@ -55,7 +55,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         }
     }
     if !open.is_empty() || !words.is_empty() {
-        return Err("its end is missing: a block or a directive is open".into());
+        return Err("unexpected end of file: unterminated block or directive".into());
     }
     Ok(found.numbered())
 }
@@ -152,7 +152,7 @@ fn word(text: &str, start: usize, rest: &mut std::iter::Peekable<std::str::CharI
             c if Some(c) == quote => {
                 let behind = rest.peek().map(|(_, next)| *next);
                 if behind.is_some_and(|next| !next.is_whitespace() && !matches!(next, ';' | '{' | ')')) {
-                    return Err(format!("line {}: text right behind quotes", line_number(text, start)));
+                    return Err(format!("line {}: unexpected text after closing quote", line_number(text, start)));
                 }
                 return Ok(Token::Word { at: start..at + 1, text: found, is_quoted: true });
             }
@@ -160,18 +160,18 @@ fn word(text: &str, start: usize, rest: &mut std::iter::Peekable<std::str::CharI
         }
     }
     match quote {
-        Some(_) => Err(format!("line {}: quotes that are not closed", line_number(text, start))),
+        Some(_) => Err(format!("line {}: unclosed quote", line_number(text, start))),
         None => Ok(Token::Word { at: start..text.len(), text: found, is_quoted: false }),
     }
 }
 
 pub(super) fn write(value: &str, style: Style) -> Result<String, String> {
-    let refused = || format!("{value:?} cannot stand in such a directive");
+    let refused = || format!("{value:?} cannot be written to this directive; edit the file manually");
     if value.contains(|c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r')) {
         return Err(refused());
     }
     match style {
-        Style::ReadOnly => Err("a directive without a value takes none".into()),
+        Style::ReadOnly => Err("this directive does not accept a value".into()),
         Style::Words => {
             let tokens = tokens(value)?;
             // A brace in a word is one to nginx, and the end of a block to others.

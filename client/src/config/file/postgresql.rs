@@ -36,8 +36,8 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             }
             continue;
         }
-        let setting =
-            setting(content).ok_or_else(|| format!("line {}: {content:?} is no setting", line_number(text, at)))?;
+        let setting = setting(content)
+            .ok_or_else(|| format!("line {}: {content:?} is not a valid setting", line_number(text, at)))?;
         let key = setting.name.to_lowercase();
         if INCLUDES.contains(&key.as_str()) {
             continue;
@@ -164,7 +164,7 @@ pub(super) fn write(value: &str, style: Style) -> Result<String, String> {
             '\r' => written.push_str("\\r"),
             '\t' => written.push('\t'),
             c if c.is_control() => {
-                return Err(format!("{value:?} has a character that cannot stand in postgresql.conf"));
+                return Err(format!("{value:?} contains a control character that is not allowed in postgresql.conf"));
             }
             c => written.push(c),
         }

@@ -31,8 +31,8 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             continue;
         }
         let here = || format!("line {}: {content:?}", line_number(text, at));
-        let section = section.as_ref().ok_or_else(|| format!("{} stands before the first [Section]", here()))?;
-        let equals = line.find('=').ok_or_else(|| format!("{} is no Key=Value", here()))?;
+        let section = section.as_ref().ok_or_else(|| format!("{} appears before the first [Section]", here()))?;
+        let equals = line.find('=').ok_or_else(|| format!("{} is not in Key=Value form", here()))?;
         let raw = line[equals + 1..].trim_start();
         let begin = at + line.len() - raw.len();
         let mut finish = begin + raw.trim_end().len();
@@ -70,7 +70,8 @@ pub(super) fn write(value: &str) -> Result<String, String> {
     match value.trim() == value && !value.contains(|c: char| c.is_control() && c != '\t') && !value.ends_with('\\') {
         true => Ok(value.to_owned()),
         false => Err(format!(
-            "{value:?} cannot stand in such a line: it has a line break, or blanks or a backslash at its end"
+            "{value:?} cannot be written to this line: it contains a line break, surrounding \
+             whitespace or a trailing backslash"
         )),
     }
 }

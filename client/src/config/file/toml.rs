@@ -119,17 +119,17 @@ fn named(prefix: &str, key: &str, scalars: &Scalars) -> String {
 pub(super) fn write(value: &str, data_type: &ConfigType, style: Style) -> Result<String, String> {
     if style == Style::Words {
         // With seconds, as older readers want them.
-        let time = value.parse::<Datetime>().map_err(|_| format!("{value:?} is no date or time of TOML"))?;
+        let time = value.parse::<Datetime>().map_err(|_| format!("{value:?} is not a valid TOML date or time"))?;
         return Ok(time.to_string());
     }
     Ok(match data_type {
         ConfigType::Integer => {
-            value.parse::<i64>().map_err(|_| format!("{value} is beyond what TOML takes"))?.to_string()
+            value.parse::<i64>().map_err(|_| format!("{value} is out of range for a TOML integer"))?.to_string()
         }
         // 1 would be an integer.
         ConfigType::Number if value.parse::<i64>().is_ok() => format!("{value}.0"),
         ConfigType::Number => {
-            let number: f64 = value.parse().map_err(|_| format!("{value} is no number"))?;
+            let number: f64 = value.parse().map_err(|_| format!("{value} is not a number"))?;
             Value::from(number).to_string().trim().to_owned()
         }
         ConfigType::Boolean => parse_boolean(value).map_or_else(|| value.to_owned(), |truth| truth.to_string()),

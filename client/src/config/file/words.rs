@@ -86,9 +86,9 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             }
             continue;
         }
-        let words = split(line, kind).ok_or_else(|| wrong("has quotes that are not closed"))?;
+        let words = split(line, kind).ok_or_else(|| wrong("has an unclosed quote"))?;
         let Some((name, values)) = words.split_first() else { continue };
-        let (Some(first), Some(last)) = (values.first(), values.last()) else { return Err(wrong("is a name alone")) };
+        let (Some(first), Some(last)) = (values.first(), values.last()) else { return Err(wrong("has no value")) };
         let range = first.at.start..last.at.end;
         let raw = &line[range.clone()];
         if kind == Kind::Ssh && name.text.eq_ignore_ascii_case("match") {
@@ -212,7 +212,7 @@ fn escaped(
 }
 
 pub(super) fn write(value: &str, style: Style, kind: Kind) -> Result<String, String> {
-    let refused = || format!("{value:?} cannot stand in such a line");
+    let refused = || format!("{value:?} cannot be written to this line; edit the file manually");
     if value.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
         return Err(refused());
     }

@@ -160,15 +160,17 @@ pub(super) fn write(value: &str, scalar: &Scalar, raw: &str) -> Result<String, S
     let same_type = || tag(value) == tag(raw);
     match (scalar.style, &scalar.data_type) {
         (Style::ReadOnly, _) => {
-            Err("what stands there has lines, an anchor, a tag, or two meanings; write it in the file".into())
+            Err("the current value spans several lines, has an anchor or tag, or is ambiguous; edit \
+                 the file manually"
+                .into())
         }
         (Style::Words, _) if same_type() && is_date(value) => Ok(value.to_owned()),
         (Style::Words, _) => {
-            Err(format!("{raw} is a number or a time in a form of its own, and {value:?} is none in it"))
+            Err(format!("{value:?} does not match the number or time notation of the current value {raw}"))
         }
         (Style::Plain, ConfigType::Boolean) => boolean(value, raw),
         (Style::Plain, ConfigType::Integer) => {
-            let number: i128 = value.parse().map_err(|_| format!("{value:?} is no whole number"))?;
+            let number: i128 = value.parse().map_err(|_| format!("{value:?} is not an integer"))?;
             Ok(number.to_string())
         }
         (Style::Plain, ConfigType::Number) => number(value),
@@ -224,7 +226,7 @@ fn boolean(value: &str, raw: &str) -> Result<String, String> {
 
 /// With a point, and a sign in the exponent: so it is a number to all.
 fn number(value: &str) -> Result<String, String> {
-    let number: f64 = value.parse().map_err(|_| format!("{value:?} is no number"))?;
+    let number: f64 = value.parse().map_err(|_| format!("{value:?} is not a number"))?;
     if tag(value) == Tag::Number {
         return Ok(value.to_owned());
     }

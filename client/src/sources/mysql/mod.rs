@@ -57,8 +57,7 @@ impl Mysql {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
         // What it says of a wrong url has the url in it, and that may have a password.
         let opts = Opts::from_url(spec.url()?).map_err(|_| {
-            "the url of a mysql source is none; write it as mysql://user@host:3306, with %40 for an @ in the user"
-                .to_owned()
+            "invalid url for a mysql source; use mysql://user@host:3306, with %40 for an @ in the user name".to_owned()
         })?;
         let is_encrypted = opts.ssl_opts().is_some() || spec.tls != Default::default();
         let mut builder = OptsBuilder::from_opts(opts).prefer_socket(false).stmt_cache_size(0);
@@ -168,7 +167,7 @@ impl Mysql {
         };
         if table == "processlist" && !server.sees_all {
             let grant = queries::grant(table, server);
-            reading.missing.push(Missing::new(table, "only its own sessions are shown", grant));
+            reading.missing.push(Missing::new(table, "only the monitoring user's own sessions are visible", grant));
         }
         match read {
             Ok(()) => Ok(()),
@@ -188,7 +187,7 @@ impl Mysql {
                 Some(select) => format!("{select} {rest}"),
                 None => {
                     let why = format!("this server has no {of}");
-                    return Ok(Err(Missing::new(query.table.name, why, "leave it out of tables")));
+                    return Ok(Err(Missing::new(query.table.name, why, "omit it from the source's `tables` list")));
                 }
             },
         };

@@ -89,7 +89,7 @@ pub(super) async fn set(session: &mut Session, requests: &[ConfigRequest]) -> Ve
 async fn set_one(Session { conn, server, .. }: &mut Session, request: &ConfigRequest) -> Settled {
     let ConfigRequest { key, value, .. } = request;
     if !key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
-        return ConfigOutcome::Rejected(format!("{key} is no variable")).into();
+        return ConfigOutcome::Rejected(format!("invalid variable name {key}")).into();
     }
     let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
     let now = format!("SELECT @@GLOBAL.{name}");
@@ -114,8 +114,9 @@ async fn set_one(Session { conn, server, .. }: &mut Session, request: &ConfigReq
         let why = told(&error);
         let refused = match code {
             READ_ONLY => {
-                let outcome =
-                    ConfigOutcome::Rejected(format!("{why}; it is set in the server's file: name that as config_file"));
+                let outcome = ConfigOutcome::Rejected(format!(
+                    "{why}; to change it in the server's option file, set config_file for this source"
+                ));
                 return Settled { outcome, lasting: Lasting::OnlyInFile };
             }
             code if NOT_PERMITTED.contains(&code) => {

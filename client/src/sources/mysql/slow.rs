@@ -74,7 +74,7 @@ impl SlowQueries {
                 self.newest.as_ref().map(|at| format!("WHERE Time >= FROM_UNIXTIME({at}) ")).unwrap_or_default();
             let rest = format!("{since}ORDER BY Time DESC LIMIT {}", spec.rows_max);
             let Some(select) = session.select("SLOW_QUERY", SLOW_QUERY).await? else {
-                return missing("this server has no SLOW_QUERY", "leave it out of tables");
+                return missing("this server has no SLOW_QUERY", "omit it from the source's `tables` list");
             };
             return self.ask(&mut session.conn, &format!("{select} {rest}"), spec).await;
         }
@@ -146,7 +146,11 @@ impl SlowQueries {
     async fn read_file(&mut self, spec: &SourceSpec) -> Found {
         let Some(file) = &mut self.file else { return Ok(None) };
         let missing = |why: String| {
-            Missing::new(SLOW_QUERY.name, why, "let the agent read the file, or SET GLOBAL log_output = 'TABLE';")
+            Missing::new(
+                SLOW_QUERY.name,
+                why,
+                "give the agent read access to the file, or run SET GLOBAL log_output = 'TABLE';",
+            )
         };
         self.rest.extend(file.news().await.map_err(missing)?);
         let mut whole: Vec<u8> = self.rest.drain(..whole_entries(&self.rest)).collect();

@@ -64,9 +64,9 @@ impl Postgres {
             .replace("sslmode=verify-full", "sslmode=require")
             .replace("sslmode=verify-ca", "sslmode=require");
         // What it says of a wrong url may have the password in it.
-        let mut config: Config = url.parse().map_err(|_| {
-            "the url of a postgres source is none; write it as postgres://user@host:5432/database".to_owned()
-        })?;
+        let mut config: Config = url
+            .parse()
+            .map_err(|_| "invalid url for a postgres source; use postgres://user@host:5432/database".to_owned())?;
         config.application_name("unum agent").connect_timeout(spec.timeout);
         Ok(Self { config, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::default() })
     }
@@ -168,7 +168,7 @@ impl Postgres {
         };
         if table == "processlist" && !session.sees_all {
             let grant = format!("GRANT pg_monitor TO {};", session.user);
-            reading.missing.push(Missing::new(table, "what others do is not shown", grant));
+            reading.missing.push(Missing::new(table, "other users' activity is not visible", grant));
         }
         match read {
             Err(error) if error.as_db_error().is_some() => {

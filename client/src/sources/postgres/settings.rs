@@ -79,7 +79,7 @@ pub(super) async fn set(session: &Session, requests: &[ConfigRequest]) -> Vec<Se
 
 async fn set_one(session: &Session, ConfigRequest { key, value, .. }: &ConfigRequest) -> ConfigOutcome {
     if !key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
-        return ConfigOutcome::Rejected(format!("{key} is no setting"));
+        return ConfigOutcome::Rejected(format!("unknown setting {key}"));
     }
     match alter(&session.client, key, value).await {
         Ok(outcome) => outcome,
@@ -108,17 +108,20 @@ async fn state(client: &Client, key: &str) -> Result<Option<Named>, tokio_postgr
 
 async fn alter(client: &Client, key: &str, value: &str) -> Result<ConfigOutcome, tokio_postgres::Error> {
     let Some(before) = state(client, key).await? else {
-        return Ok(ConfigOutcome::Rejected(format!("{key} is no setting of this server")));
+        return Ok(ConfigOutcome::Rejected(format!("unknown setting {key}")));
     };
     let source = text(&before, "source").unwrap_or_default();
     if !matches!(source.as_str(), "default" | "configuration file" | "override") {
         let value = text(&before, "value").unwrap_or_default();
-        let why = format!("this session has {value} by its {source}, which goes before the server's files");
+        let why = format!(
+            "the current value {value} (source: {source}) overrides the server's configuration \
+             files; remove the override first"
+        );
         return Ok(ConfigOutcome::Rejected(why));
     }
     if text(&before, "reloads").as_deref() != Some("t") {
         let user = text(&before, "user").unwrap_or_default();
-        let why = format!("nobody would let the server read its files again; {}", grants(key, &user));
+        let why = format!("permission denied to reload the server's configuration; {}", grants(key, &user));
         return Ok(ConfigOutcome::Rejected(why));
     }
     let name = key.split('.').map(|part| format!("\"{part}\"")).collect::<Vec<_>>().join(".");
@@ -127,7 +130,9 @@ async fn alter(client: &Client, key: &str, value: &str) -> Result<ConfigOutcome,
         Some(now) => now,
         None => {
             take_back(client, (key, &name), &before).await?;
-            return Ok(ConfigOutcome::Failed("the server has not read its files again; is one of them wrong?".into()));
+            return Ok(ConfigOutcome::Failed(
+                "the server did not reload its configuration; check its configuration files for errors".into(),
+            ));
         }
     };
     // Sessions that are open keep what they had when they began.
