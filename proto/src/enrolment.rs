@@ -114,7 +114,12 @@ impl FromStr for EnrolmentToken {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         // The text is a secret, and is not repeated.
-        let no_token = || Invalid::new("this is no token of `unum token create`", format!("it begins with {PREFIX}"));
+        let no_token = || {
+            Invalid::new(
+                "invalid enrollment token",
+                format!("use a token from `unum token create`, which starts with {PREFIX}"),
+            )
+        };
         let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX).ok_or_else(no_token)?).map_err(|_| no_token())?;
         let bytes: [u8; 64] = bytes.try_into().map_err(|_| no_token())?;
         let (authority, secret) = bytes.split_at(32);

@@ -23,7 +23,7 @@ const DAYS_OF_REPLICA: u16 = 3650;
 const PUBLIC_KEY_BYTES: usize = 65;
 
 fn of_rcgen(error: rcgen::Error) -> Invalid {
-    Invalid::new(format!("the certificate cannot be made: {error}"), "make the replica's certificates anew")
+    Invalid::new(format!("cannot create the certificate: {error}"), "reissue the replica's certificates")
 }
 
 fn named(name: String) -> DistinguishedName {
@@ -117,8 +117,7 @@ pub fn owner(identity: &Identity, days: u16) -> Result<CertificateParams, Invali
 /// When one is neither an address nor a name that can stand there.
 pub fn add_hosts(params: &mut CertificateParams, hosts: &[String]) -> Result<(), Invalid> {
     for host in hosts {
-        let wrong =
-            || Invalid::new(format!("the host {host:?}"), "name one by its name or its address, without a port");
+        let wrong = || Invalid::new(format!("invalid host {host:?}"), "use a host name or IP address without a port");
         let name = ServerName::try_from(host.trim_matches(['[', ']'])).map_err(|_| wrong())?;
         params.subject_alt_names.push(match name {
             ServerName::IpAddress(address) => SanType::IpAddress(address.into()),
@@ -158,8 +157,8 @@ impl Signer<'_> {
     pub(crate) fn sign(&self, request: &CertificateRequest, made_at_us: Option<i64>) -> Result<String, Invalid> {
         let CertificateRequest { who, public_key, hosts } = request;
         if public_key.len() != PUBLIC_KEY_BYTES || public_key[0] != 4 {
-            let what = format!("a public key of {} bytes", public_key.len());
-            return Err(Invalid::new(what, "send the uncompressed point of a key on P-256"));
+            let what = format!("invalid public key of {} bytes", public_key.len());
+            return Err(Invalid::new(what, "send an uncompressed P-256 point"));
         }
         let (signs_for, days) = match who {
             Who::Replica(_) => (SignsFor::Replicas, DAYS_OF_REPLICA),

@@ -80,7 +80,7 @@ impl Host {
 }
 
 fn not_found(name: &str) -> Error {
-    Error::new(ErrorKind::NotFound, format!("the host {name} is not found"))
+    Error::new(ErrorKind::NotFound, format!("cannot resolve host {name}"))
 }
 
 /// Looks up the host of a `host:port` that may be needed when it is not found any more.

@@ -75,7 +75,10 @@ impl SealingKey {
     /// When the key is none: whoever made it up has no secrets.
     pub fn seal(&self, node: &NodeKey, key: &str, value: &str) -> Result<Sealed, Invalid> {
         let told = |e: hpke::HpkeError| {
-            Invalid::new(format!("the key of node {node} seals nothing: {e}"), "make it another one")
+            Invalid::new(
+                format!("cannot encrypt with the sealing key of node {node}: {e}"),
+                "generate a new key for the node",
+            )
         };
         let public = PublicKey::from_bytes(&self.0).map_err(told)?;
         let (encapsulated, sealed) = hpke::single_shot_seal::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
@@ -96,7 +99,7 @@ impl TryFrom<&[u8]> for SealingKey {
     fn try_from(bytes: &[u8]) -> Result<Self, Invalid> {
         let key = bytes.try_into().map(Self);
         key.map_err(|_| {
-            Invalid::new(format!("a key for secrets of {} bytes", bytes.len()), "send the 32 bytes of one on X25519")
+            Invalid::new(format!("invalid sealing key of {} bytes", bytes.len()), "send a 32-byte X25519 public key")
         })
     }
 }
@@ -120,7 +123,7 @@ impl OpeningKey {
     pub fn in_dir(dir: &Path) -> Result<Self, Invalid> {
         let path = dir.join(OPENING_KEY_FILE);
         let told = |error: &dyn fmt::Display| {
-            let remedy = "make one with `openssl genpkey -algorithm x25519`, or let this be written";
+            let remedy = "generate a key with `openssl genpkey -algorithm x25519`, or make the directory writable";
             Invalid::new(format!("{}: {error}", path.display()), remedy)
         };
         if !path.exists() {
@@ -128,7 +131,7 @@ impl OpeningKey {
         }
         let read = PrivatePkcs8KeyDer::from_pem_file(&path).map_err(|e| told(&e))?;
         let key = read.secret_pkcs8_der().strip_prefix(&PKCS8_HEAD);
-        let private = key.map(PrivateKey::from_bytes).ok_or_else(|| told(&"it is no key on X25519"))?;
+        let private = key.map(PrivateKey::from_bytes).ok_or_else(|| told(&"not an X25519 private key"))?;
         Ok(Self::of(private.map_err(|e| told(&e))?))
     }
 
@@ -144,8 +147,8 @@ impl OpeningKey {
     pub fn open(&self, node: &NodeKey, key: &str, sealed: &Sealed) -> Result<String, Invalid> {
         let told = || {
             Invalid::new(
-                format!("{key} was sealed for another node, another setting, or a key that is gone"),
-                "SET CONFIG it again",
+                format!("cannot decrypt {key}: it was sealed for a different node, setting or key"),
+                "set it again with SET CONFIG",
             )
         };
         let (encapsulated, sealed) = sealed.0.split_at_checked(KEY_BYTES).ok_or_else(told)?;

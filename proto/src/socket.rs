@@ -98,7 +98,7 @@ async fn connect(
 ) -> std::result::Result<(Stream, Option<StillBelieved>), StdError> {
     let socket = connector.call(uri).await?.into_inner();
     let Some(Secured { certificates, to }) = secured else { return Ok((Either::Left(socket), None)) };
-    let late = |_| Error::new(ErrorKind::TimedOut, "the other side does not show who it is");
+    let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let socket = BufReader::with_capacity(READ_BYTES, socket);
     let stream = tokio::time::timeout(timeout, certificates.connect(*to, socket)).await.map_err(late)??;
     let answerer = certificates.answerer(&stream);

@@ -41,9 +41,10 @@ impl Certificates {
     /// # Errors
     /// When none did.
     pub fn vouched<T: DeserializeOwned>(&self, token: &str) -> Result<(T, Vec<Shown>), Invalid> {
-        let no_token = |why: String| Invalid::new(format!("the token is none of this cluster: {why}"), "log in again");
+        let no_token =
+            |why: String| Invalid::new(format!("the token is not valid for this cluster: {why}"), "log in again");
         if token.len() > TOKEN_CHARS_MAX {
-            return Err(no_token(format!("it has {} characters", token.len())));
+            return Err(no_token(format!("too long ({} characters)", token.len())));
         }
         let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|e| no_token(e.to_string()))?;
         let (Token { said, certificate, signature }, rest) =
@@ -57,7 +58,8 @@ impl Certificates {
         }
         self.check(&chain[0], &chain[1..], &said, &signature).map_err(|e| no_token(e.to_string()))?;
         let signers = self.naming().shown(&chain)?;
-        let what = said.strip_prefix(PURPOSE).ok_or_else(|| no_token("it is signed for something else".into()))?;
+        let what =
+            said.strip_prefix(PURPOSE).ok_or_else(|| no_token("it was signed for a different purpose".into()))?;
         Ok((postcard::from_bytes(what).map_err(|e| no_token(e.to_string()))?, signers))
     }
 }

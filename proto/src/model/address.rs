@@ -42,14 +42,14 @@ impl Address {
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         let parse = || {
             if text.contains("://") {
-                return Err("it begins with a scheme".to_owned());
+                return Err("a URL scheme is not allowed".to_owned());
             }
-            let (host, port) = text.rsplit_once(':').filter(|_| !text.ends_with(']')).ok_or("it has no port")?;
+            let (host, port) = text.rsplit_once(':').filter(|_| !text.ends_with(']')).ok_or("the port is missing")?;
             Ok(Self { host: Host::parse(host)?, port: parse_port(port)? })
         };
         parse().map_err(|why: String| {
-            let remedy = "write HOST:PORT, as 10.0.0.1:7400, db-1:7400 or [fd00::1]:7400";
-            Invalid::new(format!("{} is no address of a replica: {why}", quoted(text)), remedy)
+            let remedy = "use HOST:PORT, such as 10.0.0.1:7400, db-1:7400 or [fd00::1]:7400";
+            Invalid::new(format!("{} is not a valid replica address: {why}", quoted(text)), remedy)
         })
     }
 
@@ -69,8 +69,8 @@ impl Address {
         let address = Self::parse(text)?;
         match &address.host {
             Host::Ip(ip) if is_nobodys(ip.to_canonical()) => {
-                let remedy = "name the one under which the others reach this replica";
-                Err(Invalid::new(format!("{address} is the address of no machine"), remedy))
+                let remedy = "specify the address at which other replicas can reach this replica";
+                Err(Invalid::new(format!("{address} does not identify a single host"), remedy))
             }
             _ => Ok(address),
         }
@@ -84,17 +84,19 @@ fn is_nobodys(ip: IpAddr) -> bool {
 /// Digits alone: what parses as a number may have a sign.
 fn parse_port(text: &str) -> Result<u16, String> {
     let number = text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse().ok()).flatten();
-    number.filter(|port| *port != 0).ok_or_else(|| format!("{} is no port from 1 to 65535", quoted(text)))
+    number.filter(|port| *port != 0).ok_or_else(|| format!("{} is not a port from 1 to 65535", quoted(text)))
 }
 
 impl Host {
     fn parse(text: &str) -> Result<Self, String> {
         if let Some(ip) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             let ip: Result<Ipv6Addr, _> = ip.parse();
-            return ip.map(|ip| Self::Ip(ip.into())).map_err(|_| format!("{} is no IPv6 address", quoted(text)));
+            return ip
+                .map(|ip| Self::Ip(ip.into()))
+                .map_err(|_| format!("{} is not a valid IPv6 address", quoted(text)));
         }
         if text.contains(':') {
-            return Err("an IPv6 address stands in brackets, and nothing else has two colons".to_owned());
+            return Err("too many colons (enclose an IPv6 address in brackets)".to_owned());
         }
         // Resolvers take a name that ends in a number for an IPv4 address, and leave out parts of it.
         let ends_in_a_number = |name: &str| {
@@ -103,14 +105,14 @@ impl Host {
         };
         let name = text.strip_suffix('.').unwrap_or(text);
         if ends_in_a_number(name) {
-            return text.parse().map(Self::Ip).map_err(|_| format!("{} is no IPv4 address", quoted(text)));
+            return text.parse().map(Self::Ip).map_err(|_| format!("{} is not a valid IPv4 address", quoted(text)));
         }
         // Names of containers may have an underscore.
         let is_legal = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         let is_label = |label: &str| (1..=LABEL_CHARS_MAX).contains(&label.len()) && label.bytes().all(is_legal);
         match name.len() <= NAME_CHARS_MAX && name.split('.').all(is_label) {
             true => Ok(Self::Name(text.to_ascii_lowercase())),
-            false => Err(format!("{} is the name of no host", quoted(text))),
+            false => Err(format!("{} is not a valid host name", quoted(text))),
         }
     }
 }
@@ -139,28 +141,28 @@ mod tests {
     #[test]
     fn what_is_no_address_is_refused_with_the_value_and_the_reason() {
         for (text, why) in [
-            ("", "no port"),
-            ("db-1", "no port"),
-            ("http://db-1:7400", "a scheme"),
+            ("", "port is missing"),
+            ("db-1", "port is missing"),
+            ("http://db-1:7400", "a URL scheme"),
             ("::1:23010", "in brackets"),
             ("::1", "in brackets"),
             ("db-1:7400:7400", "in brackets"),
-            ("[::1]", "no port"),
-            ("[::1%eth0]:7400", "no IPv6 address"),
-            ("[10.0.0.1]:7400", "no IPv6 address"),
-            ("db-1:", "no port from 1"),
-            ("db-1:+7400", "no port from 1"),
-            ("db-1:0", "no port from 1"),
-            ("db-1:65536", "no port from 1"),
-            ("db-1:7400/", "no port from 1"),
-            (":7400", "no host"),
-            ("db 1:7400", "no host"),
-            ("me@db:7400", "no host"),
-            ("db..1x:7400", "no host"),
-            ("dü:7400", "no host"),
-            ("10.0.0:7400", "no IPv4 address"),
-            ("10.0.0.256:7400", "no IPv4 address"),
-            ("010.0.0.1:7400", "no IPv4 address"),
+            ("[::1]", "port is missing"),
+            ("[::1%eth0]:7400", "not a valid IPv6 address"),
+            ("[10.0.0.1]:7400", "not a valid IPv6 address"),
+            ("db-1:", "not a port from 1"),
+            ("db-1:+7400", "not a port from 1"),
+            ("db-1:0", "not a port from 1"),
+            ("db-1:65536", "not a port from 1"),
+            ("db-1:7400/", "not a port from 1"),
+            (":7400", "not a valid host name"),
+            ("db 1:7400", "not a valid host name"),
+            ("me@db:7400", "not a valid host name"),
+            ("db..1x:7400", "not a valid host name"),
+            ("dü:7400", "not a valid host name"),
+            ("10.0.0:7400", "not a valid IPv4 address"),
+            ("10.0.0.256:7400", "not a valid IPv4 address"),
+            ("010.0.0.1:7400", "not a valid IPv4 address"),
         ] {
             let error = Address::parse(text).unwrap_err().to_string();
             assert!(error.contains(&format!("{text:?}")) && error.contains(why), "{text}: {error}");
@@ -168,7 +170,7 @@ mod tests {
         assert!(Address::parse(&format!("{}:1", "x".repeat(64))).is_err());
         for none in ["0.0.0.0:1", "[::]:1", "255.255.255.255:1", "224.0.0.1:1", "[ff02::1]:1", "[::ffff:0.0.0.0]:1"] {
             assert!(Address::parse(none).is_ok());
-            assert!(Address::of_peer(none).unwrap_err().to_string().contains("no machine"));
+            assert!(Address::of_peer(none).unwrap_err().to_string().contains("does not identify a single host"));
         }
     }
 }

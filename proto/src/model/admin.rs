@@ -95,7 +95,7 @@ impl Change {
     /// When others reach none there.
     pub fn add_member(id: ReplicaId, addr: &str) -> Result<Self, Invalid> {
         if u64::from(id) == 0 {
-            return Err(Invalid::new("replica id 0 is not legal", "count from 1"));
+            return Err(Invalid::new("replica id 0 is invalid", "replica ids start at 1"));
         }
         Ok(Self::AddMember { id, addr: Address::of_peer(addr)? })
     }

@@ -20,13 +20,18 @@ pub const CONFIG_TABLE: &str = "config";
 /// Name, type and meaning of the columns of [`CONFIG_TABLE`]. The first two are what a table of that name must have to be
 /// one.
 pub const CONFIG_COLUMNS: &[(&str, DataType, &str)] = &[
-    ("key", DataType::Text, "the name of the setting"),
-    ("value", DataType::Text, "what it is; masked where it is a secret"),
-    ("type", DataType::Text, "text, integer, number, boolean, duration, size or enum(a,b): what SET CONFIG checks"),
-    ("default_value", DataType::Text, "what it is when nobody sets it"),
-    ("dynamic", DataType::Bool, "whether a change takes effect at once; otherwise it needs a restart"),
-    ("secret", DataType::Bool, "whether its values are masked"),
-    ("description", DataType::Text, "what it does"),
+    ("key", DataType::Text, "Setting name"),
+    ("value", DataType::Text, "Current value; secrets are masked"),
+    (
+        "type",
+        DataType::Text,
+        "Type that SET CONFIG validates against: text, integer, number, boolean, duration, \
+         size or enum(a,b)",
+    ),
+    ("default_value", DataType::Text, "Default value"),
+    ("dynamic", DataType::Bool, "Whether a change takes effect without a restart"),
+    ("secret", DataType::Bool, "Whether the value is masked"),
+    ("description", DataType::Text, "Description of the setting"),
 ];
 
 /// What stands for the value of a secret.

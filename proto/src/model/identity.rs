@@ -34,7 +34,7 @@ impl FromStr for AuthorityId {
         // As it is shown, and in no other way: two texts are two authorities.
         let id = u64::from_str_radix(text, 16).map(Self).ok().filter(|id| id.to_string() == text);
         id.ok_or_else(|| {
-            Invalid::new(format!("{} names no authority", quoted(text)), "it has 16 digits of 0-9 and a-f")
+            Invalid::new(format!("{} is not a valid CA id", quoted(text)), "expected 16 lowercase hexadecimal digits")
         })
     }
 }
@@ -127,8 +127,12 @@ impl FromStr for Who {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let nobody =
-            || Invalid::new(format!("{} is nobody", quoted(text)), "it is replica/ID, node/TYPE/ID or user/NAME");
+        let nobody = || {
+            Invalid::new(
+                format!("{} is not a valid identity", quoted(text)),
+                "use replica/ID, node/TYPE/ID or user/NAME",
+            )
+        };
         let parts: Vec<&str> = text.split('/').collect();
         let who = match parts[..] {
             ["replica", id] => Self::Replica(id.parse().map_err(|_| nobody())?),
@@ -148,8 +152,8 @@ impl FromStr for Identity {
         let parts = text.strip_prefix(SCHEME).and_then(|rest| rest.split_once('/'));
         let (authority, who) = parts.ok_or_else(|| {
             Invalid::new(
-                format!("{} is no identity", quoted(text)),
-                format!("it begins with {SCHEME} and an authority"),
+                format!("{} is not a valid identity URI", quoted(text)),
+                format!("it must start with {SCHEME} followed by a CA id"),
             )
         })?;
         Ok(Self { authority: authority.parse()?, who: who.parse()? })

@@ -52,7 +52,7 @@ impl Instance {
         let is_legal = |c: char| c.is_ascii_graphic();
         if id.is_empty() || id.len() > INSTANCE_ID_CHARS_MAX || !id.chars().all(is_legal) {
             return Err(Invalid::new(
-                format!("{} is no id of an instance", quoted(&id)),
+                format!("{} is not a valid instance id", quoted(&id)),
                 format!("use 1 to {INSTANCE_ID_CHARS_MAX} characters without spaces, for example a UUID"),
             ));
         }
@@ -65,8 +65,8 @@ impl Instance {
                 "characters",
             )?;
             if text.chars().any(char::is_control) {
-                let what = format!("the {what} {} of instance {id}", quoted(text));
-                return Err(Invalid::new(what, "leave out control characters"));
+                let what = format!("invalid {what} {} for instance {id}", quoted(text));
+                return Err(Invalid::new(what, "remove the control characters"));
             }
         }
         Ok(Self { id, evidence })
@@ -125,10 +125,10 @@ mod tests {
         let with_host = |host: &str| Evidence { host: host.into(), ..Evidence::default() };
         assert!(Instance::new("a-1:2.3", with_host("db 1")).is_ok());
         for (id, host, part) in [
-            ("", "", "is no id of an instance"),
-            ("a b", "", "\"a b\" is no id"),
+            ("", "", "is not a valid instance id"),
+            ("a b", "", "\"a b\" is not a valid instance id"),
             (&"x".repeat(129), "", "1 to 128 characters"),
-            ("a", "x\n", "leave out control characters"),
+            ("a", "x\n", "remove the control characters"),
             ("a", &"x".repeat(257), "the host of instance a has 257 characters; the limit is 256"),
         ] {
             let error = Instance::new(id, with_host(host)).unwrap_err().to_string();

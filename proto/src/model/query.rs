@@ -108,7 +108,7 @@ impl std::str::FromStr for Consistency {
         let invalid = || {
             Invalid::new(
                 format!("the consistency {} is unknown", quoted(text)),
-                "use linearizable, bounded:DURATION (as bounded:5s or bounded:500ms) or stale",
+                "use linearizable, bounded:DURATION (such as bounded:5s or bounded:500ms) or stale",
             )
         };
         match text.split_once(':') {

@@ -22,7 +22,10 @@ fn shown(naming: &Naming, certificate: &CertificateDer<'_>, authority: Option<Au
     let identity = naming.identity_of(certificate).map_err(|invalid| refused(invalid.to_string()))?;
     match authority.filter(|authority| *authority != identity.authority) {
         None => Ok(identity.who),
-        Some(own) => Err(refused(format!("{identity} is of another cluster: this one has authority {own}"))),
+        Some(own) => Err(refused(format!(
+            "CA mismatch: {identity} belongs to another cluster (expected CA {own}); use \
+             certificates issued by the same CA on both sides"
+        ))),
     }
 }
 
@@ -59,12 +62,14 @@ impl ClientCertVerifier for Caller {
     ) -> Result<ClientCertVerified, Error> {
         let who = shown(&self.naming, end_entity, Some(self.authority))?;
         if !intermediates.is_empty() && !self.naming.may_be_signed_for(&who) {
-            return Err(refused(format!("the certificate of {who} is not signed by the authority itself")));
+            return Err(refused(format!("the certificate of {who} must be signed directly by the CA")));
         }
         let signed = match (&who, &self.others) {
             (Who::Replica(_), _) => &self.replicas,
             (_, Some(others)) => others,
-            (_, None) => return Err(refused(format!("{who} is no replica, and only replicas speak here"))),
+            (_, None) => {
+                return Err(refused(format!("{who} is not a replica; the peer port accepts only replica certificates")));
+            }
         };
         signed.verify_client_cert(end_entity, intermediates, now)
     }
@@ -108,7 +113,7 @@ impl Believed {
             Self::Fingerprint(known) => known,
         };
         let found = shown.iter().find(|certificate| fingerprint(certificate) == *known);
-        let found = found.ok_or_else(|| refused("the token is of another cluster".to_owned()))?;
+        let found = found.ok_or_else(|| refused("the token belongs to another cluster".to_owned()))?;
         let mut roots = RootCertStore::empty();
         roots.add(found.clone().into_owned())?;
         Ok(Arc::new(roots))
@@ -136,7 +141,7 @@ impl ServerCertVerifier for Answerer {
     ) -> Result<ServerCertVerified, Error> {
         let who = shown(&self.naming, end_entity, self.authority)?;
         if !matches!(who, Who::Replica(_)) {
-            return Err(refused(format!("{who} answers, and is no replica")));
+            return Err(refused(format!("the server presented the certificate of {who}, which is not a replica")));
         }
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let algorithms = self.provider.signature_verification_algorithms.all;

@@ -23,7 +23,7 @@ pub const HOLDS_BEFORE: Duration = Duration::from_secs(3600);
 pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let told = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
     let all = CertificateDer::pem_file_iter(path).map_err(told)?.collect::<Result<Vec<_>, _>>().map_err(told)?;
-    if all.is_empty() { Err(format!("{}: no certificate is in it", path.display())) } else { Ok(all) }
+    if all.is_empty() { Err(format!("{}: no certificate found", path.display())) } else { Ok(all) }
 }
 
 /// Whose a certificate is.
@@ -31,14 +31,14 @@ pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, Stri
 /// # Errors
 /// When it does not say so, or says more than one.
 pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid> {
-    let remedy = "use one that `unum cert issue` made";
+    let remedy = "use a certificate from `unum cert issue`";
     let read = webpki::EndEntityCert::try_from(certificate);
     let read = read.map_err(|e| Invalid::new(format!("the certificate cannot be read: {e}"), remedy))?;
     let mut names = read.valid_uri_names();
     match (names.next(), names.next()) {
         (Some(name), None) => name.parse(),
-        (None, _) => Err(Invalid::new("the certificate does not say whose it is", remedy)),
-        (Some(_), Some(_)) => Err(Invalid::new("the certificate says that it is several ones'", remedy)),
+        (None, _) => Err(Invalid::new("the certificate contains no Unum identity", remedy)),
+        (Some(_), Some(_)) => Err(Invalid::new("the certificate contains more than one Unum identity", remedy)),
     }
 }
 
@@ -47,8 +47,9 @@ pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid
 /// # Errors
 /// When it cannot be read.
 pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid> {
-    let told =
-        |e: x509_cert::der::Error| Invalid::new(format!("the certificate cannot be read: {e}"), "issue another one");
+    let told = |e: x509_cert::der::Error| {
+        Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
+    };
     let read = x509_cert::Certificate::from_der(certificate).map_err(told)?;
     let names = read.tbs_certificate.get::<SubjectAltName>().map_err(told)?;
     let host = |name: GeneralName| match name {
@@ -69,7 +70,8 @@ pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid
 /// When it cannot be read.
 pub fn holds(certificate: &CertificateDer<'_>) -> Result<(Duration, Duration), Invalid> {
     let read = x509_cert::Certificate::from_der(certificate);
-    let read = read.map_err(|e| Invalid::new(format!("the certificate cannot be read: {e}"), "issue another one"))?;
+    let read =
+        read.map_err(|e| Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate"))?;
     let validity = read.tbs_certificate.validity;
     Ok((validity.not_before.to_unix_duration(), validity.not_after.to_unix_duration()))
 }

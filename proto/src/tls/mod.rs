@@ -20,7 +20,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SignatureVeri
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SigningKey;
 use rustls::version::TLS13;
-use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
+use rustls::{CertificateError, CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 
@@ -177,11 +177,11 @@ impl Certificates {
     /// When it can be neither read nor made.
     pub async fn opening_key(&self) -> Result<OpeningKey, Invalid> {
         if self.dir.as_os_str().is_empty() {
-            return Err(Invalid::new("there is no directory for a key yet", "enroll first"));
+            return Err(Invalid::new("no certificate directory to store the sealing key in", "enroll first"));
         }
         let dir = self.dir.clone();
         let read = tokio::task::spawn_blocking(move || OpeningKey::in_dir(&dir)).await;
-        read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "look at the files")))
+        read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "check the files in the certificate directory")))
     }
 
     /// Those of somebody who has none yet, and knows by a token whom to believe: a replica whose authority has this fingerprint.
@@ -223,7 +223,7 @@ impl Certificates {
             Who::Replica(_) => SignsFor::Replicas,
             Who::Node(_) => SignsFor::Clients,
             Who::User(_) => {
-                return Err(Invalid::new("replicas sign for no user", "have it made by `unum cert issue`"));
+                return Err(Invalid::new("replicas cannot issue user certificates", "use `unum cert issue`"));
             }
         };
         let held = self.held();
@@ -246,7 +246,10 @@ impl Certificates {
     pub fn authority_fingerprint(&self) -> Result<[u8; 32], Invalid> {
         let authority = CertificateDer::from_pem_slice(self.held().replicas_authority.as_bytes());
         authority.map(|authority| fingerprint(&authority)).map_err(|e| {
-            Invalid::new(format!("{REPLICAS_AUTHORITY_FILE}: {e}"), "read the certificates of a directory")
+            Invalid::new(
+                format!("{REPLICAS_AUTHORITY_FILE}: {e}"),
+                "load the certificates from a certificate directory",
+            )
         })
     }
 
@@ -277,7 +280,7 @@ impl Certificates {
         };
         match verifier.provider.signature_verification_algorithms.all.iter().any(is_signed) {
             true => Ok(()),
-            false => Err(refused("it is not what was signed".to_owned())),
+            false => Err(refused("signature verification failed".to_owned())),
         }
     }
 
@@ -289,9 +292,13 @@ impl Certificates {
         let (new, own) = (Held::read(&self.dir, self.are_shown)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
             let shown = |own: Option<Arc<Identity>>| own.map_or("nobody's".to_owned(), |own| own.to_string());
-            let what =
-                format!("the certificate in {} was {} and is now {}", self.dir.display(), shown(own), shown(new.own));
-            return Err(Invalid::new(what, "start again to go on as somebody else"));
+            let what = format!(
+                "the identity of the certificate in {} changed from {} to {}",
+                self.dir.display(),
+                shown(own),
+                shown(new.own)
+            );
+            return Err(Invalid::new(what, "restart to use the new identity"));
         }
         *self.held.lock().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(())
@@ -311,7 +318,9 @@ impl Certificates {
             if now != std::mem::replace(&mut seen, now) {
                 let this = self.clone();
                 let read = tokio::task::spawn_blocking(move || this.read_again()).await;
-                return read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "look at the files")));
+                return read.unwrap_or_else(|e| {
+                    Err(Invalid::new(e.to_string(), "check the files in the certificate directory"))
+                });
             }
         }
     }
@@ -335,8 +344,20 @@ impl Certificates {
         let stream = TlsConnector::from(calls).connect(name, socket).await.map_err(|error| {
             let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
             match inner {
-                Some(Error::InvalidMessage(_)) => {
-                    io::Error::other("the replica has no certificates, and this caller has")
+                Some(Error::InvalidMessage(_)) => io::Error::other(
+                    "the server does not use TLS on this port; check the address, or connect without \
+                     certificates if authentication is disabled",
+                ),
+                // rustls would print the cause in its `Debug` form.
+                Some(Error::InvalidCertificate(CertificateError::Other(why))) => {
+                    io::Error::new(error.kind(), format!("invalid server certificate: {why}"))
+                }
+                Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+                    let why = format!(
+                        "CA mismatch: the server's certificate was not issued by a trusted CA; \
+                         check the address and {REPLICAS_AUTHORITY_FILE}"
+                    );
+                    io::Error::new(error.kind(), why)
                 }
                 _ => error,
             }
@@ -345,7 +366,7 @@ impl Certificates {
         self.refuse_revoked(&shown)?;
         match (to, shown.first()) {
             (Some(to), Some(Shown { who: Who::Replica(other), .. })) if *other != to => {
-                Err(io::Error::other(format!("replica {other} is there, and not replica {to}")))
+                Err(io::Error::other(format!("expected replica {to} at this address, but found replica {other}")))
             }
             _ => Ok(stream),
         }
@@ -354,9 +375,9 @@ impl Certificates {
     fn refuse_revoked(&self, shown: &[Shown]) -> io::Result<()> {
         let is_revoked = |shown: &&Shown| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
         match shown.iter().find(is_revoked) {
-            Some(Shown { who, .. }) => {
-                Err(io::Error::other(format!("what answers stands on a certificate of {who} that was revoked")))
-            }
+            Some(Shown { who, .. }) => Err(io::Error::other(format!(
+                "the server's certificate chain contains a certificate of {who} that was revoked"
+            ))),
             None => Ok(()),
         }
     }
@@ -426,7 +447,7 @@ fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
 
 impl Held {
     fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
-        let told = |why: String| Invalid::new(why, "a directory of certificates is made by `unum cert issue`");
+        let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let path = dir.join(CERTIFICATE_FILE);
         // Before it is read: a change meanwhile is seen at the next look.
         let as_of = changed_at(dir);
@@ -445,7 +466,7 @@ impl Held {
             }
             Ok(Arc::new(roots))
         };
-        let wrong = |e: Error| told(format!("the certificates in {} do not go together: {e}", dir.display()));
+        let wrong = |e: Error| told(format!("the certificates and keys in {} do not match: {e}", dir.display()));
         let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
         let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(told)?;
         let naming = Arc::new(Naming::in_dir(dir, &replicas_authority[0])?);

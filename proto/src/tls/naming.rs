@@ -96,7 +96,7 @@ impl Naming {
 
     fn by_names(&self, names: &[(Kind, String)]) -> Result<Identity, Invalid> {
         let Self::Rules(rules, authority) = self else {
-            return Err(Invalid::new("there are no rules", format!("write {IDENTITIES_FILE}")));
+            return Err(Invalid::new("no identity mapping rules are defined", format!("create {IDENTITIES_FILE}")));
         };
         // Who is named in full is no one of many.
         let mut found = found(rules.iter().filter(|rule| !rule.is_of_many()), names)?;
@@ -106,15 +106,15 @@ impl Naming {
         match (found.pop(), found.pop()) {
             (Some(who), None) => Ok(Identity { authority: *authority, who }),
             (Some(one), Some(other)) => Err(Invalid::new(
-                format!("by {IDENTITIES_FILE} the certificate is both {one}'s and {other}'s"),
-                "let one rule match it",
+                format!("{IDENTITIES_FILE} maps the certificate to both {one} and {other}"),
+                "change the rules so that only one matches",
             )),
             (None, _) => {
                 let names =
                     names.iter().take(SHOWN_MAX).map(|(kind, name)| format!("{}:{}", kind.name(), quoted(name)));
                 let names = names.collect::<Vec<_>>().join(", ");
                 Err(Invalid::new(
-                    format!("by {IDENTITIES_FILE} the certificate is nobody's; it has {names}"),
+                    format!("no rule in {IDENTITIES_FILE} matches the certificate's names: {names}"),
                     "add a rule",
                 ))
             }
@@ -165,7 +165,7 @@ fn found<'a>(rules: impl Iterator<Item = &'a Rule>, names: &[(Kind, String)]) ->
     for rule in rules {
         for (_, name) in names.iter().filter(|(kind, _)| *kind == rule.kind) {
             let Some(who) = rule.who(name) else { continue };
-            let who = who.map_err(|wrong| Invalid::new(format!("{}: {wrong}", quoted(name)), "look at the rule"))?;
+            let who = who.map_err(|wrong| Invalid::new(format!("{}: {wrong}", quoted(name)), "check the rule"))?;
             if !found.contains(&who) {
                 found.push(who);
             }
@@ -183,9 +183,9 @@ impl Kind {
 impl Rule {
     fn new(who: &str, name: &str) -> Result<Self, Invalid> {
         let wrong = |what: String| Invalid::new(format!("{} = {}: {what}", quoted(who), quoted(name)), REMEDY);
-        let (kind, name) = name.split_once(':').ok_or_else(|| wrong("the name has no kind".into()))?;
+        let (kind, name) = name.split_once(':').ok_or_else(|| wrong("the name has no type prefix".into()))?;
         let kind = KINDS.iter().find(|(known, _)| *known == kind).map(|(_, kind)| *kind);
-        let kind = kind.ok_or_else(|| wrong("there is no such kind of names".into()))?;
+        let kind = kind.ok_or_else(|| wrong("unknown name type".into()))?;
         let rule = Self {
             who: Template::parse(who).map_err(&wrong)?,
             kind,
@@ -194,7 +194,7 @@ impl Rule {
                 .map_err(&wrong)?,
         };
         if let Some(unknown) = rule.who.places().find(|place| !rule.name.places().any(|known| known == *place)) {
-            return Err(wrong(format!("{{{unknown}}} is not in the name")));
+            return Err(wrong(format!("placeholder {{{unknown}}} does not appear in the name")));
         }
         // With anything in its places it has to be somebody.
         let example = rule.who.filled(&rule.who.places().map(|place| (place, "1")).collect());
@@ -214,15 +214,17 @@ impl Rule {
         let who = self.who.filled(&places).parse::<Who>();
         Some(who.and_then(|who| match &who {
             // He may do everything, and is nobody by accident.
-            Who::User(user) if user.as_str() == ROOT && !places.is_empty() => {
-                Err(Invalid::new("no rule with {…} makes somebody root", "name him by a rule of his own"))
-            }
+            Who::User(user) if user.as_str() == ROOT && !places.is_empty() => Err(Invalid::new(
+                "a rule with placeholders cannot map to user root",
+                "add a separate rule for user/root",
+            )),
             _ => Ok(who),
         }))
     }
 }
 
-const REMEDY: &str = "write \"replica/ID\", \"node/TYPE/ID\" or \"user/NAME\" = \"uri:…\", \"dns:…\", \"email:…\" or \"cn:…\", with {places} that both sides have";
+const REMEDY: &str = "use \"replica/ID\", \"node/TYPE/ID\" or \"user/NAME\" = \"uri:…\", \"dns:…\", \
+     \"email:…\" or \"cn:…\", with the same {placeholders} on both sides";
 
 fn rules(text: &str) -> Result<Vec<Rule>, Invalid> {
     #[derive(serde::Deserialize)]
@@ -258,12 +260,12 @@ impl Template {
         let mut pieces = Vec::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
-            let (place, after) = after.split_once('}').ok_or("a { has no }")?;
+            let (place, after) = after.split_once('}').ok_or("unclosed { in pattern")?;
             if before.is_empty() && matches!(pieces.last(), Some(Piece::Place(_))) {
-                return Err("nothing stands between two places".to_owned());
+                return Err("adjacent placeholders need a separator".to_owned());
             }
             if place.is_empty() || !place.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
-                return Err(format!("{{{place}}} is no name of a place"));
+                return Err(format!("{{{place}}} is not a valid placeholder name"));
             }
             pieces.extend([Piece::Text(before.to_owned()), Piece::Place(place.to_owned())]);
             rest = after;
@@ -314,8 +316,9 @@ impl Template {
 
 /// All names in a certificate that rules are about.
 fn names_of(certificate: &CertificateDer<'_>) -> Result<Vec<(Kind, String)>, Invalid> {
-    let told =
-        |e: x509_cert::der::Error| Invalid::new(format!("the certificate cannot be read: {e}"), "issue another one");
+    let told = |e: x509_cert::der::Error| {
+        Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
+    };
     let read = x509_cert::Certificate::from_der(certificate).map_err(told)?.tbs_certificate;
     let alternative = read.get::<SubjectAltName>().map_err(told)?.map_or_else(Vec::new, |(_, names)| names.0);
     let mut names: Vec<(Kind, String)> = alternative
@@ -376,7 +379,7 @@ mod tests {
         assert!(whose(rules, &[(Kind::Dns, "unum-*.corp.example")]).is_err());
         // Nobody is root because that is his name, but who is named in full is, whatever else he has.
         let called_so = whose(rules, &[(Kind::Email, "root@corp.example")]);
-        assert!(called_so.unwrap_err().contains("makes somebody root"));
+        assert!(called_so.unwrap_err().contains("cannot map to user root"));
         let operator = [(Kind::CommonName, "Unum's operators"), (Kind::Email, "ann@corp.example")];
         assert_eq!(whose(rules, &operator), Ok("user/root".to_owned()));
         let both = whose(rules, &[(Kind::Dns, "unum-1.corp.example"), (Kind::Email, "ann@corp.example")]);
@@ -386,12 +389,12 @@ mod tests {
     #[test]
     fn a_rule_that_is_none_is_told_with_its_text() {
         for (text, why) in [
-            (r#""replica/1" = "unum-1""#, "has no kind"),
-            (r#""replica/1" = "ip:10.0.0.1""#, "no such kind"),
-            (r#""replica/{id}" = "dns:unum""#, "{id} is not in the name"),
-            (r#""replika/1" = "dns:unum""#, "is nobody"),
-            (r#""node/{type}/{id}" = "dns:{type}{id}""#, "nothing stands between"),
-            (r#""user/{a" = "cn:{a}""#, "a { has no }"),
+            (r#""replica/1" = "unum-1""#, "has no type prefix"),
+            (r#""replica/1" = "ip:10.0.0.1""#, "unknown name type"),
+            (r#""replica/{id}" = "dns:unum""#, "{id} does not appear in the name"),
+            (r#""replika/1" = "dns:unum""#, "is not a valid identity"),
+            (r#""node/{type}/{id}" = "dns:{type}{id}""#, "adjacent placeholders"),
+            (r#""user/{a" = "cn:{a}""#, "unclosed {"),
             (r#""user/a" = 7"#, "did not match"),
         ] {
             let wrong = rules(text).unwrap_err().to_string();

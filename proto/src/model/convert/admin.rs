@@ -35,7 +35,7 @@ impl TryFrom<wire::ChangeRequest> for ChangeRequest {
             },
             Wire::NodeRemove(remove) => Change::RemoveNode { node: required(remove.node, "node key")?.try_into()? },
         };
-        at_most("the user", wire.user.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
+        at_most("the user name", wire.user.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         Ok(Self { change, user: wire.user, forwarded: wire.forwarded, by: wire.by.parse()? })
     }
 }

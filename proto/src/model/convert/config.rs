@@ -62,12 +62,15 @@ impl TryFrom<wire::ConfigReportRequest> for ConfigReports {
                 Ok(wire::ConfigOutcome::Unspecified) | Err(_) => {
                     return Err(Invalid::new(
                         format!("the outcome {} of config key {} is unknown", wire.outcome, wire.key),
-                        "name one of unum.v1.ConfigOutcome",
+                        "use a value of unum.v1.ConfigOutcome",
                     ));
                 }
             };
             if wire.attempt == 0 {
-                return Err(Invalid::new(format!("attempt 0 to set {}", wire.key), "count from 1"));
+                return Err(Invalid::new(
+                    format!("invalid attempt number 0 for config key {}", wire.key),
+                    "attempt numbers start at 1",
+                ));
             }
             Ok(ConfigReport::new(wire.change.into(), wire.key, outcome, wire.attempt))
         };

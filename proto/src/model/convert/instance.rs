@@ -56,7 +56,7 @@ impl wire::RegisterReply {
     /// When it says nothing.
     pub fn into_registered(self) -> Result<Registered, Invalid> {
         use wire::register_reply::Result as Reply;
-        Ok(match required(self.result, "result of a registration")? {
+        Ok(match required(self.result, "registration result")? {
             Reply::Epoch(epoch) => Ok(epoch),
             Reply::Held(held) => Err(NotRegistered::Held(held)),
             Reply::LastEpoch(last) => Err(NotRegistered::Late(last)),

@@ -305,7 +305,7 @@ impl wire::PushReply {
             }
             Ok(PushOutcome::Refused { message }) => Reply::Refused(wire::PushRefused { message }),
             Ok(PushOutcome::RowsNeeded) => Reply::Unavailable(wire::PushUnavailable {
-                message: "the catalog has other rows of a table that is unchanged: push all rows".to_owned(),
+                message: "a table marked as unchanged differs from the catalog's copy; push all rows".to_owned(),
                 retry_after_ms: 0,
                 reason: wire::PushUnavailableReason::RowsNeeded.into(),
             }),

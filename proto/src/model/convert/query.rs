@@ -19,13 +19,13 @@ impl TryFrom<wire::QueryRequest> for Query {
             Err(_) => {
                 return Err(Invalid::new(
                     format!("the consistency {} is unknown", wire.consistency),
-                    "name one of unum.v1.Consistency, or upgrade the replicas first",
+                    "use a value of unum.v1.Consistency, or upgrade the replicas first",
                 ));
             }
         };
         let query = Self::new(wire.sql, wire.timeout_ms)?;
         let session = wire.session.map(SqlSession::try_from).transpose()?.unwrap_or_default();
-        at_most("the user", wire.user.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
+        at_most("the user name", wire.user.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         at_most("the change key", wire.change_key.chars().count(), CHANGE_KEY_CHARS_MAX, "characters")?;
         at_most("the statement", wire.parameters.len(), PARAMETERS_MAX, "parameters")?;
         let wire::QueryRequest { user, change_key, min_revision, parameters, memory_bytes_max, .. } = wire;
