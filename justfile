@@ -1,32 +1,32 @@
-# What CI runs, read-only.
+# Run the CI checks without modifying any source file.
 verify:
     bash .ci/run
 
-# That, and all of every trial: root for those of disks and power.
+# Run the CI checks and every trial case. Disk and power-loss trials need root.
 verify-all: verify
     cargo build --workspace --bins
     trial="${CARGO_TARGET_DIR:-target}/debug/unum-trial"; \
         for name in $($trial list | grep -oE '^\S+'); do $trial run "$name" || exit 1; done
 
-# Rewrites what `verify` would refuse.
+# Apply rustfmt and clippy fixes.
 fix:
     cargo fmt --all
     cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-# Three replicas and a prompt.
+# Start three replicas and a SQL shell.
 demo:
     cargo run --bin unumd -- demo
 
-# The figures of docs/PERFORMANCE.md, without etcd beside them.
+# Run the throughput benchmarks of docs/PERFORMANCE.md.
 bench:
     cargo build --release --workspace --bins
     .ci/bench compare
 
-# Looks for bytes that break something, an hour; `server/fuzz/src/lib.rs` has the targets.
+# Fuzz one target for an hour. Targets are listed in server/fuzz/src/lib.rs.
 fuzz target:
     server/fuzz/run {{target}} 3600
 
-# Ten minutes of faults; root for those of network and disk.
+# Inject faults for ten minutes. Network and disk faults need root.
 chaos:
     cargo build --release --workspace --bins
     cargo run --release --bin unum-chaos -- run --scenario all --minutes 10 --seed 7
