@@ -22,10 +22,7 @@ fn shown(naming: &Naming, certificate: &CertificateDer<'_>, authority: Option<Au
     let identity = naming.identity_of(certificate).map_err(|invalid| refused(invalid.to_string()))?;
     match authority.filter(|authority| *authority != identity.authority) {
         None => Ok(identity.who),
-        Some(own) => Err(refused(format!(
-            "CA mismatch: {identity} belongs to another cluster (expected CA {own}); use \
-             certificates issued by the same CA on both sides"
-        ))),
+        Some(own) => Err(refused(format!("CA mismatch: {identity} belongs to another cluster (expected CA {own})"))),
     }
 }
 
@@ -68,7 +65,9 @@ impl ClientCertVerifier for Caller {
             (Who::Replica(_), _) => &self.replicas,
             (_, Some(others)) => others,
             (_, None) => {
-                return Err(refused(format!("{who} is not a replica; the peer port accepts only replica certificates")));
+                return Err(refused(format!(
+                    "{who} is not a replica; the peer port accepts only replica certificates"
+                )));
             }
         };
         signed.verify_client_cert(end_entity, intermediates, now)

@@ -20,7 +20,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SignatureVeri
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SigningKey;
 use rustls::version::TLS13;
-use rustls::{CertificateError, CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
+use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 
@@ -348,17 +348,6 @@ impl Certificates {
                     "the server does not use TLS on this port; check the address, or connect without \
                      certificates if authentication is disabled",
                 ),
-                // rustls would print the cause in its `Debug` form.
-                Some(Error::InvalidCertificate(CertificateError::Other(why))) => {
-                    io::Error::new(error.kind(), format!("invalid server certificate: {why}"))
-                }
-                Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-                    let why = format!(
-                        "CA mismatch: the server's certificate was not issued by a trusted CA; \
-                         check the address and {REPLICAS_AUTHORITY_FILE}"
-                    );
-                    io::Error::new(error.kind(), why)
-                }
                 _ => error,
             }
         })?;
