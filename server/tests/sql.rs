@@ -14,6 +14,7 @@ mod grants;
 mod harness;
 
 use fixture::{Answer, Fixture, LIMITS};
+use unum_client::{DataType, Table};
 use unum_proto::model::Value;
 use unum_server::sql::{Error, Limits};
 
@@ -66,7 +67,7 @@ async fn statements_have_their_answers() {
     insta::assert_snapshot!(golden);
 }
 
-/// docs/decisions/0025: the parts of a union lose no rows to each other. In about half of the runs they did.
+/// docs/design/sql.md: the parts of a union lose no rows to each other. In about half of the runs they did.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
     const RUNS: usize = 60;
@@ -79,7 +80,7 @@ async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
     }
 }
 
-/// docs/decisions/0030: they come to another column of that name.
+/// docs/design/sql.md: they come to another column of that name.
 #[tokio::test]
 async fn no_operator_pushes_a_filter_that_it_finds_while_it_runs() {
     let mut fixture = Fixture::new(LIMITS);
@@ -95,7 +96,7 @@ async fn no_operator_pushes_a_filter_that_it_finds_while_it_runs() {
     }
 }
 
-/// docs/decisions/0030: NULL and the constant came as they were found.
+/// docs/design/sql.md: NULL and the constant came as they were found.
 #[tokio::test]
 async fn what_an_outer_join_fills_with_null_is_sorted() {
     let mut fixture = Fixture::new(LIMITS);
@@ -320,8 +321,8 @@ async fn a_bound_value_is_what_a_literal_is() {
     let bound = fixture.answer_once(sql, &["tikv_2".into()]).await.unwrap().unwrap();
     assert!(bound.was_kept, "a bound statement and one with literals share a plan");
     for (sql, values, part) in [
-        ("SELECT ?", vec![], "has 1 parameters (?) and 0 values came"),
-        ("SELECT 1", vec![1i64.into()], "has 0 parameters (?) and 1 values came"),
+        ("SELECT ?", vec![], "has 1 parameters (?) but 0 values were supplied"),
+        ("SELECT 1", vec![1i64.into()], "has 0 parameters (?) but 1 values were supplied"),
         ("SELECT ?", vec![f64::NAN.into()], "NaN cannot be bound"),
     ] {
         let error = fixture.answer_with(sql, &values).await.err().unwrap().to_string();
@@ -388,4 +389,35 @@ async fn nothing_that_is_typed_panics() {
     }
     let deep = format!("SELECT {}1{}", "(".repeat(5000), ")".repeat(5000));
     assert!(matches!(fixture.answer(&deep).await, Err(Error::Invalid(_) | Error::Syntax(_))));
+}
+
+#[tokio::test]
+async fn reading_a_table_that_only_other_nodes_pushed_suggests_the_cluster_table() {
+    let errors = || Table::new("errors", &[("msg", DataType::Text, "")]).unwrap().row(["x".into()]).snapshot();
+    let lookup = "SELECT msg FROM errors WHERE msg = 'x'";
+    let mut fixture = Fixture::new(LIMITS);
+    fixture.push("app", "app_1", errors());
+    for (sql, expected) in [
+        (lookup, 1),
+        ("SELECT count(*) FROM errors", 1),
+        ("SELECT a.msg FROM errors a JOIN unum.errors b ON a.msg = b.msg", 1),
+        ("SELECT id FROM nodes WHERE id IN (SELECT msg FROM errors)", 1),
+        ("SELECT msg FROM cluster_errors", 0),
+        ("SELECT id FROM node_info", 0),
+        ("WITH errors AS (SELECT 1 AS a) SELECT a FROM errors", 0),
+        ("DESC errors", 0),
+    ] {
+        // The second run uses the cached plan.
+        for run in 0..2 {
+            fixture.answer_once(sql, &[]).await.unwrap();
+            assert_eq!(fixture.warnings().len(), expected, "{sql}, run {run}");
+            assert!(fixture.warnings().iter().all(|warning| warning.contains("query cluster_errors")), "{sql}");
+        }
+    }
+    // The warning follows the state, not the plan.
+    fixture.push("unum", "unum_1", errors());
+    let answer = fixture.answer_once(lookup, &[]).await.unwrap().unwrap();
+    assert!(answer.was_kept);
+    assert_eq!(answer.lines(), "x\n");
+    assert!(fixture.warnings().is_empty());
 }

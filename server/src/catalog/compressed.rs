@@ -26,7 +26,7 @@ pub(super) fn compress(bytes: &[u8]) -> Vec<u8> {
 /// When it has more than `bytes_max` bytes, or these are no such frame.
 pub(super) fn decompress(frame: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
     let bytes = get_frame_content_size(frame).ok().flatten().and_then(|bytes| usize::try_from(bytes).ok());
-    let bytes = bytes.ok_or_else(|| io::Error::other("no frame that says how long it is"))?;
+    let bytes = bytes.ok_or_else(|| io::Error::other("not a zstd frame with a declared content size"))?;
     if bytes > bytes_max {
         return Err(io::Error::other(format!("{bytes} bytes; the limit is {bytes_max}")));
     }

@@ -11,7 +11,7 @@ pub(super) fn sequence_advances(before: Option<&Arc<Hashed<Node>>>, after: &Node
     if let Some(before) = before {
         assert!(
             (after.epoch, after.sequence) > (before.epoch, before.sequence),
-            "node {} goes from epoch {} sequence {} back to {} {}",
+            "node {} regressed from epoch {} sequence {} to epoch {} sequence {}",
             after.description.key,
             before.epoch,
             before.sequence,
@@ -32,7 +32,11 @@ pub(super) fn rows_fit<'a>(schema: &KnownSchema, rows: impl IntoIterator<Item = 
             row.iter().zip(&schema.columns).find(|(value, column)| !value.fits(column.data_type))
         {
             let (of, name) = (column.data_type, &column.name);
-            return Err(format!("{:?} in {}.{name}, which is {of}", value.data_type(), schema.name));
+            return Err(format!(
+                "value {:?} in {}.{name} does not match column type {of}",
+                value.data_type(),
+                schema.name
+            ));
         }
     }
     Ok(())

@@ -87,7 +87,7 @@ impl<'a, P: Into<PackedPush<'a>>> Packed<P> {
         let Self { received_at_us, schemas, pushes } = self;
         let table = |table: PackedTable<'_>| {
             let schema = schemas.get(table.schema as usize).cloned();
-            let schema = schema.ok_or_else(|| format!("there is no schema {}", table.schema))?;
+            let schema = schema.ok_or_else(|| format!("schema {} is missing", table.schema))?;
             Ok(TableSnapshot::new(schema, table.rows.into_owned(), table.collected_at_us))
         };
         let push = |push: P| {
@@ -125,7 +125,7 @@ pub(super) fn all_unchanged<'a>(pushes: impl Iterator<Item = &'a Push>) -> AllUn
 /// Puts them back. An error says that they are not those of the batch.
 pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Result<(), String> {
     for (number, unchanged) in all {
-        let push = pushes.get_mut(number as usize).ok_or_else(|| format!("there is no push {number}"))?;
+        let push = pushes.get_mut(number as usize).ok_or_else(|| format!("push {number} is missing"))?;
         push.0.unchanged = unchanged;
     }
     Ok(())
@@ -135,7 +135,7 @@ pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Re
 pub(super) fn place(pushes: &mut [(Push, u64)], placements: Placements) -> Result<(), String> {
     for (push, table, placement) in placements {
         let found = pushes.get_mut(push as usize).and_then(|(push, _)| push.tables.get_mut(table as usize));
-        found.ok_or_else(|| format!("there is no table {table} of push {push}"))?.placement = placement;
+        found.ok_or_else(|| format!("table {table} of push {push} is missing"))?.placement = placement;
     }
     Ok(())
 }

@@ -261,7 +261,7 @@ pub(super) struct RestoredPieces(BTreeMap<(NodeKey, TableName), BTreeMap<u64, Ha
 impl RestoredPieces {
     pub(super) fn add(&mut self, of: (NodeKey, TableName), number: u64, piece: Hashed<Piece>) -> Result<(), String> {
         let known = self.0.entry(of).or_default().insert(number, piece);
-        known.map_or(Ok(()), |_| Err(format!("piece {number} of a table is there twice")))
+        known.map_or(Ok(()), |_| Err(format!("duplicate table piece {number}")))
     }
 
     /// The parts of an unfinished table. They came after all that is visible.
@@ -275,7 +275,7 @@ impl RestoredPieces {
         let pieces = in_order(&key, parts)?;
         match pieces.first() == begun.first && pieces.len() == begun.parts as usize {
             true => Ok(Unfinished { begun, pieces }),
-            false => Err(format!("table {} of node {} has not all parts that came", of.1, of.0)),
+            false => Err(format!("table {} of node {} is missing parts that were received", of.1, of.0)),
         }
     }
 
@@ -287,7 +287,8 @@ impl RestoredPieces {
             let table = tables
                 .get_mut(&name)
                 .filter(|table| table.snapshots.get(&node).is_some_and(|snapshot| snapshot.rows.is_empty()));
-            let table = table.ok_or_else(|| format!("rows of table {name} on node {node}, which has none there"))?;
+            let table =
+                table.ok_or_else(|| format!("found rows of table {name} for node {node}, but no matching snapshot"))?;
             table.pieces.insert(node, pieces);
         }
         Ok(())

@@ -16,7 +16,7 @@ pub struct Proposal<O> {
 
 /// An outcome of another kind than the command: the leader runs a version that does not go with this one.
 #[derive(Debug, thiserror::Error)]
-#[error("the leader answers a command of one kind with an outcome of another: {0:?}")]
+#[error("the leader returned an outcome that does not match the command: {0:?}")]
 pub struct ForeignOutcome(Outcome);
 
 impl Proposal<Vec<PushOutcome>> {

@@ -205,7 +205,7 @@ impl Engine {
         let fingerprint = tokens.fingerprint(&place(&view.session));
         match statement::parse(tokens, fingerprint, &view.context(&own))? {
             Statement::Select(select) => Ok(select),
-            Statement::Command(_) => Err(Error::Internal("a statement that had a plan is no SELECT".into())),
+            Statement::Command(_) => Err(Error::Internal("a statement with a cached plan is not a SELECT".into())),
         }
     }
 

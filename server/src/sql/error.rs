@@ -20,7 +20,7 @@ pub enum Error {
     #[error("{0}")]
     Syntax(String),
     /// There is none.
-    #[error("the statement is empty; write a SELECT")]
+    #[error("the statement is empty")]
     Empty,
     /// It names something that is not there.
     #[error("{1}")]
@@ -89,9 +89,9 @@ impl From<ParserError> for Error {
     fn from(error: ParserError) -> Self {
         let what = match error {
             ParserError::TokenizerError(what) | ParserError::ParserError(what) => what,
-            ParserError::RecursionLimitExceeded => "it nests too deeply".to_owned(),
+            ParserError::RecursionLimitExceeded => "the statement is nested too deeply".to_owned(),
         };
-        Self::Syntax(format!("the statement does not parse: {what}"))
+        Self::Syntax(format!("syntax error: {what}"))
     }
 }
 
@@ -100,24 +100,24 @@ impl From<DataFusionError> for Error {
         let root = error.find_root();
         let message = root.strip_backtrace();
         match root {
-            DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => {
-                Self::TooLarge(format!("{what}; ask later, ask another replica, or raise sql.queries_memory_bytes_max"))
-            }
+            DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => Self::TooLarge(format!(
+                "{what}; retry later, use another replica, or raise sql.queries_memory_bytes_max"
+            )),
             DataFusionError::ResourcesExhausted(_) => {
                 Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {message}"))
             }
             DataFusionError::Internal(_) | DataFusionError::IoError(_) => {
-                tracing::error!(error = %error.strip_backtrace(), "a query failed inside");
+                tracing::error!(error = %error.strip_backtrace(), "query failed with an internal error");
                 Self::Internal(wording::first_sentence(&message).to_owned())
             }
             _ => match wording::in_sql(&message) {
                 Some(message) if message.contains(OUT_OF_RANGE) => Self::Wrong(Mistake::OutOfRange, message),
                 Some(message) => Self::Invalid(message),
                 None => {
-                    tracing::warn!(error = %error.strip_backtrace(), "a statement could not be planned");
+                    tracing::warn!(error = %error.strip_backtrace(), "failed to plan statement");
                     Self::Invalid(
-                        "the statement asks for something that is not answered; write it in parts, as derived tables or \
-                         WITH, and docs/SQL.md lists what there is"
+                        "the statement uses an unsupported construct; split it into derived tables or WITH \
+                         clauses (see docs/SQL.md)"
                             .into(),
                     )
                 }

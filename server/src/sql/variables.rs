@@ -151,12 +151,12 @@ fn consistency(value: &str) -> Result<(), String> {
 fn zone(value: &str) -> Result<(), String> {
     match Zone::parse(value) {
         Some(_) => Ok(()),
-        None => Err("it takes SYSTEM (which is UTC), +02:00 or a name as Europe/Berlin".into()),
+        None => Err("expected SYSTEM (UTC), an offset such as +02:00, or a name such as Europe/Berlin".into()),
     }
 }
 
 fn roles(value: &str) -> Result<(), String> {
-    active_roles_of(value).map(drop).ok_or_else(|| "it takes ALL, NONE, or names of roles; SET ROLE sets it".into())
+    active_roles_of(value).map(drop).ok_or_else(|| "expected ALL, NONE or role names; use SET ROLE".into())
 }
 
 fn active_roles_of(value: &str) -> Option<ActiveRoles> {
@@ -184,7 +184,7 @@ pub const WAIT_S: u64 = 28_800;
 const LANGUAGE: &str = "en_US";
 
 fn language(value: &str) -> Result<(), String> {
-    if value == LANGUAGE { Ok(()) } else { Err(format!("it takes {LANGUAGE}")) }
+    if value == LANGUAGE { Ok(()) } else { Err(format!("only {LANGUAGE} is supported")) }
 }
 
 /// The number of the replica, which is at the end of its name as a node.
@@ -382,19 +382,19 @@ pub fn kept(name: &str, value: Setting) -> Result<String, Error> {
     let value = value.into_plain();
     let refused = |remedy: &str| {
         let mistake = if name == TIME_ZONE { Mistake::TimeZone } else { Mistake::Value };
-        Error::Wrong(mistake, format!("{name} = {value:?} is not legal; {remedy}"))
+        Error::Wrong(mistake, format!("invalid value {value:?} for {name}; {remedy}"))
     };
     match find(name)?.takes {
-        Takes::Nothing => Err(Error::Wrong(Mistake::ReadOnly, format!("the variable {name} is read only"))),
+        Takes::Nothing => Err(Error::Wrong(Mistake::ReadOnly, format!("variable {name} is read-only"))),
         Takes::Anything => Ok(value),
         Takes::Flag => match value.to_ascii_uppercase().as_str() {
             "0" | "OFF" | "FALSE" => Ok("0".to_owned()),
             "1" | "ON" | "TRUE" => Ok("1".to_owned()),
-            _ => Err(refused("it takes ON or OFF")),
+            _ => Err(refused("expected ON or OFF")),
         },
         Takes::Number => match value.parse::<u64>() {
             Ok(number) => Ok(number.to_string()),
-            Err(_) => Err(refused("it takes a whole number of 0 or more")),
+            Err(_) => Err(refused("expected a non-negative integer")),
         },
         Takes::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
         Takes::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),

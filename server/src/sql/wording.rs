@@ -58,7 +58,7 @@ pub fn in_sql(message: &str) -> Option<String> {
     let plain = without_prefixes(first_sentence(message));
     if let Some(node) = plain.strip_prefix("Unsupported ast node ") {
         let name: String = node.chars().take_while(char::is_ascii_alphanumeric).collect();
-        return Some(format!("{} is not there; docs/SQL.md lists what there is", spaced(&name)));
+        return Some(format!("{} is not supported; see docs/SQL.md", spaced(&name)));
     }
     let plain = with_plain_literals(plain);
     (!INSIDE.iter().any(|word| plain.contains(word))).then_some(plain)
@@ -134,7 +134,7 @@ mod tests {
             ("Schema error: Int64(1) + Utf8(\"a (b\") is no condition", Some("1 + \"a (b\" is no condition")),
             (
                 "Unsupported ast node JsonTable { span: Span(Location(1,2)) }",
-                Some("JSON TABLE is not there; docs/SQL.md lists what there is"),
+                Some("JSON TABLE is not supported; see docs/SQL.md"),
             ),
             ("Physical plan does not support logical expression ScalarSubquery(<subquery>)", None),
             ("Error during planning: no. This issue was likely caused by a bug in DataFusion", Some("no")),

@@ -137,9 +137,16 @@ impl Fixture {
         self.push(node_type, "configured", Table::new(CONFIG_TABLE, CONFIG_COLUMNS).unwrap().row(row).snapshot());
     }
 
-    fn push(&mut self, node_type: &str, id: &str, table: TableSnapshot) {
+    /// The warnings from the last statement.
+    pub fn warnings(&self) -> &[String] {
+        &self.session.warnings
+    }
+
+    /// Pushes a table as a node.
+    pub fn push(&mut self, node_type: &str, id: &str, table: TableSnapshot) {
         let node = NodeDescription::new(NodeKey::parse(node_type, id).unwrap());
-        let push = StampedPush::new(Push::new(node, EPOCH, 1, vec![table]).unwrap());
+        let sequence = self.state.nodes.get(&node.key).map_or(1, |known| known.sequence + 1);
+        let push = StampedPush::new(Push::new(node, EPOCH, sequence, vec![table]).unwrap());
         let (mut state, at) = (State::clone(&self.state), self.state.revision + 1);
         state.apply(at, Command::Pushes { received_at_us: EPOCH as i64 + 300_000_000, pushes: vec![push] });
         self.state = Arc::new(state);
@@ -227,7 +234,7 @@ impl Fixture {
                 return Ok(None);
             }
             Action::Command(SqlCommand::Kill { id, .. }) => {
-                let what = format!("there is no running query {id}; SELECT id FROM cluster_processlist lists them");
+                let what = format!("no running query has ID {id}; see SELECT id FROM cluster_processlist");
                 return Err(Error::Invalid(what));
             }
             Action::Command(SqlCommand::Change { change, .. }) => {

@@ -59,10 +59,10 @@ fn reads() -> Vec<Privilege> {
 
 /// All of them.
 pub static BUILT_IN: [BuiltIn; 4] = [
-    BuiltIn { name: "reader", about: "reads what nodes push, but neither statements nor settings", privileges: reads },
+    BuiltIn { name: "reader", about: "Reads pushed tables, except statements and settings", privileges: reads },
     BuiltIn {
         name: "operator",
-        about: "keeps the cluster running: sees and ends statements, changes the group, removes nodes",
+        about: "Operates the cluster: views and kills queries, changes membership, removes nodes",
         privileges: || {
             let own =
                 [Privilege::Process, Privilege::ConnectionAdmin, Privilege::ReplicationAdmin, Privilege::NodeAdmin];
@@ -71,10 +71,10 @@ pub static BUILT_IN: [BuiltIn; 4] = [
     },
     BuiltIn {
         name: "configurer",
-        about: "sees and changes the configuration of all nodes",
+        about: "Views and changes the configuration of all nodes",
         privileges: || [reads(), vec![Privilege::Config(Scope::All)]].concat(),
     },
-    BuiltIn { name: "admin", about: "may do everything", privileges: || Privilege::all().to_vec() },
+    BuiltIn { name: "admin", about: "Has all privileges", privileges: || Privilege::all().to_vec() },
 ];
 
 /// Words that stand in the place of a name in GRANT, or in SET ROLE.
@@ -88,14 +88,15 @@ pub fn check_name(name: &UserName) -> Result<(), String> {
     let is = |other: &str| name.as_str().eq_ignore_ascii_case(other);
     if is(ROOT) {
         return Err(format!(
-            "{ROOT} is whoever has a certificate of that name, and may do everything: nothing is granted to him"
+            "{ROOT} is the built-in superuser and cannot be changed or granted privileges; it authenticates \
+             by certificate"
         ));
     }
     if BUILT_IN.iter().any(|role| is(role.name)) {
-        return Err(format!("{name} is a role that is there from the start, and stays as it is"));
+        return Err(format!("{name} is a built-in role and cannot be changed"));
     }
     if WORDS.into_iter().chain(KINDS.iter().map(|(word, ..)| *word)).any(is) {
-        return Err(format!("{name} is a word of GRANT and SET ROLE; choose another name"));
+        return Err(format!("{name} is a reserved word in GRANT and SET ROLE; choose another name"));
     }
     Ok(())
 }

@@ -127,7 +127,9 @@ impl State {
     fn known(&self, name: &UserName) -> Result<&Account, String> {
         check_name(name)?;
         let known = self.accounts.get(name).map(|account| account.value());
-        known.ok_or_else(|| format!("there is no user or role {name}; CREATE USER {name}, or CREATE ROLE {name}"))
+        known.ok_or_else(|| {
+            format!("unknown user or role {name}; create it with CREATE USER {name} or CREATE ROLE {name}")
+        })
     }
 }
 
@@ -143,7 +145,7 @@ impl Transition<'_> {
             AccountChange::SetPassword { name, password } => {
                 let account = self.state.known(&name)?;
                 if account.kind == Kind::Role {
-                    return Err(format!("{name} is a role, and nobody logs in as one"));
+                    return Err(format!("{name} is a role; roles cannot log in or have a password"));
                 }
                 vec![(name, Account { password: Some(password), since: self.state.revision, ..account.clone() })]
             }
@@ -164,14 +166,14 @@ impl Transition<'_> {
     ) -> Result<Vec<(UserName, Account)>, String> {
         let names: BTreeSet<UserName> = names.into_iter().collect();
         if self.state.accounts.len() + names.len() > ACCOUNTS_MAX {
-            return Err(format!("there would be more than {ACCOUNTS_MAX} users and roles; drop some"));
+            return Err(format!("the limit of {ACCOUNTS_MAX} users and roles would be exceeded; drop unused accounts"));
         }
         let mut created = Vec::new();
         for name in names {
             check_name(&name)?;
             match self.state.accounts.get(&name) {
                 Some(_) if if_not_exists => {}
-                Some(other) => return Err(format!("there is a {} {name} already", other.kind.as_str())),
+                Some(other) => return Err(format!("{} {name} already exists", other.kind.as_str())),
                 None => {
                     let (privileges, roles, since) = (BTreeSet::new(), BTreeSet::new(), self.state.revision);
                     created.push((name, Account { kind, privileges, roles, password: password.clone(), since }));
@@ -185,7 +187,7 @@ impl Transition<'_> {
             let mut account = account.value().clone();
             account.roles.extend(created.iter().map(|(name, _)| name.clone()));
             if account.roles.len() > GRANTS_MAX {
-                return Err(format!("{user} would have more than {GRANTS_MAX} roles; drop some"));
+                return Err(format!("{user} would have more than {GRANTS_MAX} roles; drop unused roles"));
             }
             created.push((user.clone(), account));
         }
@@ -197,7 +199,7 @@ impl Transition<'_> {
             check_name(name)?;
             if !if_exists && self.state.account(name, kind).is_none() {
                 let kind = kind.as_str();
-                return Err(format!("there is no {kind} {name}; information_schema.accounts has all that there are"));
+                return Err(format!("unknown {kind} {name}; see information_schema.accounts"));
             }
         }
         let names: Vec<&UserName> = names.iter().filter(|name| self.state.account(name, kind).is_some()).collect();
@@ -224,7 +226,8 @@ impl Transition<'_> {
             let is_role = BUILT_IN.iter().any(|known| known.name == role.as_str());
             if !is_role && self.state.account(role, Kind::Role).is_none() {
                 return Err(format!(
-                    "there is no role {role}; CREATE ROLE {role}, or SHOW PRIVILEGES for what else can be granted"
+                    "unknown role {role}; create it with CREATE ROLE {role}, or see SHOW PRIVILEGES for \
+                     privilege names"
                 ));
             }
         }
@@ -235,13 +238,13 @@ impl Transition<'_> {
         for name in &to {
             let before = self.state.known(name)?;
             if roles.contains(name) {
-                return Err(format!("{name} would have itself as a role, or be one of its own roles' roles"));
+                return Err(format!("{name} would become a member of itself; role grants cannot be circular"));
             }
             let mut account = before.clone();
             account.privileges.extend(granted.privileges.iter().cloned());
             account.roles.extend(granted.roles.iter().cloned());
             if account.privileges.len() + account.roles.len() > GRANTS_MAX {
-                return Err(format!("{name} would have more than {GRANTS_MAX} grants; make a role of some"));
+                return Err(format!("{name} would have more than {GRANTS_MAX} grants; move some of them into a role"));
             }
             if account != *before {
                 changed.push((name.clone(), account));
@@ -260,8 +263,12 @@ impl Transition<'_> {
             of_roles += if account.kind == Kind::Role { grants } else { 0 };
         }
         match (all > ALL_GRANTS_MAX, of_roles > ROLE_GRANTS_MAX) {
-            (true, _) => Err(format!("there would be more than {ALL_GRANTS_MAX} grants; make roles of what many have")),
-            (_, true) => Err(format!("roles would have more than {ROLE_GRANTS_MAX} grants; grant ON TYPE, or ON *")),
+            (true, _) => Err(format!(
+                "the cluster would have more than {ALL_GRANTS_MAX} grants; move shared privileges into roles"
+            )),
+            (_, true) => Err(format!(
+                "roles would have more than {ROLE_GRANTS_MAX} grants in total; use broader grants (ON TYPE or ON *)"
+            )),
             _ => Ok(()),
         }
     }
@@ -275,7 +282,7 @@ impl Transition<'_> {
             account.roles.retain(|role| !granted.roles.contains(role));
             if account == *before {
                 return Err(format!(
-                    "nothing of that was granted to {name} itself; SHOW GRANTS FOR {name} has what was"
+                    "none of these privileges or roles is granted directly to {name}; see SHOW GRANTS FOR {name}"
                 ));
             }
             changed.push((name, account));
@@ -387,18 +394,18 @@ mod tests {
         let password = |name: UserName| AccountChange::SetPassword { name, password: Verifier::native("x").unwrap() };
         let dropped = |text: &str| AccountChange::Drop { names: vec![name(text)], kind: Kind::User, if_exists: false };
         for (by, change, why) in [
-            ("ann", grant(&[], &["admin"], "ann"), "may do more than ann"),
-            ("ann", grant(&[Privilege::Audit], &[], "ann"), "may not grant or take away AUDIT"),
+            ("ann", grant(&[], &["admin"], "ann"), "has privileges that ann lacks"),
+            ("ann", grant(&[Privilege::Audit], &[], "ann"), "may not grant or revoke AUDIT"),
             (
                 "ann",
                 grant(&[Privilege::Select(Tables::Named(TableName::of_record("config").unwrap()))], &[], "ann"),
                 "config",
             ),
-            ("ann", password(name("bob")), "may do more than ann"),
-            ("ann", dropped("bob"), "may do more than ann"),
-            ("eve", password(name("ann")), "needs USER_ADMIN"),
-            ("eve", create(Kind::User, &["x"]), "needs USER_ADMIN"),
-            ("mallory", create(Kind::User, &["x"]), "there is no user mallory"),
+            ("ann", password(name("bob")), "has privileges that ann lacks"),
+            ("ann", dropped("bob"), "has privileges that ann lacks"),
+            ("eve", password(name("ann")), "requires USER_ADMIN"),
+            ("eve", create(Kind::User, &["x"]), "requires USER_ADMIN"),
+            ("mallory", create(Kind::User, &["x"]), "unknown user mallory"),
         ] {
             let refused = ask(&mut state, by, change.clone()).expect_err(why);
             assert!(refused.contains(why), "{change:?}: {refused}");
@@ -418,10 +425,10 @@ mod tests {
         ask(&mut state, "root", grant(&[of_tikv], &[], "ann")).unwrap();
         let value = Tables::Column(TableName::of_record("config").unwrap(), "value".parse().unwrap());
         let refused = ask(&mut state, "ann", grant(&[Privilege::Select(value)], &[], "eve")).unwrap_err();
-        assert!(refused.contains("without having it"), "{refused}");
+        assert!(refused.contains("without holding it"), "{refused}");
         // It may come to do more.
         let early = ask(&mut state, "ann", grant(&[], &["dba"], "eve")).unwrap_err();
-        assert!(early.contains("without having it"), "{early}");
+        assert!(early.contains("without holding it"), "{early}");
         assert_eq!(ask(&mut state, "bob", grant(&[], &["admin"], "ann")), Ok(Changed::Made));
     }
 
@@ -460,17 +467,17 @@ mod tests {
             AccountChange::Revoke { granted, from: vec![name("a")] }
         };
         for (change, why) in [
-            (grant(&[], &["b"], "a"), "a would have itself"),
-            (grant(&[], &["a"], "a"), "a would have itself"),
-            (grant(&[], &["x"], "a"), "no role x"),
-            (grant(&[], &["reader"], "x"), "no user or role x"),
-            (create(Kind::User, &["a"]), "a role a already"),
-            (create(Kind::User, &["new", "Root"]), "may do everything"),
-            (create(Kind::Role, &["process"]), "a word of GRANT"),
-            (revoke(Privilege::Audit), "nothing of that was granted"),
+            (grant(&[], &["b"], "a"), "a would become a member of itself"),
+            (grant(&[], &["a"], "a"), "a would become a member of itself"),
+            (grant(&[], &["x"], "a"), "unknown role x"),
+            (grant(&[], &["reader"], "x"), "unknown user or role x"),
+            (create(Kind::User, &["a"]), "role a already exists"),
+            (create(Kind::User, &["new", "Root"]), "built-in superuser"),
+            (create(Kind::Role, &["process"]), "a reserved word in GRANT"),
+            (revoke(Privilege::Audit), "none of these privileges or roles is granted"),
             (
                 AccountChange::SetPassword { name: name("a"), password: Verifier::native("x").unwrap() },
-                "nobody logs in",
+                "roles cannot log in",
             ),
         ] {
             let before = state.whole;

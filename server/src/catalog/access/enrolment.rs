@@ -47,10 +47,13 @@ impl State {
     /// Whoever makes a token gives away what he has: to speak for those nodes, or all that there is.
     pub(super) fn permit_token(&self, user: &UserName, rights: &Rights, grant: &EnrolmentGrant) -> Result<(), Denied> {
         match nodes_of(&grant.whom) {
-            Some(nodes) => rights.need(&Privilege::Push(nodes), &format!("let others speak for nodes, as {user}")),
+            Some(nodes) => rights.need(&Privilege::Push(nodes), "create enrollment tokens for these nodes"),
             None if may_give(rights, &grant.whom) => Ok(()),
             // It has the whole catalog, and signs for nodes.
-            None => Err(Denied(format!("{user} may not let replicas in; it needs the role admin: docs/SECURITY.md"))),
+            None => Err(Denied(format!(
+                "{user} may not create enrollment tokens for replicas; this requires the admin role (see \
+                 docs/SECURITY.md)"
+            ))),
         }
     }
 }
@@ -79,17 +82,19 @@ impl Transition<'_> {
         let old: Vec<TokenHash> = old.map(|(hash, _)| *hash).collect();
         if self.state.tokens.len() - old.len() >= TOKENS_MAX {
             return Err(format!(
-                "there are {TOKENS_MAX} tokens already; REVOKE TOKENS, or wait until some are too old"
+                "the limit of {TOKENS_MAX} enrollment tokens has been reached; run REVOKE TOKENS or wait for \
+                 tokens to expire"
             ));
         }
         let of_user = self.state.tokens.values().filter(|token| token.by == grant.by && grant.by.is_some());
         if of_user.count() >= OF_USER_MAX {
             return Err(format!(
-                "there are {OF_USER_MAX} tokens of one user; let him make one that is good more often"
+                "the limit of {OF_USER_MAX} enrollment tokens per user has been reached; wait for tokens to \
+                 expire, and use --uses to enroll several nodes with one token"
             ));
         }
         if grant.uses == 0 || grant.uses > USES_MAX {
-            return Err(format!("a token is good 1 to {USES_MAX} times"));
+            return Err(format!("the number of token uses must be between 1 and {USES_MAX}"));
         }
         old.into_iter().for_each(|hash| self.put_token(hash, None));
         self.put_token(hash, Some(grant));
@@ -98,7 +103,8 @@ impl Transition<'_> {
 
     /// A token is used for somebody, by whoever has that hash of him and his key; says whether it is another use.
     pub(in crate::catalog) fn use_token(&mut self, hash: TokenHash, who: &Who, by: TokenHash) -> Result<bool, String> {
-        let no_token = || "the token is used up, too old, or was never made; `unum token create` makes one".to_owned();
+        let no_token =
+            || "the token is used up, expired or unknown; create a new one with `unum token create`".to_owned();
         let known = self.state.tokens.get(&hash).map(|token| token.value().clone());
         let mut grant = known.filter(|grant| grant.until_us > self.at_us).ok_or_else(no_token)?;
         let rights = match &grant.by {
@@ -106,10 +112,13 @@ impl Transition<'_> {
             None => Ok(Rights::EVERYTHING),
         };
         if !rights.is_ok_and(|rights| may_give(&rights, &grant.whom)) {
-            return Err(format!("whoever made the token may not let {} in any more", grant.whom));
+            return Err(format!(
+                "the token's creator is no longer authorized to enroll {}; create a new token",
+                grant.whom
+            ));
         }
         if !grant.whom.include(who) {
-            return Err(format!("the token is not for {who}, but for {}", grant.whom));
+            return Err(format!("the token is valid for {}, not for {who}", grant.whom));
         }
         if grant.used.get(&by).is_some_and(|at_us| !self.state.is_revoked(who, *at_us)) {
             return Ok(false);
@@ -178,7 +187,7 @@ mod tests {
         };
         ask(1, "made", token(1, 2)).unwrap();
         assert!(ask(2, "1", used(1, "tidb", 1)).unwrap_err().contains("not for node/tidb/1"));
-        assert!(ask(2, "2", used(9, "tikv", 1)).unwrap_err().contains("never made"));
+        assert!(ask(2, "2", used(9, "tikv", 1)).unwrap_err().contains("or unknown"));
         assert_eq!(ask(2, "3", used(1, "tikv", 1)), Ok(Changed::Made));
         assert_eq!(ask(3, "4", used(1, "tikv", 1)), Ok(Changed::Nothing), "the same use");
         assert!(
@@ -192,10 +201,10 @@ mod tests {
         ask(6, "revoked", CatalogChange::RevokeCertificates { of }).unwrap();
         assert!(ask(7, "8", used(1, "tikv", 1)).unwrap_err().contains("used up"));
         ask(8, "made again", token(2, 1)).unwrap();
-        assert!(ask(100, "9", used(2, "tikv", 1)).unwrap_err().contains("too old"));
+        assert!(ask(100, "9", used(2, "tikv", 1)).unwrap_err().contains("expired"));
         ask(101, "another", token(3, 1)).unwrap();
         ask(101, "none", CatalogChange::RevokeTokens).unwrap();
-        assert!(ask(102, "10", used(3, "tikv", 1)).unwrap_err().contains("never made"));
+        assert!(ask(102, "10", used(3, "tikv", 1)).unwrap_err().contains("or unknown"));
         assert!(state.tokens.is_empty(), "what is too old is gone, too");
     }
 }

@@ -85,11 +85,14 @@ impl Verifier {
 
 fn check(password: &str) -> Result<(), Invalid> {
     match password.len() {
-        0 => Err(Invalid::new("the password is empty", "whoever has none leaves IDENTIFIED BY out")),
+        0 => Err(Invalid::new(
+            "the password is empty",
+            "specify a password, or omit IDENTIFIED BY to create a user without one",
+        )),
         1..=PASSWORD_BYTES_MAX => Ok(()),
         bytes => Err(Invalid::new(
-            format!("the password has {bytes} bytes"),
-            format!("use one of {PASSWORD_BYTES_MAX} at most"),
+            format!("the password is {bytes} bytes long"),
+            format!("use at most {PASSWORD_BYTES_MAX} bytes"),
         )),
     }
 }

@@ -39,7 +39,7 @@ impl State {
                 configure(&rights, self.config.desired.keys().filter(|node| nodes.mean(node)))
             }
             Command::Change { .. } | Command::RemoveNode { .. } | Command::Reap { .. } => {
-                rights.need(&Privilege::NodeAdmin, "take anything out of the catalog")
+                rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
             }
             Command::ProposeConfig { proposal, .. } => match &proposal.wish {
                 ConfigWish::Set { assignments, .. } => {
@@ -56,7 +56,7 @@ impl State {
             | Command::Release { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }
-            | Command::By { .. } => Err(Denied(format!("{user} cannot ask for that"))),
+            | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
         }
     }
 
@@ -76,7 +76,9 @@ impl State {
         let roles = || granted.into_iter().flat_map(|granted| &granted.roles);
         for name in change.accounts().iter().chain(roles()) {
             if self.rights_of_any(name).is_some_and(|theirs| !rights.cover(&theirs)) {
-                return Err(Denied(format!("{user} may not change or grant {name}, who may do more than {user}")));
+                return Err(Denied(format!(
+                    "{user} may not change or grant {name}, which has privileges that {user} lacks"
+                )));
             }
         }
         // What a role may do later its holders may do then: so who lacks one gives it to nobody, who might be himself.
@@ -85,12 +87,12 @@ impl State {
             let is_own =
                 |role: &&UserName| own.contains(role) || BUILT_IN.iter().any(|known| known.name == role.as_str());
             if let Some(role) = roles().find(|role| !is_own(role)) {
-                return Err(Denied(format!("{user} may not grant or take away the role {role} without having it")));
+                return Err(Denied(format!("{user} may not grant or revoke the role {role} without holding it")));
             }
         }
         let mut privileges = granted.into_iter().flat_map(|granted| &granted.privileges);
         match privileges.find(|privilege| !rights.has(privilege)) {
-            Some(lacked) => Err(Denied(format!("{user} may not grant or take away {lacked} without having it"))),
+            Some(lacked) => Err(Denied(format!("{user} may not grant or revoke {lacked} without holding it"))),
             None => Ok(()),
         }
     }

@@ -56,18 +56,18 @@ pub enum Scope {
 pub const KINDS: [(&str, &str, &str); 10] = [
     (
         "SELECT",
-        "tables, or columns of one",
-        "read them; what has the statements, settings or changes of others needs more than ON *",
+        "tables or columns",
+        "Read tables; ON * alone does not cover other users' statements, settings or the audit log",
     ),
-    ("CONFIG", "nodes", "see and change their configuration"),
-    ("PUSH", "nodes", "speak in their name: push, and hear what is set on them, secrets too"),
-    ("PROCESS", "", "see the statements of others"),
-    ("CONNECTION_ADMIN", "", "KILL the statements of others"),
-    ("REPLICATION_ADMIN", "", "change the members of the group, and who leads"),
-    ("NODE_ADMIN", "", "take nodes, tables and columns out of the catalog"),
-    ("BACKUP", "", "save the whole catalog: what no other grant shows is in it"),
-    ("USER_ADMIN", "", "make and drop users and roles, and grant what one has oneself"),
-    ("AUDIT", "", "read cluster_audit_log"),
+    ("CONFIG", "nodes", "View and change node configuration"),
+    ("PUSH", "nodes", "Act as these nodes: push data and receive their configuration, including secrets"),
+    ("PROCESS", "", "View other users' statements"),
+    ("CONNECTION_ADMIN", "", "Kill other users' statements"),
+    ("REPLICATION_ADMIN", "", "Change cluster membership and transfer leadership"),
+    ("NODE_ADMIN", "", "Drop nodes, tables and columns"),
+    ("BACKUP", "", "Back up the entire catalog, including data that no other privilege exposes"),
+    ("USER_ADMIN", "", "Create and drop users and roles, and grant privileges that the grantor holds"),
+    ("AUDIT", "", "Read cluster_audit_log"),
 ];
 
 impl Privilege {

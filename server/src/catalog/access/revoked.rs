@@ -27,9 +27,9 @@ impl State {
         };
         rights.need(&privilege, what)?;
         match of {
-            Who::User(name) if self.rights_of_any(name).is_some_and(|theirs| !rights.cover(&theirs)) => {
-                Err(Denied(format!("{user} may not revoke the certificates of {name}, who may do more than {user}")))
-            }
+            Who::User(name) if self.rights_of_any(name).is_some_and(|theirs| !rights.cover(&theirs)) => Err(Denied(
+                format!("{user} may not revoke the certificates of {name}, who has privileges that {user} lacks"),
+            )),
             _ => Ok(()),
         }
     }
@@ -40,7 +40,10 @@ impl Transition<'_> {
     pub(in crate::catalog) fn revoke_certificates(&mut self, of: Who) -> Result<bool, String> {
         let before = self.state.revoked.get(&of).cloned();
         if before.is_none() && self.state.revoked.len() >= REVOKED_MAX {
-            return Err(format!("the certificates of {REVOKED_MAX} are revoked already; make a new authority"));
+            return Err(format!(
+                "the limit of {REVOKED_MAX} revoked identities has been reached; create a new certificate \
+                 authority (CA)"
+            ));
         }
         let until_us = before.as_ref().map_or(self.at_us, |before| self.at_us.max(*before.value()));
         let revoked = Hashed::revoked(&of, until_us);

@@ -111,7 +111,7 @@ impl Rights {
     pub fn need(&self, privilege: &Privilege, what: &str) -> Result<(), Denied> {
         match &self.0 {
             Some(granted) if !self.has(privilege) => {
-                Err(Denied(format!("{} may not {what}; it needs {privilege}: docs/SECURITY.md", granted.who)))
+                Err(Denied(format!("{} may not {what}; this requires {privilege} (see docs/SECURITY.md)", granted.who)))
             }
             _ => Ok(()),
         }
@@ -159,11 +159,11 @@ impl Rights {
         let who = self.0.as_ref().map_or("nobody", |granted| granted.who.as_str());
         let needs = match table {
             AUDIT_TABLE => "AUDIT".to_owned(),
-            _ if SETTINGS.contains(&table) => format!("CONFIG ON some nodes, or SELECT ON {shown_as}"),
-            _ if STATEMENTS.contains(&table) => format!("PROCESS beside SELECT ON *, or SELECT ON {shown_as}"),
+            _ if SETTINGS.contains(&table) => format!("CONFIG on at least one node, or SELECT ON {shown_as}"),
+            _ if STATEMENTS.contains(&table) => format!("both PROCESS and SELECT ON *, or SELECT ON {shown_as}"),
             _ => format!("SELECT ON {shown_as}"),
         };
-        Denied(format!("{who} may not read {shown_as}; it needs {needs}"))
+        Denied(format!("{who} may not read {shown_as}; this requires {needs}"))
     }
 
     /// Whether he may see and change how a node is configured.
@@ -183,7 +183,7 @@ impl Rights {
     pub fn speaks_for(&self, node: &NodeKey) -> Result<(), Denied> {
         match &self.0 {
             Some(granted) if !self.of_scopes(|own| matches!(own, Privilege::Push(scope) if scope.has(node))) => {
-                Err(Denied(format!("{} does not speak for {node}", granted.who)))
+                Err(Denied(format!("{} is not authorized to act as node {node}", granted.who)))
             }
             _ => Ok(()),
         }
@@ -223,7 +223,7 @@ impl State {
             Principal::LoggedIn { user, since } => {
                 // Of a password that came later this state says so; one from before the log-in knows no better.
                 if self.accounts.get(user).is_some_and(|account| account.since > *since) {
-                    return Err(Denied(format!("the password of {user} was changed since; log in again")));
+                    return Err(Denied(format!("the password of {user} has changed; log in again")));
                 }
                 self.rights_of(user, active)
             }
@@ -240,7 +240,7 @@ impl State {
         let (Some(user), ActiveRoles::Only(roles)) = (who.user(), active) else { return Ok(()) };
         let own = self.accounts.get(user).map(|account| &account.roles);
         match roles.iter().find(|role| user.as_str() != ROOT && own.is_none_or(|own| !own.contains(*role))) {
-            Some(role) => Err(Denied(format!("the role {role} is not granted to {user}; SHOW GRANTS has what is"))),
+            Some(role) => Err(Denied(format!("role {role} is not granted to {user}; see SHOW GRANTS"))),
             None => Ok(()),
         }
     }
@@ -252,9 +252,7 @@ impl State {
         }
         match self.accounts.get(name).filter(|account| account.kind == Kind::User) {
             Some(account) => Ok(self.rights_by(name, account, active)),
-            None => {
-                Err(Denied(format!("there is no user {name}; whoever may make users does so by CREATE USER {name}")))
-            }
+            None => Err(Denied(format!("unknown user {name}; ask an administrator to run CREATE USER {name}"))),
         }
     }
 

@@ -20,16 +20,16 @@ use super::{Came, Run, State, Table};
 
 /// Where a row comes from: the columns that every `cluster_T` ends with, unless the table has one of that name.
 const PROVENANCE: [(&str, DataType, &str); 6] = [
-    ("node_type", DataType::Text, "type of the node that pushed the row"),
-    ("node_id", DataType::Text, "id of the node that pushed the row"),
-    ("status", DataType::Text, "what the catalog thinks of that node"),
-    ("collected_at", DataType::Timestamp, "when the node last read the row, by its clock"),
+    ("node_type", DataType::Text, "Type of the node that pushed the row"),
+    ("node_id", DataType::Text, "ID of the node that pushed the row"),
+    ("status", DataType::Text, "Status of the node: up, stale or down"),
+    ("collected_at", DataType::Timestamp, "Time at which the node last collected the row (node clock)"),
     (
         "received_at",
         DataType::Timestamp,
-        "when the leader last heard of the row, by its clock; some seconds late if it did not change",
+        "Time at which the leader last received the row (leader clock); may lag by a few seconds for unchanged rows",
     ),
-    ("revision", DataType::UInt64, "the revision since which the row is visible"),
+    ("revision", DataType::UInt64, "Revision at which the row became visible"),
 ];
 
 /// The key under which a field's metadata has the column's comment.

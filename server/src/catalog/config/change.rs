@@ -99,7 +99,7 @@ pub(super) fn check_type(state: &State, setting: &Setting, value: &str, is_secre
     let data_type = config_row(state, node, key).map_or(ConfigType::Text, |row| row.data_type);
     data_type.check(value).map_err(|remedy| {
         let shown = if is_secret { MASK } else { value };
-        format!("{key} of node {node} is of type {data_type}, and {shown:?} is not; {remedy}")
+        format!("{shown:?} is not a valid {data_type} value for {key} of node {node}; {remedy}")
     })
 }
 
@@ -161,7 +161,8 @@ impl Transition<'_> {
         };
         let Some(oldest) = self.state.config.changes.keys().copied().find(|id| !is_open(id)) else {
             return refused(format!(
-                "{CHANGES_MAX} changes are in progress; cancel some: SELECT * FROM config_changes"
+                "the limit of {CHANGES_MAX} changes in progress has been reached; find them in config_changes \
+                 and cancel some with CANCEL CHANGE"
             ));
         };
         let settings: Vec<Setting> =
@@ -180,10 +181,12 @@ impl Transition<'_> {
     ) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
         let count: usize = assignments.iter().map(|assignment| assignment.nodes.len()).sum();
         if count == 0 {
-            return refused("no node matches; SELECT node_type, node_id, key FROM cluster_config shows all".into());
+            return refused("no node matches; see SELECT node_type, node_id, key FROM cluster_config".into());
         }
         if count > TARGETS_MAX {
-            return refused(format!("the change sets {count} settings; the limit is {TARGETS_MAX}: narrow it"));
+            return refused(format!(
+                "the change targets {count} settings, but the limit is {TARGETS_MAX}; split it into smaller changes"
+            ));
         }
         let mut targets = BTreeMap::new();
         for Assignment { key, value, nodes } in assignments {
@@ -195,7 +198,8 @@ impl Transition<'_> {
                     && !planted(Bug::IgnoreRevision)
                 {
                     return refused(format!(
-                        "{} of node {} was changed at revision {changed}, after revision {expected}; read it again",
+                        "{} of node {} was changed at revision {changed}, after revision {expected}; read the \
+                         current value and retry",
                         setting.key, setting.node,
                     ));
                 }
@@ -246,7 +250,7 @@ impl Transition<'_> {
                 && wanted.change > of
             {
                 return refused(format!(
-                    "change {} has set {} of node {} since; roll that one back first",
+                    "a later change ({}) also set {} of node {}; roll back that change first",
                     wanted.change, setting.key, setting.node,
                 ));
             }
@@ -255,7 +259,7 @@ impl Transition<'_> {
                 (None, Some(old)) if old != MASK => old.as_str().into(),
                 _ => {
                     return refused(format!(
-                        "what {} of node {} was before change {of} is not known; SET CONFIG it",
+                        "the value of {} on node {} before change {of} is unknown; set it with SET CONFIG",
                         setting.key, setting.node,
                     ));
                 }
@@ -263,14 +267,15 @@ impl Transition<'_> {
             let is_bare = former.plain().is_some_and(|value| row.secret || is_secret_value_in_apply(value));
             if is_bare && self.state.config.sealing_keys.contains_key(&setting.node) {
                 return refused(format!(
-                    "what {} of node {} was before change {of} is a secret that was not sealed; SET CONFIG it",
+                    "the value of {} on node {} before change {of} is an unencrypted secret and cannot be \
+                     restored; set it with SET CONFIG",
                     setting.key, setting.node,
                 ));
             }
             targets.insert(setting.clone(), self.new_target(setting, &row, former));
         }
         match targets.is_empty() {
-            true => refused(format!("change {of} has changed nothing that could be rolled back")),
+            true => refused(format!("change {of} has nothing to roll back")),
             false => Ok(targets),
         }
     }
@@ -287,7 +292,8 @@ impl Transition<'_> {
             }
             if let Some(other) = self.state.config.open.get(setting) {
                 return refused(format!(
-                    "change {other} is in progress and sets {key} of node {node}, too; wait for it, or CANCEL CHANGE {other}"
+                    "change {other} is in progress and also sets {key} of node {node}; wait for it or run \
+                     CANCEL CHANGE {other}"
                 ));
             }
         }
@@ -327,7 +333,7 @@ impl Transition<'_> {
             ConfigStep::Resume => {
                 let change = self.known(id)?;
                 match change.phase {
-                    Phase::Cancelled => return refused(format!("change {id} was cancelled; SET CONFIG it again")),
+                    Phase::Cancelled => return refused(format!("change {id} was cancelled; run SET CONFIG again")),
                     Phase::Running => return Ok(ConfigDone { duplicate: true, ..done }),
                     Phase::Canary => {}
                 }
@@ -346,7 +352,7 @@ impl Transition<'_> {
     fn known(&self, id: ChangeId) -> Result<ConfigChange, ConfigRefusal> {
         match self.state.config.changes.get(&id) {
             Some(change) => Ok(change.as_ref().clone()),
-            None => refused(format!("there is no change {id}; SELECT * FROM config_changes shows all")),
+            None => refused(format!("unknown change {id}; see SELECT * FROM config_changes")),
         }
     }
 
@@ -363,9 +369,9 @@ impl Transition<'_> {
         if open.is_empty() {
             return match change.phase {
                 Phase::Cancelled => Ok(()),
-                _ if why.is_empty() => {
-                    refused(format!("change {id} is over; ROLLBACK CHANGE {id} sets the former values again"))
-                }
+                _ if why.is_empty() => refused(format!(
+                    "change {id} has already finished; run ROLLBACK CHANGE {id} to restore the previous values"
+                )),
                 _ => Ok(()),
             };
         }

@@ -12,12 +12,12 @@ impl Transition<'_> {
         let wanted: Vec<Setting> = wanted.map(|(node, _)| Setting::new(node, key)).collect();
         if let Some((setting, change)) = wanted.iter().find_map(|setting| Some((setting, config.open.get(setting)?))) {
             return Err(format!(
-                "change {change} is setting {key} of node {}; wait for it, or CANCEL CHANGE {change}",
+                "change {change} is setting {key} of node {}; wait for it or run CANCEL CHANGE {change}",
                 setting.node
             ));
         }
         if wanted.is_empty() {
-            return Err(format!("nobody has set {key} of these nodes; SELECT * FROM config_changes has what was set"));
+            return Err(format!("{key} has no value set through SQL on these nodes; see SELECT * FROM config_changes"));
         }
         wanted.into_iter().for_each(|setting| self.put_config(ConfigRecordKey::Desired(setting), None));
         Ok(true)

@@ -54,7 +54,8 @@ impl Sealer<'_> {
             Some(sealing_key) => sealing_key.seal(node, key, value).map(ConfigValue::Sealed).map_err(|e| e.to_string()),
             None if self.may_be_plain => Ok(value.into()),
             None => Err(format!(
-                "{key} is a secret, and node {node} has told no key to seal it to; its agent does soon after it connects"
+                "{key} is a secret, but node {node} has not registered a sealing key to encrypt it with; \
+                 retry after its agent connects"
             )),
         }
     }
@@ -80,7 +81,7 @@ impl Transition<'_> {
     /// From now on a node's secrets are sealed to this key; says whether that is news. What was sealed to another one stays as it is.
     pub(in crate::catalog) fn set_sealing_key(&mut self, node: NodeKey, key: SealingKey) -> Result<bool, String> {
         if !self.state.is_named(&node) {
-            return Err(format!("there is no node {node}"));
+            return Err(format!("unknown node {node}"));
         }
         if self.state.config.sealing_keys.get(&node) == Some(&key) {
             return Ok(false);

@@ -165,7 +165,7 @@ fn what_cannot_be_changes_nothing() {
             "log.level of node tikv/tikv_1 is of type enum(debug,info,warn), and \"loud\" is not",
         ),
         ("pool.size", "many", vec![3], "write a whole number"),
-        ("pool.size", "9", vec![1, 2], "is in progress and sets pool.size of node tikv/tikv_1"),
+        ("pool.size", "9", vec![1, 2], "is in progress and also sets pool.size of node tikv/tikv_1"),
         ("pool.size", "9", vec![], "no node matches"),
     ] {
         let why = refusal(cluster.set(key, value, &ids));
@@ -182,7 +182,7 @@ fn what_cannot_be_changes_nothing() {
     let ConfigWish::Set { assignments, .. } = cluster.wish("pool.size", "9", &[2]) else { unreachable!() };
     let moved = ConfigWish::Set { assignments, seen: 1, canaries: None, if_revision: None, enforce: false };
     assert_eq!(cluster.propose("moved", moved), Err(ConfigRefusal::Moved));
-    assert!(refusal(cluster.step(999.into(), ConfigStep::Cancel)).contains("there is no change 999"));
+    assert!(refusal(cluster.step(999.into(), ConfigStep::Cancel)).contains("unknown change 999"));
     assert_eq!(cluster.state.whole, hash);
     assert_eq!(cluster.states(open), ["pending"]);
 }
@@ -248,7 +248,9 @@ fn a_rollback_sets_what_was_and_cancels_the_rest() {
     cluster.push(1, "warn", "4");
     let later = cluster.set("pool.size", "9", &[1]).unwrap();
     cluster.report(1, later, "pool.size", ConfigOutcome::Applied, 1);
-    assert!(refusal(cluster.propose("again", ConfigWish::Rollback { of: back })).contains("roll that one back first"));
+    assert!(
+        refusal(cluster.propose("again", ConfigWish::Rollback { of: back })).contains("roll back that change first")
+    );
 }
 
 #[test]
@@ -303,7 +305,9 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
     };
     let password = || assignment("db.password", "hush", &[1, 2]);
     let seal = |state: &State, may_be_plain, assignments| Sealer { state, may_be_plain }.seal(assignments);
-    assert!(seal(&cluster.state, false, password()).unwrap_err().contains("tikv/tikv_1 has told no key"));
+    assert!(
+        seal(&cluster.state, false, password()).unwrap_err().contains("tikv/tikv_1 has not registered a sealing key")
+    );
     let plain = [1, 2].map(|id| assignment("db.password", "hush", &[id])).concat();
     assert_eq!(seal(&cluster.state, true, password()), Ok(plain));
     for (id, key) in (1..).zip(&keys) {
@@ -316,7 +320,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
     let level = assignment("log.level", "info", &[1, 2]);
     assert_eq!(seal(&cluster.state, false, level.clone()), Ok(level), "what is no secret stays as it is");
     let told = seal(&cluster.state, false, assignment("pool.size", "postgres://me:hush@db/", &[1])).unwrap_err();
-    assert!(told.contains("of type integer") && !told.contains("hush"), "{told}");
+    assert!(told.contains("not a valid integer value") && !told.contains("hush"), "{told}");
 
     let assignments = seal(&cluster.state, false, password()).unwrap();
     let seen = cluster.state.config.version;
@@ -345,7 +349,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
         cluster.report(3, set, "db.password", ConfigOutcome::Applied, 1);
         if value == "other" {
             let told = refusal(cluster.propose("bare", ConfigWish::Rollback { of: set }));
-            assert!(told.contains("not sealed") && !told.contains("bare"), "{told}");
+            assert!(told.contains("an unencrypted secret") && !told.contains("bare"), "{told}");
         }
     }
     let gone = Command::RemoveNode { at_us: 1, node: node(3) };

@@ -32,7 +32,7 @@ impl Transition<'_> {
             return if if_exists { Ok(false) } else { Err(no_column(name, column)) };
         };
         let schema = table.schema.without(position).ok_or_else(|| {
-            format!("{column} is the only column of cluster_{name}; DROP TABLE cluster_{name} takes both away")
+            format!("{column} is the only column of cluster_{name}; use DROP TABLE cluster_{name} instead")
         })?;
         self.altered(name, &table, schema, again, |row| {
             if row.len() > position {
@@ -73,9 +73,9 @@ impl Transition<'_> {
 
     fn alterable(&self, name: &TableName) -> Result<Arc<Table>, String> {
         if name.as_str() == CONFIG_TABLE {
-            return Err(format!("cluster_{name} is what SET CONFIG goes by and stays as it is"));
+            return Err(format!("cluster_{name} cannot be altered because SET CONFIG depends on it"));
         }
-        let unknown = || format!("there is no table cluster_{name}; SHOW TABLES lists what there is");
+        let unknown = || format!("unknown table cluster_{name}; see SHOW TABLES");
         self.state.tables.get(name).cloned().ok_or_else(unknown)
     }
 
@@ -134,14 +134,15 @@ impl Transition<'_> {
 }
 
 fn no_column(table: &TableName, column: &ColumnName) -> String {
-    format!("cluster_{table} has no column {column} that nodes pushed; DESC cluster_{table} lists what it has")
+    format!("cluster_{table} has no pushed column {column}; see DESC cluster_{table}")
 }
 
 fn cannot_be(table: &TableName, column: &ColumnName, node: &NodeKey, value: &Value, of: DataType) -> String {
     const CHARS_MAX: usize = 60;
     let shown: String = format!("{value:?}").chars().take(CHARS_MAX).collect();
     format!(
-        "{shown} of node {node} in cluster_{table}.{column} is no {of} without loss; MODIFY it to a wider type, or push other rows"
+        "value {shown} of node {node} in cluster_{table}.{column} cannot be converted to {of} without loss; \
+         choose a wider type or push corrected rows"
     )
 }
 
@@ -202,7 +203,10 @@ mod tests {
         assert!(shown(&state).contains("| 12 | 3 |") && shown(&state).contains("| 7 | 3 |"), "{}", shown(&state));
         let before = state.whole;
         let refused = change(&mut state, set_type(DataType::Bool)).unwrap_err();
-        assert!(refused.contains("Int64(12) of node db/1 in cluster_t.a is no BOOLEAN without loss"), "{refused}");
+        assert!(
+            refused.contains("Int64(12) of node db/1 in cluster_t.a cannot be converted to BOOLEAN without loss"),
+            "{refused}"
+        );
         assert_eq!(state.whole, before);
         assert_eq!(change(&mut state, set_type(DataType::Text)), Ok(Changed::Made));
     }
@@ -212,7 +216,7 @@ mod tests {
         let mut state = state();
         assert_eq!(change(&mut state, drop_column("a", false)), Ok(Changed::Made));
         assert!(shown(&state).contains("| 3 |") && !shown(&state).contains("12"), "{}", shown(&state));
-        assert!(change(&mut state, drop_column("a", false)).unwrap_err().contains("cluster_t has no column a"));
+        assert!(change(&mut state, drop_column("a", false)).unwrap_err().contains("cluster_t has no pushed column a"));
         assert_eq!(change(&mut state, drop_column("a", true)), Ok(Changed::Nothing));
         assert!(change(&mut state, drop_column("b", false)).unwrap_err().contains("the only column of cluster_t"));
     }

@@ -32,9 +32,11 @@ impl Transition<'_> {
         let named: Vec<NodeKey> = named.chain(only_named).cloned().collect();
         match named.as_slice() {
             [] if if_exists => Ok(false),
-            [] => Err(format!("there is no node {name}; SELECT * FROM nodes shows all")),
+            [] => Err(format!("unknown node {name}; see SELECT * FROM nodes")),
             [node] => self.remove_node(node).map(|()| true),
-            [first, second, ..] => Err(format!("{name} is {first}, and {second}, too; name its type and id")),
+            [first, second, ..] => {
+                Err(format!("{name} is ambiguous: it matches {first} and {second}; specify the node as type/id"))
+            }
         }
     }
 
@@ -46,8 +48,8 @@ impl Transition<'_> {
         }
         let node = match self.state.nodes.get(key) {
             Some(node) if node.status != NodeStatus::Removed => Node::clone(node),
-            Some(_) => return Err(format!("node {key} was removed before; SELECT * FROM nodes shows all")),
-            None => return Err(format!("there is no node {key}; SELECT * FROM nodes shows all")),
+            Some(_) => return Err(format!("node {key} has already been removed; see SELECT * FROM nodes")),
+            None => return Err(format!("unknown node {key}; see SELECT * FROM nodes")),
         };
         for name in self.state.tables_of(key) {
             let pieces = self.take_pieces(key, &name);

@@ -10,13 +10,14 @@ impl Transition<'_> {
     pub(in crate::catalog) fn drop_table(&mut self, name: &TableName, if_exists: bool) -> Result<bool, String> {
         if name.as_str() == CONFIG_TABLE {
             return Err(format!(
-                "cluster_{name} is what SET CONFIG goes by and cannot be dropped; remove the node whose rows are to go"
+                "cluster_{name} cannot be dropped because SET CONFIG depends on it; to delete a node's rows, \
+                 remove the node"
             ));
         }
         match self.remove_table(name) {
             true => Ok(true),
             false if if_exists => Ok(false),
-            false => Err(format!("there is no table cluster_{name}; SHOW TABLES lists what there is")),
+            false => Err(format!("unknown table cluster_{name}; see SHOW TABLES")),
         }
     }
 

@@ -23,8 +23,8 @@ impl Transition<'_> {
         let holder = self.state.holder_against(&node, &instance, self.at_us);
         if let (Some(holder), false) = (holder, take_over) {
             let message = format!(
-                "node {node} has a publisher that is live ({}); stop that one, take its name with --take-over, or free \
-                 the name with `unum node remove {node}`",
+                "node {node} already has a live publisher ({}); stop that publisher, pass --take-over, or \
+                 release the lease with `unum node remove {node}`",
                 holder.described(),
             );
             let since_us = match &holder.rival {
@@ -38,14 +38,15 @@ impl Transition<'_> {
         if !self.state.publishers.contains_key(&node) && self.state.publishers.len() >= NODES_MAX {
             let Some(unused) = self.state.oldest_unused_publisher(self.at_us) else {
                 return Err(NotRegistered::Held(format!(
-                    "node {node} would be one too many; the limit is {NODES_MAX} nodes: remove some with `unum node remove`"
+                    "cannot register node {node}: the limit is {NODES_MAX} nodes; remove unused nodes with \
+                     `unum node remove`"
                 )));
             };
             self.remove_publisher(&unused);
             self.forget_sealing_key(&unused);
         }
         let Some(above) = last.checked_add(1) else {
-            let message = format!("node {node} had the last epoch that there is, {last}; give it another id");
+            let message = format!("node {node} has reached the maximum epoch, {last}; use a different node ID");
             return Err(NotRegistered::Held(message));
         };
         let epoch = above.max(self.state.revision);

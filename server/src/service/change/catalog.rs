@@ -26,7 +26,10 @@ fn check(group: &Group, change: &CatalogChange) -> Result<(), Error> {
         CatalogChange::DropTable { table, .. } | CatalogChange::DropColumn { table, .. }
             if table.as_str() == audit::TABLE =>
         {
-            refused(format!("cluster_{table} has who changed what; its entries go by themselves when they are old"))
+            refused(format!(
+                "cluster_{table} is the audit log, so neither it nor its columns can be dropped; old entries \
+                 expire automatically"
+            ))
         }
         _ => Ok(()),
     }
@@ -38,13 +41,15 @@ fn check(group: &Group, change: &CatalogChange) -> Result<(), Error> {
 /// Says what to do instead.
 pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     match replica_named(node).filter(|replica| group.has_member(*replica)) {
-        Some(replica) => Err(format!("{node} is replica {replica} of this group: DROP REPLICA {replica} takes it out")),
+        Some(replica) => {
+            Err(format!("{node} is replica {replica} of this cluster; remove it with DROP REPLICA {replica}"))
+        }
         None => Ok(()),
     }
 }
 
 async fn attempts(author: &Author<'_>, change: &CatalogChange, change_key: &str) -> Result<Arc<State>, Error> {
-    let mut last = String::from("nothing was tried");
+    let mut last = String::from("no attempt was made");
     for _ in 0..TRIES_MAX {
         let state = author.group.read_barrier(author.deadline).await?;
         let proposal = Proposal::change(clock::now_us(), change_key.to_owned(), change.clone())

@@ -24,7 +24,7 @@ use crate::service::query::Error;
 use crate::sql::configure::{Chosen, Configure, What, settings_read};
 use crate::sql::{self, Read, instance, nearest};
 
-const MOVES: &str = "the configuration of nodes changes too often to find its nodes";
+const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
 
 /// A change that was made, or would be.
 pub struct Made {
@@ -58,7 +58,7 @@ pub async fn make(author: &Author<'_>, configure: &Configure, reader: &impl Read
 async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl ReadState) -> Result<Made, Error> {
     let group = author.group;
     let change_key = author.change_key(configure.options.change_key.as_deref());
-    let mut last = String::from("nothing was tried");
+    let mut last = String::from("no attempt was made");
     for _ in 0..TRIES_MAX {
         let state = group.read_barrier(author.deadline).await?;
         if let Some(change) = state.config.by_change_key.get(&change_key) {
@@ -179,7 +179,7 @@ fn check_replicas(own: &Own, state: &State, assignments: &[Assignment]) -> Resul
         let of_replica = assignments.iter().filter(|assignment| assignment.nodes.contains(replica));
         let wanted = of_replica.filter_map(|one| Some((one.key.as_str(), one.value.plain()?)));
         let wanted = wanted.filter(|(_, value)| value.parse::<i128>().is_ok()).collect::<Vec<_>>();
-        (own.would_take)(settings, &wanted).map_err(|why| refused(format!("{replica} would not take it: {why}")))?;
+        (own.would_take)(settings, &wanted).map_err(|why| refused(format!("invalid setting for {replica}: {why}")))?;
         settings.extend(wanted);
     }
     let of_replicas =
@@ -240,7 +240,7 @@ fn chosen_assignments(
         }
         if with_key.len() < nodes.len() && *chosen != Chosen::All {
             let without = nodes.len() - with_key.len();
-            warnings.push(format!("{without} of the {} nodes have no key {key}; they are left out", nodes.len()));
+            warnings.push(format!("{without} of the {} nodes have no key {key} and were skipped", nodes.len()));
         }
         assignments.push(Assignment { key: key.clone(), value: value.as_str().into(), nodes: with_key });
     }
@@ -262,15 +262,15 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &Chosen) -> R
         return Ok(nodes);
     }
     let (what, name, names): (_, _, BTreeSet<&str>) = match chosen {
-        Chosen::All => return Err(refused("there is no node yet; SELECT * FROM nodes".into())),
-        Chosen::Type(name) => ("node of type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
+        Chosen::All => return Err(refused("no nodes have pushed yet; see SELECT * FROM nodes".into())),
+        Chosen::Type(name) => ("node type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
         Chosen::Node(name) => ("node", name, known().map(|(key, _)| key.id.as_str()).collect()),
     };
     let remedy = match nearest(name, names) {
         Some(near) => format!("did you mean {near}?"),
-        None => "SELECT node_type, id FROM nodes shows all".to_owned(),
+        None => "see SELECT node_type, id FROM nodes".to_owned(),
     };
-    Err(refused(format!("there is no {what} {name}; {remedy}")))
+    Err(refused(format!("unknown {what} {name}; {remedy}")))
 }
 
 fn no_key(state: &State, nodes: &[&NodeKey], chosen: &Chosen, key: &str) -> String {
@@ -279,16 +279,16 @@ fn no_key(state: &State, nodes: &[&NodeKey], chosen: &Chosen, key: &str) -> Stri
         .flat_map(|node| config_rows(state, node).unwrap_or_default().into_keys().map(|key| (key, ())))
         .collect();
     let of = match chosen {
-        Chosen::All => "any node".to_owned(),
+        Chosen::All => "all nodes".to_owned(),
         Chosen::Type(name) => format!("nodes of type {name}"),
         Chosen::Node(name) => format!("node {name}"),
     };
     let remedy = match (nearest(key, known.keys().copied()), known.is_empty()) {
-        (_, true) => "it publishes no configuration".to_owned(),
+        (_, true) => "no configuration has been published".to_owned(),
         (Some(near), false) => format!("did you mean {near}?"),
-        (None, false) => "SHOW CONFIG lists what there is".to_owned(),
+        (None, false) => "see SHOW CONFIG".to_owned(),
     };
-    format!("there is no config key {key} of {of}; {remedy}")
+    format!("unknown config key {key} for {of}; {remedy}")
 }
 
 /// The settings of these rows (node type, node id and key), by key.

@@ -106,7 +106,7 @@ impl Author<'_> {
                 let _ = self.tries.unanswered.set(error.to_string());
                 Ok(Attempt::Unknown(error.to_string()))
             }
-            Err(_) => Err(Error::ChangeUnknown("the time is over".into())),
+            Err(_) => Err(Error::ChangeUnknown("the request timed out".into())),
         }
     }
 }
@@ -141,7 +141,7 @@ impl<'a> Tries<'a> {
     fn told(&self, error: Error) -> Error {
         match (error, self.unanswered.get()) {
             (error @ (Error::ChangeRefused(_) | Error::Sql(sql::Error::Denied(_))), Some(unanswered)) => {
-                let why = format!("an attempt was not answered ({unanswered}), and a later one was refused ({error})");
+                let why = format!("one attempt got no response ({unanswered}) and a retry was rejected ({error})");
                 Error::ChangeUnknown(why)
             }
             (error, _) => error,

@@ -89,9 +89,9 @@ impl ConfigService {
             Ok(Ok(Ok(_))) => return true,
             Ok(Ok(Err(why))) => why,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("not decided within {} s", SEAL_TIMEOUT.as_secs()),
+            Err(_) => format!("not committed within {} s", SEAL_TIMEOUT.as_secs()),
         };
-        tracing::info!(%node, why, "secrets cannot be sealed to the node's key yet");
+        tracing::info!(%node, why, "failed to register the node's sealing key; secrets cannot be encrypted with it yet");
         false
     }
 

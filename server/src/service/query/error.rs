@@ -20,43 +20,47 @@ pub enum Error {
     Sql(#[from] sql::Error),
     /// A fresh state, but no time left.
     #[error(
-        "the query did not finish within {} ms; narrow it, or give it more time (--timeout, max_execution_time)",
+        "the query did not finish within {} ms; narrow the query or raise the timeout (--timeout, \
+         max_execution_time)",
         .0.as_millis()
     )]
     Deadline(Duration),
     /// Its session gave it less time than its caller has.
-    #[error("the query did not finish within its max_execution_time of {} ms; narrow it, or SET another one", .0.as_millis())]
+    #[error("the query did not finish within its max_execution_time of {} ms; narrow the query or raise max_execution_time", .0.as_millis())]
     Interrupted(Duration),
     /// KILL.
-    #[error("the query {0} was killed")]
+    #[error("query {0} was killed")]
     Killed(QueryId),
     /// KILL found nothing.
-    #[error("there is no running query {0}; SELECT id FROM cluster_processlist lists them")]
+    #[error("no running query has ID {0}; see SELECT id FROM cluster_processlist")]
     NoQuery(QueryId),
     /// The replica had too little memory for it.
     #[error(
-        "the query was ended: it had taken {} MB when the queries of this replica took more than they may; narrow it, ask later, or \
-         raise sql.queries_memory_bytes_max",
+        "the query was cancelled: it was using {} MB when this replica exceeded its query memory limit; \
+         narrow the query, retry later, or raise sql.queries_memory_bytes_max",
         .0 / 1_000_000
     )]
     OverMemory(u64),
     /// Nobody waits for the answer.
-    #[error("the caller has gone")]
+    #[error("the client disconnected")]
     Gone,
     /// A change that may have been made.
     #[error(
-        "{0}; whether the change was made is not known: look (config_changes has those of configuration), or try again with the \
-         same change key"
+        "{0}; the outcome of the change is unknown: check whether it was applied (config_changes lists \
+         configuration changes), or retry with the same change key"
     )]
     ChangeUnknown(String),
     /// The same, ended on purpose: it is not to be sent again.
-    #[error("{0}; whether the change was made is not known: look (config_changes has those of configuration)")]
+    #[error(
+        "{0}; the outcome of the change is unknown: check whether it was applied (config_changes lists \
+         configuration changes)"
+    )]
     ChangeEnded(String),
     /// A change that is refused as things stand. An earlier attempt at it may have been made.
     #[error("{0}")]
     ChangeRefused(String),
     /// The replica went down before the answer was made.
-    #[error("replica {replica} is stopping and left the statement where it was; ask another replica")]
+    #[error("replica {replica} is stopping and did not finish the statement; try another replica")]
     Stopping {
         /// Where it ran.
         replica: ReplicaId,
@@ -65,7 +69,7 @@ pub enum Error {
     #[error(transparent)]
     TooMany(#[from] TooMany),
     /// The replica that runs the query to be killed did not answer.
-    #[error("the query {query} runs at replica {replica}, which does not answer: {why}")]
+    #[error("cannot kill query {query}: replica {replica} is unreachable: {why}")]
     KillFailed {
         /// The query.
         query: QueryId,

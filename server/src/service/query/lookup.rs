@@ -60,7 +60,7 @@ impl Replica {
             return Ok(Tried::ToRun(Known::At(state, prepared)));
         };
         let Rows::Ready(batches) = execution.rows else {
-            return Err(Error::internal("the rows of a lookup are a stream"));
+            return Err(Error::internal("a lookup unexpectedly returned a row stream"));
         };
         handle.set_plan_time(planning.elapsed());
         let rows = batches.iter().map(|batch| batch.num_rows()).sum();

@@ -122,7 +122,7 @@ impl Overseer {
             statement = query.text(),
             bytes = largest.bytes(),
             taken,
-            "the queries take more memory than they may; the largest one is ended"
+            "query memory limit exceeded; cancelling the largest query"
         );
         metrics::counter!("unum_queries_ended_for_memory_total").increment(1);
         query.end.set(End::OverMemory(largest.bytes()));
@@ -148,7 +148,7 @@ impl Seen {
             self.is_held = true;
             metrics::counter!("unum_query_threads_held_total").increment(1);
             let (query, statement) = (self.query.id, self.query.text());
-            tracing::warn!(%query, %end, statement, "a query is over and does not let go of its thread; another one takes its place");
+            tracing::warn!(%query, %end, statement, "a cancelled query is still blocking its thread; starting a replacement thread");
         }
         self.is_held
     }

@@ -139,8 +139,8 @@ impl Replica {
         match newest.revision >= revision {
             true => Ok(newest),
             false => Err(Error::refused(format!(
-                "the client has seen revision {revision}, and the newest of this cluster is {}: it was founded anew, or is another \
-                 one; connect again",
+                "the client has seen revision {revision}, but the cluster's latest revision is {}: the \
+                 cluster was recreated or is a different cluster; reconnect",
                 newest.revision
             ))),
         }

@@ -107,7 +107,7 @@ impl ResultStream {
             Event::Begun => (None, VecDeque::new()),
             Event::Head(head) => (Some(head), VecDeque::new()),
             Event::Whole(head, ready) => (Some(head), ready),
-            Event::Part(_) => return Err(Error::internal("the result has no head")),
+            Event::Part(_) => return Err(Error::internal("the result has no header")),
         };
         let time = ResultTime(Arc::clone(&source.limit));
         Ok(Self { head, ready, source: Some(source), time })
@@ -138,7 +138,7 @@ impl ResultStream {
                     self.ready = ready;
                     head
                 }
-                Event::Begun | Event::Part(_) => return Err(Error::internal("the result has no head")),
+                Event::Begun | Event::Part(_) => return Err(Error::internal("the result has no header")),
             },
         };
         Ok((head, Parts(self)))
@@ -147,7 +147,7 @@ impl ResultStream {
     async fn event(&mut self) -> Result<Event, Error> {
         match &mut self.source {
             Some(source) => source.next().await,
-            None => Err(Error::internal("the result is over")),
+            None => Err(Error::internal("the result has already ended")),
         }
     }
 }
@@ -164,7 +164,7 @@ impl Parts {
         }
         match self.0.event().await? {
             Event::Part(part) => Ok(part),
-            Event::Begun | Event::Head(_) | Event::Whole(..) => Err(Error::internal("the result has two heads")),
+            Event::Begun | Event::Head(_) | Event::Whole(..) => Err(Error::internal("the result has two headers")),
         }
     }
 
@@ -210,7 +210,7 @@ impl EventSource {
         let error = match self.running.ended().await {
             Ended::Closed => Error::Stopping { replica: self.replica },
             Ended::Panicked(what) => Error::internal(format!("the query panicked: {what}")),
-            Ended::Done => Error::internal("the query ended without saying why"),
+            Ended::Done => Error::internal("the query ended without a result or an error"),
         };
         said_of(&self.handle, error)
     }

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
-use unum_proto::model::{Change, ChangeRequest, Query, ResultFooter, SqlSession};
+use unum_proto::model::{Change, ChangeRequest, Principal, Query, ResultFooter, SqlSession};
 
 use super::Error;
 use super::lookup::Known;
@@ -39,6 +39,10 @@ const WHOLE_WAIT: Duration = Duration::from_millis(10);
 
 /// Bytes of a result that goes as one, about.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
+
+/// The warning for a password that is set while authentication is disabled.
+const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster, so the password has no effect and \
+    every client has full access; start the replicas with --certs to enable authentication (see docs/SECURITY.md)";
 
 /// What its caller wants of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +104,7 @@ impl QueryTask {
                     if is_about_secrets(&self.query.sql) {
                         let begins: Vec<&str> = digest.text.split(' ').take(2).collect();
                         self.handle.set_audited(&format!("{} …", begins.join(" ")));
-                        self.note(Err(&Error::refused("it does not parse")));
+                        self.note(Err(&Error::refused("syntax error")));
                     } else {
                         self.handle.set_audited(&digest.text);
                         self.note(Err(&error));
@@ -114,7 +118,7 @@ impl QueryTask {
     async fn run(self, tracked: Tracked, known: Known) {
         let reads = self.wants == Wants::Columns || !matches!(&known, Known::Prepared(prepared) if prepared.changes());
         let ran = match known {
-            Known::Nothing => Err(Error::internal("a statement that is not prepared does not run")),
+            Known::Nothing => Err(Error::internal("cannot run a statement that has not been prepared")),
             Known::Prepared(prepared) | Known::At(_, prepared) if self.wants == Wants::Columns => {
                 self.describe(&prepared).await
             }
@@ -181,7 +185,8 @@ impl QueryTask {
         })?;
         handle.set_statement(&prepared);
         if prepared.changes() && query.session.variables.get(sql::READ_ONLY).is_some_and(|set| set == "1") {
-            let why = "this statement changes something, and it was asked where nothing is to be changed (transaction_read_only)";
+            let why =
+                "this statement makes changes and cannot run in a read-only session or request (transaction_read_only)";
             return Err(sql::Error::ReadsOnly(why.to_owned()).into());
         }
         Ok(prepared)
@@ -290,7 +295,12 @@ impl QueryTask {
     async fn change(&self, change: &CatalogChange, change_key: Option<&str>) -> Result<(), Error> {
         self.handle.set_stage("changing the catalog");
         let changed = catalog::make(&self.author(), change, change_key).await?;
-        self.done_at(changed.revision, Vec::new(), None).await
+        let sets_password = matches!(change, CatalogChange::Account(account) if account.has_password());
+        let mut warnings = Vec::new();
+        if sets_password && self.asker.who == Principal::Anybody {
+            warnings.push(PASSWORD_NOT_ENFORCED.to_owned());
+        }
+        self.done_at(changed.revision, warnings, None).await
     }
 
     /// Changes the group.

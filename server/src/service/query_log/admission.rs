@@ -24,7 +24,9 @@ pub const HELD_MAX: usize = 8;
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TooMany {
     /// As many as may run.
-    #[error("{max} queries run at replica {replica} already; ask another replica, or later, or raise sql.queries_max")]
+    #[error(
+        "replica {replica} is already running {max} queries; try another replica, retry later, or raise sql.queries_max"
+    )]
     Running {
         /// Where.
         replica: ReplicaId,
@@ -33,8 +35,8 @@ pub enum TooMany {
     },
     /// As many as one address may run.
     #[error(
-        "{max} queries of {host} run at replica {replica} already, and the other places are for others; ask another replica, or \
-         later, or raise sql.queries_max"
+        "replica {replica} is already running {max} queries from {host}, and the remaining slots are reserved \
+         for other clients; try another replica, retry later, or raise sql.queries_max"
     )]
     OfOne {
         /// Where.
@@ -45,7 +47,7 @@ pub enum TooMany {
         max: usize,
     },
     /// As many as may be there.
-    #[error("{max} statements are at replica {replica} already; ask another replica, or later")]
+    #[error("replica {replica} already has {max} statements in progress; try another replica or retry later")]
     Waiting {
         /// Where.
         replica: ReplicaId,
@@ -54,8 +56,8 @@ pub enum TooMany {
     },
     /// Threads do not come back.
     #[error(
-        "{threads} threads of replica {replica} are held by queries that are over; until they let go, only lookups, KILL, SET, and \
-         SHOW PROCESSLIST, STATUS and VARIABLES are answered here: ask another replica"
+        "{threads} threads of replica {replica} are blocked by cancelled queries; until they finish, it \
+         serves only lookups, KILL, SET, and SHOW PROCESSLIST, STATUS and VARIABLES: try another replica"
     )]
     Held {
         /// Where.

@@ -32,14 +32,14 @@ impl fmt::Display for End {
         match self {
             Self::Finished => f.write_str("finished"),
             Self::Killed => f.write_str("killed"),
-            Self::Deadline(time) => write!(f, "it did not finish within {} ms", time.as_millis()),
+            Self::Deadline(time) => write!(f, "the query did not finish within {} ms", time.as_millis()),
             Self::Interrupted(time) => {
-                write!(f, "it did not finish within its max_execution_time of {} ms", time.as_millis())
+                write!(f, "the query did not finish within its max_execution_time of {} ms", time.as_millis())
             }
-            Self::OverMemory(bytes) => write!(f, "it took {} MB when memory ran out", bytes / 1_000_000),
-            Self::CallerGone => f.write_str("the caller has gone"),
+            Self::OverMemory(bytes) => write!(f, "the query was using {} MB when memory ran out", bytes / 1_000_000),
+            Self::CallerGone => f.write_str("the client disconnected"),
             Self::Failed(why) => f.write_str(why),
-            Self::Panicked => f.write_str("it panicked"),
+            Self::Panicked => f.write_str("the query panicked"),
         }
     }
 }

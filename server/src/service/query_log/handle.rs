@@ -179,9 +179,9 @@ impl QueryHandle {
         let may_be_quoted = || self.statement.get().is_some_and(|(text, _)| text.may_be_quoted());
         match end {
             End::Finished => None,
-            End::Failed(_) if self.statement.get().is_none() => Some("the statement does not parse".to_owned()),
+            End::Failed(_) if self.statement.get().is_none() => Some("syntax error".to_owned()),
             End::Failed(_) if !may_be_quoted() => {
-                Some("the statement was refused (its values are not shown)".to_owned())
+                Some("the statement was rejected (its values are not shown)".to_owned())
             }
             other => Some(other.to_string()),
         }

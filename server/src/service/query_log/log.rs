@@ -309,7 +309,10 @@ mod tests {
             assert_eq!(run.is_ok(), runs, "{run:?}");
         }
         let error = log.let_run(third.query()).unwrap_err().to_string();
-        assert!(error.contains("2 queries run at replica 3") && error.contains("sql.queries_max"), "{error}");
+        assert!(
+            error.contains("replica 3 is already running 2 queries") && error.contains("sql.queries_max"),
+            "{error}"
+        );
         drop(third);
         assert_eq!(log.running().len(), 2);
         assert!(first.query().id.is_of(3.into()));
@@ -342,7 +345,7 @@ mod tests {
         let refused =
             running.iter().filter_map(|query| log.let_run(query.query()).err()).map(|error| error.to_string());
         let refused: Vec<_> = refused.collect();
-        assert!(matches!(refused.as_slice(), [why] if why.contains("6 queries of 10.0.0.1 run")), "{refused:?}");
+        assert!(matches!(refused.as_slice(), [why] if why.contains("running 6 queries from 10.0.0.1")), "{refused:?}");
         let other = of("10.0.0.2:1");
         log.let_run(other.query()).unwrap();
         // A place that is free is anybody's again.

@@ -55,23 +55,23 @@ typed_rows! {
     /// One row a query, by id.
     pub const COLUMNS;
     pub(super) fn row(shown: &Shown<'_>) {}
-    "id": UInt64, "the query; what KILL QUERY takes" => shown.id;
-    "user": Text, "who asks, as the client says" => shown.user;
-    "host": Text, "the client's address" => shown.host;
-    "db": Text, "the schema of names without one" => shown.schema;
-    "command": Text, "Query; where a replica shows its own, also Sleep: a connection of MySQL on which nothing runs" => shown.command;
-    "time": Int64, "seconds since it began, or since nothing runs" => i64::try_from(shown.since.elapsed().as_secs()).unwrap_or(i64::MAX);
-    "state": Text, "how far it is" => shown.stage;
-    "info": Text, "the statement, its first 4096 bytes, or fewer while very many run" => shown.info;
-    "digest": Text, "the digest of the statement" => shown.digest;
-    "mem": UInt64, "bytes that its operators hold" => shown.memory_bytes;
-    "disk": UInt64, "always 0: nothing is spilled" => 0u64;
-    "txnstart": Text, "always NULL" => Null;
-    "resource_group": Text, "always NULL" => Null;
-    "session_alias": Text, "always NULL" => Null;
-    "rows_affected": UInt64, "rows sent so far" => shown.rows;
-    "tidb_cpu": Int64, "always NULL" => Null;
-    "tikv_cpu": Int64, "always NULL" => Null;
+    "id": UInt64, "Query ID, for use with KILL QUERY" => shown.id;
+    "user": Text, "User name; client-supplied if authentication is disabled" => shown.user;
+    "host": Text, "Client address" => shown.host;
+    "db": Text, "Default schema" => shown.schema;
+    "command": Text, "Query, or Sleep for an idle MySQL connection (listed only by the replica that serves it)" => shown.command;
+    "time": Int64, "Seconds since the query started or the connection became idle" => i64::try_from(shown.since.elapsed().as_secs()).unwrap_or(i64::MAX);
+    "state": Text, "Execution stage" => shown.stage;
+    "info": Text, "Statement text, truncated to 4096 bytes (fewer when many queries are running)" => shown.info;
+    "digest": Text, "Statement digest" => shown.digest;
+    "mem": UInt64, "Memory held by query operators, in bytes" => shown.memory_bytes;
+    "disk": UInt64, "Always 0: queries do not spill to disk" => 0u64;
+    "txnstart": Text, "Always NULL" => Null;
+    "resource_group": Text, "Always NULL" => Null;
+    "session_alias": Text, "Always NULL" => Null;
+    "rows_affected": UInt64, "Rows sent so far" => shown.rows;
+    "tidb_cpu": Int64, "Always NULL" => Null;
+    "tikv_cpu": Int64, "Always NULL" => Null;
 }
 
 /// Bytes of a statement that a row shows.

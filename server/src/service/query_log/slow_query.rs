@@ -15,21 +15,21 @@ typed_rows! {
         let request = &query.request;
         let failed = ended.failed.as_deref();
     }
-    "time": Timestamp, "when it ended" => ended.at_us;
-    "user": Text, "who asked, as the client says" => request.user.as_str();
-    "host": Text, "the client's address" => request.host.as_str();
-    "conn_id": UInt64, "the query's id" => query.id;
-    "query_time": Float64, "seconds in all" => ended.took.as_secs_f64();
-    "wait_ts": Float64, "seconds of waiting for the read barrier" => ended.times.barrier.as_secs_f64();
-    "compile_time": Float64, "seconds of planning" => ended.times.plan.as_secs_f64();
-    "db": Text, "the schema of names without one" => request.schema.as_str();
-    "is_internal": Bool, "always false" => false;
-    "digest": Text, "the digest of the statement" => query.digest().map(|digest| digest.id.as_str());
-    "mem_max": Int64, "the most bytes that its operators held" => i64::try_from(ended.memory_bytes).unwrap_or(i64::MAX);
-    "result_rows": Int64, "rows sent" => i64::try_from(ended.rows).unwrap_or(i64::MAX);
-    "succ": Bool, "whether all rows were sent" => failed.is_none();
-    "query": Text, "the statement, its first 2048 bytes" => cut(query.text(), TEXT_BYTES_MAX);
-    "error": Text, "why it failed" => failed.map(|why| cut(why, TEXT_BYTES_MAX));
+    "time": Timestamp, "Time at which the query ended" => ended.at_us;
+    "user": Text, "User name; client-supplied if authentication is disabled" => request.user.as_str();
+    "host": Text, "Client address" => request.host.as_str();
+    "conn_id": UInt64, "Query ID" => query.id;
+    "query_time": Float64, "Total duration in seconds" => ended.took.as_secs_f64();
+    "wait_ts": Float64, "Time spent waiting for the read barrier, in seconds" => ended.times.barrier.as_secs_f64();
+    "compile_time": Float64, "Planning time in seconds" => ended.times.plan.as_secs_f64();
+    "db": Text, "Default schema" => request.schema.as_str();
+    "is_internal": Bool, "Always false" => false;
+    "digest": Text, "Statement digest" => query.digest().map(|digest| digest.id.as_str());
+    "mem_max": Int64, "Peak memory held by query operators, in bytes" => i64::try_from(ended.memory_bytes).unwrap_or(i64::MAX);
+    "result_rows": Int64, "Rows sent" => i64::try_from(ended.rows).unwrap_or(i64::MAX);
+    "succ": Bool, "Whether all rows were sent" => failed.is_none();
+    "query": Text, "Statement text, truncated to 2048 bytes" => cut(query.text(), TEXT_BYTES_MAX);
+    "error": Text, "Error message, if the query failed" => failed.map(|why| cut(why, TEXT_BYTES_MAX));
 }
 
 /// Queries that are kept: a busy hour's worth, and a small part of one push.

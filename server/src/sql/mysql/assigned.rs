@@ -62,7 +62,9 @@ pub fn in_place(query: &mut Query) -> Result<(), Error> {
 
 fn refused(name: &str) -> Error {
     Error::Invalid(format!(
-        "{name} := … that is not over with its row is not there; assign with SET {name} = … before the statement"
+        "this use of {name} := … is not supported: the variable must be assigned on every row and read only \
+         by later columns of the same select list; use SET {name} = … for a session variable, or a window \
+         function such as ROW_NUMBER() to carry values across rows"
     ))
 }
 
@@ -168,7 +170,8 @@ fn put_in(expr: &mut Expr, known: &BTreeMap<String, Expr>, left: &mut usize) -> 
     match put {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(Error::Invalid(
-            "the statement reads too much of what it assigns (:=), or what is something else each time; write a query in FROM, and read its columns"
+            "an expression assigned with := is nondeterministic or too large to expand; compute it in a \
+             derived table instead"
                 .to_owned(),
         )),
     }

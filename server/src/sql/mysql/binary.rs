@@ -65,7 +65,7 @@ pub fn binary(left: Expr, op: BinaryOperator, mut right: Expr) -> Result<Expr, E
         Op::Gt => Binary::Greater,
         Op::GtEq => Binary::GreaterOrEqual,
         Op::Spaceship => Binary::Same,
-        other => return Err(Error::Invalid(format!("the operator {other} is not known"))),
+        other => return Err(Error::Invalid(format!("operator {other} is not supported"))),
     };
     Ok(operate(left, op, right))
 }
@@ -85,7 +85,7 @@ fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, 
     if left.len() != right.len() {
         let (a, b) = (left.len(), right.len());
         return Err(Error::Invalid(format!(
-            "a row of {a} values is compared with one of {b}; write as many on both sides"
+            "cannot compare a row of {a} values with a row of {b}; use the same number of values on both sides"
         )));
     }
     let pairs: Vec<(Expr, Expr)> = left.into_iter().zip(right).collect();
@@ -115,7 +115,7 @@ fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, 
             }
             if cases.len() == 1 { cases.remove(0) } else { operator(Operator::Or, cases) }
         }
-        other => return Err(Error::Invalid(format!("rows do not take {other}"))),
+        other => return Err(Error::Invalid(format!("operator {other} is not supported for rows"))),
     })
 }
 
@@ -124,7 +124,7 @@ pub fn in_list(value: Expr, list: Vec<Expr>) -> Result<Expr, Error> {
     if let Expr::Tuple(row) = &value {
         let equal = |item: Expr| match item {
             Expr::Tuple(other) => rows(row.clone(), &BinaryOperator::Eq, other),
-            other => Err(Error::Invalid(format!("a row is compared with {other}, which is none"))),
+            other => Err(Error::Invalid(format!("cannot compare a row with {other}, which is not a row"))),
         };
         let mut cases = list.into_iter().map(equal).collect::<Result<Vec<_>, _>>()?;
         return Ok(if cases.len() == 1 { cases.remove(0) } else { operator(Operator::Or, cases) });

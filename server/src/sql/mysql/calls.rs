@@ -185,7 +185,9 @@ fn of_time(name: &str, args: &[Expr], zone: &str) -> Result<Option<Expr>, Error>
             }
             // As it is made here.
             [_, _, _] => Ok(None),
-            _ => Err(Error::Invalid(format!("{name} takes a time and an INTERVAL, as {name}(t, INTERVAL 1 HOUR)"))),
+            _ => Err(Error::Invalid(format!(
+                "{name} requires a time and an INTERVAL, for example {name}(t, INTERVAL 1 HOUR)"
+            ))),
         };
     }
     Ok(Some(match (name, args) {
@@ -215,9 +217,13 @@ fn unit_name(unit: &Expr, function: &str) -> Result<String, Error> {
         // As it was rewritten: an expression may be visited twice.
         Expr::Value(value) => match &value.value {
             sqlparser::ast::Value::SingleQuotedString(unit) => Ok(unit.clone()),
-            other => Err(Error::Invalid(format!("{function} takes a unit of time first, as SECOND, not {other}"))),
+            other => Err(Error::Invalid(format!(
+                "the first argument of {function} must be a time unit such as SECOND, not {other}"
+            ))),
         },
-        other => Err(Error::Invalid(format!("{function} takes a unit of time first, as SECOND, not {other}"))),
+        other => Err(Error::Invalid(format!(
+            "the first argument of {function} must be a time unit such as SECOND, not {other}"
+        ))),
     }
 }
 

@@ -95,7 +95,7 @@ impl AggregateUDFImpl for Aggregate {
             Collected::JsonObject => given.len() == 2,
         };
         if !fits {
-            return plan_err!("{} does not take {} arguments", self.name(), given.len());
+            return plan_err!("{} does not accept {} arguments", self.name(), given.len());
         }
         Ok(given.iter().map(|given| Type::from(given).arrow()).collect())
     }
@@ -154,7 +154,7 @@ impl Rows {
             };
             if of.is_null() && self.kind != Collected::JsonArray {
                 if self.kind == Collected::JsonObject {
-                    return exec_err!("json_objectagg has a key that is NULL; leave such rows out with WHERE");
+                    return exec_err!("json_objectagg keys cannot be NULL; filter out those rows with WHERE");
                 }
                 continue;
             }
@@ -193,7 +193,8 @@ impl Rows {
             made.extend_from_slice(&bytes);
             if made.len() > RESULT_BYTES_MAX {
                 return exec_err!(
-                    "group_concat makes more than {RESULT_BYTES_MAX} bytes of one group; group by more, or select less"
+                    "group_concat result exceeds {RESULT_BYTES_MAX} bytes for one group; use smaller groups \
+                     or shorter values"
                 );
             }
         }
@@ -220,7 +221,8 @@ impl Rows {
         let made = made.to_string();
         if made.len() > RESULT_BYTES_MAX {
             return exec_err!(
-                "an aggregate makes more than {RESULT_BYTES_MAX} bytes of one group; group by more, or select less"
+                "aggregate result exceeds {RESULT_BYTES_MAX} bytes for one group; use smaller groups or \
+                 shorter values"
             );
         }
         Ok(Value::Json(made.into()))

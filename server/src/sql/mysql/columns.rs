@@ -74,7 +74,7 @@ impl<'a> Ticks<'a> {
             DataType::Duration(TimeUnit::Second) => (of::<DurationSecondType>(array), TimeUnit::Second),
             DataType::Duration(TimeUnit::Millisecond) => (of::<DurationMillisecondType>(array), TimeUnit::Millisecond),
             DataType::Duration(TimeUnit::Microsecond) => (of::<DurationMicrosecondType>(array), TimeUnit::Microsecond),
-            other => return internal_err!("a column of {other} is not canonical"),
+            other => return internal_err!("column type {other} is not canonical"),
         };
         let (micros_each, digits) = match unit {
             TimeUnit::Second => (1_000_000, 0),
@@ -117,7 +117,7 @@ impl<'a> Column<'a> {
             DataType::Date32 => Kind::Date(array.as_primitive()),
             DataType::Timestamp(..) => Kind::DateTime(Ticks::new(array)?),
             DataType::Duration(_) => Kind::Time(Ticks::new(array)?),
-            other => return internal_err!("a column of {other} is not canonical"),
+            other => return internal_err!("column type {other} is not canonical"),
         };
         Ok(Self { kind, array, is_constant })
     }
@@ -223,7 +223,7 @@ impl Builder {
     fn count(&mut self, bytes: usize, of: &str) -> Result<()> {
         self.bytes += bytes;
         if self.bytes > BYTES_MAX {
-            return exec_err!("{of} makes more than {BYTES_MAX} bytes of one batch of rows; make less of it");
+            return exec_err!("{of} produces more than {BYTES_MAX} bytes for one batch of rows; use shorter values");
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ pub static FINITE: Definition = Definition::new(
     |call| match call.double(0)? {
         finite if finite.is_finite() => Ok(Value::Double(finite)),
         _ => Err(Stop::error(
-            "DOUBLE value is out of range in an aggregate; CAST(… AS DECIMAL(65,30)), or leave rows out",
+            "DOUBLE value is out of range in an aggregate; use CAST(… AS DECIMAL(65,30)) or filter the rows",
         )),
     },
 );
@@ -216,7 +216,7 @@ pub static JSON: Definition = Definition::new(
             }
             Value::Text(_) | Value::Bytes(_) => match serde_json::from_str::<serde_json::Value>(&text) {
                 Ok(_) => Ok(Value::Json(text.into_owned().into())),
-                Err(e) => Err(Stop::error(format!("{text:?} is no JSON: {e}"))),
+                Err(e) => Err(Stop::error(format!("{text:?} is not valid JSON: {e}"))),
             },
             _ => Ok(Value::Json(serde_json::Value::String(text.into_owned()).to_string().into())),
         }

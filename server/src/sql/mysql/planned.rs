@@ -99,7 +99,7 @@ impl ScalarUDFImpl for Planned {
             ANY => format!("{least} or more"),
             _ => format!("{least} to {most}"),
         };
-        plan_err!("{name} takes {expected} arguments, not {}; write {usage}", given.len())
+        plan_err!("{name} takes {expected} arguments, not {}; usage: {usage}", given.len())
     }
 
     fn return_type(&self, given: &[DataType]) -> Result<DataType> {

@@ -85,7 +85,7 @@ impl VisitorMut for Rewriter<'_> {
             select.from.clear();
         }
         if select.into.is_some() {
-            let why = "SELECT … INTO is refused: nothing is written by reading; write SET @name = (SELECT …)";
+            let why = "SELECT … INTO is not supported; use SET @name = (SELECT …)";
             return ControlFlow::Break(Error::ReadsOnly(why.to_owned()));
         }
         for item in &mut select.projection {
@@ -117,7 +117,7 @@ impl VisitorMut for Rewriter<'_> {
         }
         match expr {
             Expr::BinaryOp { left, op: BinaryOperator::Assignment, .. } => ControlFlow::Break(Error::Invalid(format!(
-                "{left} := … inside a statement is not there; assign with SET {left} = … before it"
+                "{left} := … is not supported in this position; run SET {left} = … before the statement"
             ))),
             _ => ControlFlow::Continue(()),
         }
@@ -208,7 +208,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
                 {
                     escape
                 }
-                Some(other) => return Err(Error::Invalid(format!("ESCAPE {other} is not one character"))),
+                Some(other) => return Err(Error::Invalid(format!("ESCAPE must be a single character, not {other}"))),
             };
             negated(call("like", vec![*expr, *pattern, text(&escape)]), not)
         }
@@ -219,7 +219,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
         }
         Expr::TypedString(typed) => match typed.value.value.into_string() {
             Some(value) => operator(Operator::Cast, vec![text(&value), text(&typed_name(&typed.data_type, &value))]),
-            None => return Err(Error::Invalid(format!("{} takes a text", typed.data_type))),
+            None => return Err(Error::Invalid(format!("{} requires a string literal", typed.data_type))),
         },
         // All text is UTF-8, and compared by its bytes.
         Expr::Convert { expr, .. } => operator(Operator::Text, vec![*expr]),
@@ -259,7 +259,7 @@ fn subquery(expr: Expr) -> Result<Query, Error> {
     match expr {
         Expr::Subquery(query) => Ok(*query),
         Expr::Nested(inner) => subquery(*inner),
-        other => Err(Error::Invalid(format!("ANY and ALL take a subquery, not {other}"))),
+        other => Err(Error::Invalid(format!("ANY and ALL require a subquery, not {other}"))),
     }
 }
 
@@ -279,7 +279,7 @@ fn unary(op: UnaryOperator, expr: Expr) -> Result<Expr, Error> {
         UnaryOperator::Minus => operator(Operator::Negate, vec![expr]),
         UnaryOperator::Plus => nested(expr),
         UnaryOperator::BitwiseNot => operator(Operator::BitNot, vec![expr]),
-        other => return Err(Error::Invalid(format!("the operator {other} is not known"))),
+        other => return Err(Error::Invalid(format!("operator {other} is not supported"))),
     })
 }
 

@@ -64,7 +64,7 @@ pub async fn scope<T>(running: Running, statement: impl Future<Output = T>) -> T
     FOLLOWED.get_or_init(|| {
         // There can be another one only where a program has set its own; then its tasks tell nothing.
         if let Err(other) = set_join_set_tracer(&Follows) {
-            tracing::warn!("tasks of statements run by themselves: {other}");
+            tracing::warn!("failed to install the query task tracer: {other}");
         }
     });
     RUNNING.scope(running, statement).await
@@ -98,7 +98,7 @@ pub fn makes(bytes: usize, times: usize) -> Result<()> {
     let made = with(|running| running.made.fetch_add(bytes, Ordering::Relaxed) + bytes).unwrap_or(0);
     match made > MADE_BYTES_MAX {
         true => Err(resources_datafusion_err!(
-            "the windows of the statement make more than {MADE_BYTES_MAX} bytes of values; use smaller frames, or GROUP BY"
+            "window functions produce more than {MADE_BYTES_MAX} bytes; use smaller frames or GROUP BY"
         )),
         false => Ok(()),
     }
@@ -132,7 +132,7 @@ impl Watch {
     /// When the statement is over.
     pub fn look(&self) -> Result<()> {
         match &self.ended {
-            Some(ended) if ended.is_cancelled() => Err(resources_datafusion_err!("the query was ended")),
+            Some(ended) if ended.is_cancelled() => Err(resources_datafusion_err!("the query was cancelled")),
             _ => Ok(()),
         }
     }

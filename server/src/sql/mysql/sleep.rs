@@ -39,7 +39,7 @@ impl ScalarUDFImpl for Sleep {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        internal_err!("sleep waits, and is not called where nothing may")
+        internal_err!("sleep cannot be used in this context")
     }
 }
 

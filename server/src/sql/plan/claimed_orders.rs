@@ -1,7 +1,7 @@
 //! What a window aggregates is not known to rise or fall.
 //!
 //! DataFusion says of `MIN(x) OVER (ORDER BY y)` that it falls from row to row, also where it is NULL up to the first `x`, and
-//! leaves out the sort that this would serve (docs/decisions/0033). Such values come by a function that gives back what it
+//! leaves out the sort that this would serve (docs/design/sql.md). Such values come by a function that gives back what it
 //! gets, through which nothing is known of them.
 
 use std::sync::Arc;

@@ -24,7 +24,7 @@ pub fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) 
             }
             SchemaError::AmbiguousReference { field } => {
                 let (name, place) = (&field.name, place_of(statement, &field.name));
-                let what = format!("the column {name}{place} is in more than one of the tables; write table.{name}");
+                let what = format!("column {name}{place} is ambiguous; qualify it as table.{name}");
                 return Error::Wrong(Mistake::Ambiguous, what);
             }
             _ => {}
@@ -38,12 +38,12 @@ pub fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) 
         return wrong_arguments(signature, &message, statement);
     }
     if let Some(column) = between(&message, "column \"", "\" must appear in the GROUP BY clause") {
-        let remedy = format!("group by it, or select ANY_VALUE({column})");
-        let what = format!("the column {column} is neither in GROUP BY nor in an aggregate; {remedy}");
+        let remedy = format!("add it to GROUP BY or use ANY_VALUE({column})");
+        let what = format!("column {column} is neither in GROUP BY nor in an aggregate; {remedy}");
         return Error::Wrong(Mistake::Ungrouped, what);
     }
     if message.contains("For SELECT DISTINCT, ORDER BY expressions") {
-        let what = "DISTINCT rows are ordered by what is in them; select it, too, or leave DISTINCT out";
+        let what = "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
         return Error::Wrong(Mistake::Undistinct, what.to_owned());
     }
     error.into()
@@ -94,20 +94,20 @@ fn no_column(field: &Column, valid: &[Column], place: &str) -> Error {
                 }
             }
             match (names.is_empty(), valid.len() > LISTED_MAX) {
-                (true, _) => "there are no columns to choose from here".to_owned(),
-                (false, true) => format!("there are {}, …", names.join(", ")),
-                (false, false) => format!("there are {}", names.join(", ")),
+                (true, _) => "no columns are available here".to_owned(),
+                (false, true) => format!("available columns: {}, …", names.join(", ")),
+                (false, false) => format!("available columns: {}", names.join(", ")),
             }
         }
     };
-    let what = format!("there is no column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
+    let what = format!("unknown column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
     Error::Unknown(Named::Column, what)
 }
 
 fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     let name = name.to_lowercase();
     if let Some(usage) = calls::usage(&name) {
-        return Error::Invalid(format!("{name} does not take these arguments; write {usage}"));
+        return Error::Invalid(format!("invalid arguments for {name}; usage: {usage}"));
     }
     let scalar = session.scalar_functions().keys();
     let own = scalar.chain(session.aggregate_functions().keys()).chain(session.window_functions().keys());
@@ -128,10 +128,12 @@ fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
     let types: Vec<&str> = types.split(", ").filter(|name| !name.is_empty()).map(sql_type).collect();
     let call = first_call(statement, name).unwrap_or_else(|| format!("{name}({})", types.join(", ")));
     let given = match types.len() {
-        0 => "no arguments".to_owned(),
+        0 => "an empty argument list".to_owned(),
         _ => types.join(", "),
     };
-    Error::Invalid(format!("{call} does not fit: {name} does not take {given}; CAST the arguments, or change how many"))
+    Error::Invalid(format!(
+        "{call} is not a valid call: {name} does not accept {given}; check the number of arguments or CAST them"
+    ))
 }
 
 fn sql_type(arrow: &str) -> &str {

@@ -68,10 +68,14 @@ fn differ(levels: &[Vec<Expr>]) -> Result<(), Error> {
             _ => "an expression".to_owned(),
         };
         if matches!(level, Expr::Value(_)) {
-            return Err(Error::Invalid(format!("GROUP BY {named} WITH ROLLUP groups by one value; leave it out")));
+            return Err(Error::Invalid(format!(
+                "GROUP BY {named} WITH ROLLUP groups by a constant; remove the constant"
+            )));
         }
         if seen.contains(&level) {
-            return Err(Error::Invalid(format!("GROUP BY … WITH ROLLUP groups by {named} twice; leave one out")));
+            return Err(Error::Invalid(format!(
+                "GROUP BY … WITH ROLLUP groups by {named} twice; remove the duplicate"
+            )));
         }
         seen.push(level);
     }

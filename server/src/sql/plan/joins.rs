@@ -204,7 +204,7 @@ impl Resolver<'_> {
             for name in &common {
                 let find = |columns: &[Named]| columns.iter().find(|column| column.name == *name).cloned();
                 let (Some(left), Some(right)) = (find(&columns), find(&right)) else {
-                    return Err(Error::Invalid(format!("the column {name} of USING is not in both tables")));
+                    return Err(Error::Invalid(format!("USING column {name} must exist in both tables")));
                 };
                 let equal = expr::operate(Expr::Nested(Box::new(left.expr.clone())), Binary::Equal, right.expr.clone());
                 conditions.push(equal);

@@ -2,7 +2,7 @@
 //!
 //! DataFusion takes the columns that an aggregate groups by for unique, and keeps their positions when a projection moves
 //! them: of `SELECT c, k` over groups by `k` it says that `c` has each value once, and leaves out what rows are sorted by behind `c`
-//! (docs/decisions/0033).
+//! (docs/design/sql.md).
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //!
 //! DataFusion asks an expression for the range of its values when it looks whether rows are sorted by it. A comparison with
 //! something whose range has no type, a function's or a CASE's, fails there; such rows are then never sorted enough, and the
-//! plan is refused in its last check (docs/decisions/0031). A column is compared with nothing.
+//! plan is refused in its last check (docs/design/sql.md). A column is compared with nothing.
 
 use std::sync::Arc;
 

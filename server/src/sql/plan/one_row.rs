@@ -1,7 +1,7 @@
 //! An aggregate without groups below a condition says that it is one row: `LIMIT 1`.
 //!
 //! DataFusion moves a condition on no column below any aggregate, also below one that makes a row of no rows: `1 = 2` then
-//! leaves out what is counted, and not the count (docs/decisions/0029). Nothing is moved below a limit.
+//! leaves out what is counted, and not the count (docs/design/sql.md). Nothing is moved below a limit.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! What an outer join fills with NULL is not known to be one value.
 //!
 //! DataFusion takes what is one value, or equal to another, in an input of an outer join for so in its result: sorts by
-//! `d.c` of `… LEFT JOIN (SELECT 0 AS c …) d` were left out, and NULL and 0 came as they were found (docs/decisions/0030).
+//! `d.c` of `… LEFT JOIN (SELECT 0 AS c …) d` were left out, and NULL and 0 came as they were found (docs/design/sql.md).
 //! Here such an input says nothing of its values.
 
 use std::sync::Arc;

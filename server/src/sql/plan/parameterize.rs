@@ -118,7 +118,9 @@ pub fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<LogicalPlan
             expr.transform_up(|expr| {
                 let Expr::Placeholder(Placeholder { id, .. }) = &expr else { return Ok(Transformed::no(expr)) };
                 let position = parameters.iter().position(|parameter| Some(parameter.literal) == literal_of(id));
-                let Some(position) = position else { return internal_err!("the placeholder {id} is of no parameter") };
+                let Some(position) = position else {
+                    return internal_err!("placeholder {id} has no matching parameter");
+                };
                 let function = Open::new(position, parameters[position].data_type.clone());
                 let call = ScalarFunction::new_udf(Arc::new(ScalarUDF::from(function)), Vec::new());
                 Ok(Transformed::yes(Expr::ScalarFunction(call)))

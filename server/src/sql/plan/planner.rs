@@ -293,7 +293,7 @@ fn named(schema: &Schema, column_names: &ColumnNames) -> SchemaRef {
 fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
     match reference.catalog() {
         Some(catalog) if catalog != CATALOG => {
-            Err(Error::Invalid(format!("{reference} names the catalog {catalog}; there is only {CATALOG}")))
+            Err(Error::Invalid(format!("unknown catalog {catalog} in {reference}; the only catalog is {CATALOG}")))
         }
         _ => Ok((reference.schema().unwrap_or(schema), reference.table())),
     }
@@ -309,7 +309,7 @@ fn check_reads(view: &View, schema: &str, references: &[TableReference]) -> Resu
         };
         if !view.has_table(schema, table) {
             if schema == DEFAULT_SCHEMA && pushed::is_documented(cluster_table(table).unwrap_or(table)) {
-                let why = format!("there is no table {schema}.{table} yet: it comes with its first row");
+                let why = format!("unknown table {schema}.{table}; it will be created when its first row is pushed");
                 return Err(Error::Unknown(Named::Table, why));
             }
             let near = suggest::nearest(table, names.iter().map(String::as_str));

@@ -76,7 +76,7 @@ impl ExecutionPlan for Silent {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         match <[_; 1]>::try_from(children) {
             Ok([input]) => Ok(Arc::new(Self::new(input, self.forgets))),
-            Err(children) => internal_err!("{} inputs where there is one", children.len()),
+            Err(children) => internal_err!("expected one input, got {}", children.len()),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! DataFusion's `ProjectionPushdown` moves a projection below a filter as if the filter had all columns of its input: what it
 //! finds at a position among those that are left is taken for what is at that position below, and the condition may then
-//! read another column of that name (docs/decisions/0028). Without such filters there is nothing to mistake.
+//! read another column of that name (docs/design/sql.md). Without such filters there is nothing to mistake.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! Where a column determines others of its input, DataFusion takes it in an aggregate for one that determines all of its
 //! columns, also those of the other side of a join: `SELECT DISTINCT q.k, r.v … ORDER BY q.k, r.v`, where `q` is grouped by
 //! `k`, was then ordered by `k` alone; and a SELECT around that, grouped by `k`, was grouped by `v` too
-//! (docs/decisions/0030).
+//! (docs/design/sql.md).
 //!
 //! Two things mend that. Such a column comes to the aggregate by a function that gives back what it gets, through which
 //! nothing is known of it ([`keep`]). And what DataFusion adds to GROUP BY before anything can be changed stands behind a
@@ -212,6 +212,6 @@ impl ScalarUDFImpl for Mark {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        internal_err!("the end of a GROUP BY is no value")
+        internal_err!("the GROUP BY end marker cannot be evaluated")
     }
 }

@@ -3,7 +3,7 @@
 //! DataFusion leaves out of a sort what is one value within each part, as `'a' o` is in a part of a UNION ALL, and that is
 //! right: the merge orders the parts. But where only the first rows are wanted, the parts also share the last value that any
 //! of them still has a place for, and by an order without `o` one part then loses rows to another one
-//! (docs/decisions/0025). With the whole order, what they share is what they are compared by.
+//! (docs/design/sql.md). With the whole order, what they share is what they are compared by.
 
 use std::sync::Arc;
 

@@ -50,7 +50,7 @@ impl SharedMemory {
         let (held, max) = (self.held.fetch_add(bytes, Ordering::Relaxed), self.max.load(Ordering::Relaxed));
         if held.saturating_add(bytes) > max {
             self.give(bytes);
-            return resources_err!("{SHARED_EXHAUSTED} {held} of the {max} bytes that they may");
+            return resources_err!("{SHARED_EXHAUSTED} {held} of {max} bytes in use");
         }
         Ok(())
     }
@@ -61,7 +61,7 @@ impl SharedMemory {
 }
 
 /// How the error begins that names all queries of a replica, and not the one that meets it.
-pub const SHARED_EXHAUSTED: &str = "the queries of this replica hold";
+pub const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
 
 /// What a query's operators hold. It gives no more once the query is ended: an operator that does not yield stops
 /// there.
@@ -132,7 +132,7 @@ impl MemoryPool for QueryMemory {
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         if self.ended.is_cancelled() {
-            return resources_err!("the query was ended");
+            return resources_err!("the query was cancelled");
         }
         self.shared.try_take(additional)?;
         if let Err(error) = self.pool.try_grow(reservation, additional) {
@@ -168,7 +168,7 @@ mod tests {
         let own = held.try_grow(20).unwrap_err().to_string();
         assert!(!own.contains(SHARED_EXHAUSTED), "{own}");
         let of_all = more.try_grow(40).unwrap_err().to_string();
-        assert!(of_all.contains("the queries of this replica hold 70 of the 100 bytes"), "{of_all}");
+        assert!(of_all.contains("query memory limit reached on this replica: 70 of 100 bytes"), "{of_all}");
         more.try_grow(30).unwrap();
         assert_eq!(shared.bytes(), 100);
         drop((held, more));

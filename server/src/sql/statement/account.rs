@@ -34,7 +34,9 @@ pub(super) fn create_user(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result
     let names = names(statement)?;
     let password = password(statement)?;
     if password.is_some() && names.len() > 1 {
-        return Err(Error::Invalid("each user has a password of his own; make one at a time".into()));
+        return Err(Error::Invalid(
+            "IDENTIFIED BY applies to a single user; create users with passwords one at a time".into(),
+        ));
     }
     Ok(AccountChange::Create { names, kind: Kind::User, if_not_exists, password })
 }
@@ -66,7 +68,7 @@ pub(super) fn grant(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
     let granted = granted(statement, context)?;
     match statement.take("TO") {
         true => Ok(AccountChange::Grant { granted, to: names(statement)? }),
-        false => statement.expected("TO and who gets it"),
+        false => statement.expected("TO and a user or role"),
     }
 }
 
@@ -74,7 +76,7 @@ pub(super) fn revoke(statement: &mut Cursor<'_>, context: &Context<'_>) -> Resul
     let granted = granted(statement, context)?;
     match statement.take("FROM") {
         true => Ok(AccountChange::Revoke { granted, from: names(statement)? }),
-        false => statement.expected("FROM and who loses it"),
+        false => statement.expected("FROM and a user or role"),
     }
 }
 
@@ -138,7 +140,7 @@ fn name(statement: &mut Cursor<'_>) -> Result<UserName, Error> {
     };
     match host.filter(|host| host != "%") {
         Some(host) => Err(Error::Invalid(format!(
-            "{name}@{host}: a user is the same wherever he comes from; write {name}, or '{name}'@'%'"
+            "{name}@{host}: host-specific accounts are not supported; use {name} or '{name}'@'%'"
         ))),
         None => name.parse().map_err(invalid),
     }
@@ -175,7 +177,7 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
             kinds.insert("ALL");
         } else if statement.take("PUSH") {
             if !statement.take("AS") {
-                return statement.expected("AS and nodes, as TYPE tikv");
+                return statement.expected("AS and a node scope, such as TYPE tikv");
             }
             granted.privileges.insert(Privilege::Push(nodes(statement)?));
         } else if let Some((kind, ..)) = KINDS.iter().find(|(kind, ..)| statement.take(kind)) {
@@ -222,7 +224,9 @@ fn of_columns(columns: Vec<ColumnName>, on: Option<&Object>) -> Result<Vec<Privi
             let one = |column: ColumnName| Privilege::Select(Tables::Column(table.clone(), column));
             Ok(columns.into_iter().map(one).collect())
         }
-        _ => Err(Error::Invalid("columns are granted of one table that nodes push: SELECT (a, b) ON cluster_t".into())),
+        _ => Err(Error::Invalid(
+            "column privileges require a single pushed table, for example SELECT (a, b) ON cluster_t".into(),
+        )),
     }
 }
 
@@ -239,13 +243,15 @@ fn privileges(statement: &Cursor<'_>, kind: &str, on: Option<&Object>) -> Result
     Ok(match (kind, on) {
         ("ALL", None | Some(Object::Everything)) => Privilege::all().to_vec(),
         ("SELECT", None) => return statement.expected("ON * or ON a table"),
-        ("CONFIG", None) => return statement.expected("ON and nodes, as TYPE tikv"),
+        ("CONFIG", None) => return statement.expected("ON and a node scope, such as TYPE tikv"),
         // All that there is of a table is to read it.
         ("SELECT" | "ALL", Some(Object::Table(table))) => vec![Privilege::Select(Tables::Named(table.clone()))],
         ("CONFIG", Some(Object::Nodes(scope))) => vec![Privilege::Config(scope.clone())],
         (_, None | Some(Object::Everything)) => of_all(),
         (_, Some(Object::Table(_) | Object::Nodes(_))) => {
-            return Err(Error::Invalid(format!("{kind} is not granted on that; SHOW PRIVILEGES says on what")));
+            return Err(Error::Invalid(format!(
+                "{kind} cannot be granted on this object; SHOW PRIVILEGES lists the scope of each privilege"
+            )));
         }
     })
 }
@@ -288,8 +294,8 @@ fn word(statement: &mut Cursor<'_>, what: &str) -> Result<String, Error> {
 fn table(schema: &str, name: &str) -> Result<Object, Error> {
     if schema != DEFAULT_SCHEMA {
         return Err(Error::Invalid(format!(
-            "{schema}.{name} cannot be granted; there everybody sees what he may see: grant the table {CLUSTER_PREFIX}t of schema \
-             {DEFAULT_SCHEMA} that it is made of"
+            "cannot grant privileges on {schema}.{name}; grant them on the underlying {CLUSTER_PREFIX}* table \
+             in schema {DEFAULT_SCHEMA}"
         )));
     }
     let own = if RESERVED_TABLES.contains(&name) { name } else { cluster_table(name).unwrap_or(name) };
@@ -314,16 +320,16 @@ fn nodes(statement: &mut Cursor<'_>) -> Result<Scope, Error> {
         Token::Word(_) => {
             let node_type = word(statement, WHAT)?;
             if !statement.take_token(&Token::Div) {
-                return statement.expected("/ and the node's id");
+                return statement.expected("/ and a node ID");
             }
-            format!("{node_type}/{}", word(statement, "the node's id, or the whole in quotes")?)
+            format!("{node_type}/{}", word(statement, "a node ID, or 'type/id' in quotes")?)
         }
         _ => statement.text(WHAT)?,
     };
     match text.split_once('/') {
         Some((node_type, "*")) => node_type.parse::<NodeName>().map(Scope::Type).map_err(invalid),
         Some((node_type, id)) => NodeKey::parse(node_type, id).map(Scope::Node).map_err(invalid),
-        None => Err(Error::Invalid(format!("{text} names no nodes; write 'type/id', or TYPE {text}"))),
+        None => Err(Error::Invalid(format!("{text} is not a valid node scope; use 'type/id' or TYPE {text}"))),
     }
 }
 
@@ -402,15 +408,15 @@ mod tests {
         );
         for (sql, part) in [
             ("GRANT SELECT TO ann", "ON * or ON a table"),
-            ("GRANT SELECT (a) ON * TO ann", "of one table that nodes push"),
-            ("GRANT SELECT (name) ON nodes TO ann", "of one table that nodes push"),
+            ("GRANT SELECT (a) ON * TO ann", "require a single pushed table"),
+            ("GRANT SELECT (name) ON nodes TO ann", "require a single pushed table"),
             ("GRANT SELECT (a b) ON cluster_t TO ann", ", or )"),
-            ("GRANT CONFIG ON cluster_config TO ann", "/ and the node's id"),
+            ("GRANT CONFIG ON cluster_config TO ann", "/ and a node ID"),
             ("GRANT PROCESS ON cluster_t TO ann", "SHOW PRIVILEGES"),
-            ("GRANT SELECT ON information_schema.tables TO ann", "cannot be granted"),
-            ("GRANT reader", "TO and who"),
-            ("GRANT reader TO ann WITH ADMIN OPTION", "the end"),
-            ("CREATE USER 'ann'@'localhost'", "wherever he comes from"),
+            ("GRANT SELECT ON information_schema.tables TO ann", "cannot grant privileges on"),
+            ("GRANT reader", "TO and a user or role"),
+            ("GRANT reader TO ann WITH ADMIN OPTION", "end of statement"),
+            ("CREATE USER 'ann'@'localhost'", "host-specific accounts"),
             ("CREATE USER a, b IDENTIFIED BY 'x'", "one at a time"),
             ("CREATE USER a IDENTIFIED BY ''", "empty"),
             ("CREATE USER a IDENTIFIED BY x", "in quotes"),

@@ -9,13 +9,13 @@ use crate::sql::syntax::cursor::Cursor;
 /// The key, from behind the word CHANGE.
 pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<String, Error> {
     if !statement.take("KEY") {
-        return statement.expected("KEY and a text");
+        return statement.expected("KEY and a string");
     }
     match statement.peek().token.clone() {
         Token::SingleQuotedString(key) if (1..=CHANGE_KEY_CHARS_MAX).contains(&key.chars().count()) => {
             statement.skip(1);
             Ok(key)
         }
-        _ => statement.expected(&format!("a text of 1 to {CHANGE_KEY_CHARS_MAX} characters")),
+        _ => statement.expected(&format!("a string of 1 to {CHANGE_KEY_CHARS_MAX} characters")),
     }
 }

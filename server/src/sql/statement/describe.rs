@@ -39,6 +39,6 @@ pub(super) fn parse(tokens: Vec<TokenWithSpan>, words: usize, context: &Context<
         _ => None,
     };
     statement.skip(pattern.iter().len());
-    statement.end("the end, or a column")?;
+    statement.end("end of statement or a column")?;
     show::columns(table, pattern.as_deref(), context).map(Some)
 }

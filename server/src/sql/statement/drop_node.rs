@@ -21,7 +21,7 @@ pub(super) fn node(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catalo
 pub(super) fn named(statement: &mut Cursor<'_>) -> Result<String, Error> {
     let word = match &statement.peek().token {
         Token::Word(word) => word.value.clone(),
-        _ => return statement.text("a node, as 'tikv/tikv_1' or 'tikv_1'"),
+        _ => return statement.text("a node, such as 'tikv/tikv_1' or 'tikv_1'"),
     };
     statement.skip(1);
     Ok(word)
@@ -29,6 +29,6 @@ pub(super) fn named(statement: &mut Cursor<'_>) -> Result<String, Error> {
 
 /// A replica, from behind its head.
 pub(super) fn replica(statement: &mut Cursor<'_>) -> Result<Change, Error> {
-    let id = statement.number("the id of a replica: SELECT * FROM replicas")?;
+    let id = statement.number("a replica ID (see SELECT * FROM replicas)")?;
     Ok(Change::RemoveMember { id: id.into(), force: false })
 }

@@ -25,14 +25,15 @@ pub(super) fn pushed_table(statement: &mut Cursor<'_>, context: &Context<'_>, wh
         |part: &ObjectNamePart| part.as_ident().is_none_or(|name| matches!(name.quote_style, Some('\'' | '"')));
     if name.0.len() > 2 || name.0.iter().any(quotes_text) {
         return Err(Error::Invalid(format!(
-            "{name} is not the name of a table; write it as {CLUSTER_PREFIX}t or {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t"
+            "{name} is not a valid table name; use {CLUSTER_PREFIX}t or {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t"
         )));
     }
     let (schema, table) = (schema_of(&name, context.session()), last_part(&name)?);
     // `t` is a part of `cluster_t`, and whatever else there is the server makes itself.
     let pushed = cluster_table(&table).filter(|_| schema == DEFAULT_SCHEMA).ok_or_else(|| {
         Error::Invalid(format!(
-            "{schema}.{table} cannot be {what}; only what nodes have pushed can, as {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t"
+            "{schema}.{table} cannot be {what}; specify a pushed table in the form \
+             {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t"
         ))
     })?;
     TableName::of_record(pushed).map_err(|invalid| Error::Invalid(invalid.to_string()))

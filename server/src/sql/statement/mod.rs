@@ -120,7 +120,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             let mut statement = Cursor::new(tokens.all().to_vec());
             statement.skip(words);
             let session = account::set_role(&mut statement, context)?;
-            statement.end("the end, or another role")?;
+            statement.end("end of statement or another role")?;
             return Ok(set_session(session));
         }
         Some((Head { grammar: Grammar::Set, .. }, _)) => {
@@ -133,14 +133,14 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             // sqlparser knows no snapshots.
             let characteristics = ["WITH", "CONSISTENT", "SNAPSHOT", "READ", "ONLY", "WRITE"];
             while characteristics.iter().any(|word| statement.take(word)) || statement.take_token(&Token::Comma) {}
-            statement.end("the end, WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE")?;
+            statement.end("end of statement, WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE")?;
             return Ok(transaction(Some(true), context));
         }
         Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.in_lower_case());
             statement.skip(words);
             let change = parse(&mut statement)?;
-            statement.end("the end")?;
+            statement.end("end of statement")?;
             return Ok(Statement::Command(Command::Administer(change)));
         }
         Some((Head { grammar: Grammar::Sql, .. }, _)) | None => {}
@@ -164,12 +164,12 @@ fn change(
     statement.skip(words);
     let change = parse(&mut statement)?;
     let change_key = statement.take("CHANGE").then(|| change_key::parse(&mut statement)).transpose()?;
-    statement.end("the end, or CHANGE KEY 'text'")?;
+    statement.end("end of statement or CHANGE KEY 'text'")?;
     Ok(Statement::Command(Command::Change { change, change_key }))
 }
 
 /// What is to be said of transactions.
-const NO_TRANSACTIONS: &str = "there are no transactions: each statement reads one revision";
+const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision";
 
 /// There are none, but clients go by whether one has begun.
 fn transaction(is_begun: Option<bool>, context: &Context<'_>) -> Statement {
@@ -193,9 +193,7 @@ fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>
         && let Some(AnalyzeFormatKind::Keyword(asked) | AnalyzeFormatKind::Assignment(asked)) = format.take()
         && matches!(asked, AnalyzeFormat::JSON | AnalyzeFormat::GRAPHVIZ)
     {
-        return Err(Error::Invalid(format!(
-            "EXPLAIN FORMAT={asked} is not there; plans are text: leave it out, or say TREE"
-        )));
+        return Err(Error::Invalid(format!("EXPLAIN FORMAT={asked} is not supported; omit FORMAT or use FORMAT=TREE")));
     }
     match statement {
         Ast::Query(_) => Select::new(statement, column_names, context).map(boxed),
@@ -216,7 +214,7 @@ fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>
             Ok(Statement::Command(Command::Kill { id: id.into(), connection }))
         }
         Ast::ShowVariable { .. } => {
-            Err(Error::Syntax(format!("{statement} is not known; SHOW takes {}", heads::shows())))
+            Err(Error::Syntax(format!("{statement} is not supported; SHOW accepts {}", heads::shows())))
         }
         other => Err(refused(&other)),
     }
@@ -241,16 +239,18 @@ fn refused(statement: &Ast) -> Error {
         | Ast::Merge(_)
         | Ast::Truncate(_)
         | Ast::LoadData { .. }
-        | Ast::Copy { .. } => Error::ReadsOnly(format!("{words} is refused; nodes change their rows by pushing them")),
+        | Ast::Copy { .. } => {
+            Error::ReadsOnly(format!("{words} is not supported; rows change only when nodes push them"))
+        }
         _ if words.to_uppercase().starts_with("SHOW") => {
-            Error::Syntax(format!("{words} is not known; SHOW takes {}", heads::shows()))
+            Error::Syntax(format!("{words} is not supported; SHOW accepts {}", heads::shows()))
         }
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
             Error::ReadsOnly(format!(
-                "{words} is refused; the first push of a table makes it, later ones add columns, and ALTER TABLE takes them away"
+                "{words} is not supported; pushes create tables and add columns, and ALTER TABLE drops columns"
             ))
         }
-        _ => Error::ReadsOnly(format!("{words} is refused; docs/SQL.md lists the statements that there are")),
+        _ => Error::ReadsOnly(format!("{words} is not supported; see docs/SQL.md for the supported statements")),
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
         Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Nodes::Named(name),
         Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => Nodes::All,
         Token::Word(word) => Nodes::OfType(word.value),
-        _ => return statement.expected("ALL, a node type, or a node's id in quotes"),
+        _ => return statement.expected("ALL, a node type, or a quoted node ID"),
     };
     statement.skip(1);
     let mut key = String::new();
@@ -23,7 +23,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
             Token::Word(word) if !key.is_empty() && !key.ends_with(['.', '-', '/']) => {
                 return match word.value.eq_ignore_ascii_case("change") {
                     true => Ok(CatalogChange::ForgetSetting { nodes, key }),
-                    false => statement.expected("the end, or CHANGE KEY 'text'"),
+                    false => statement.expected("end of statement or CHANGE KEY 'text'"),
                 };
             }
             Token::Word(word) => key.push_str(&word.value),
@@ -32,7 +32,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
             Token::Period => key.push('.'),
             Token::Minus => key.push('-'),
             Token::Div => key.push('/'),
-            _ if key.is_empty() => return statement.expected("a config key, as log.level"),
+            _ if key.is_empty() => return statement.expected("a config key, such as log.level"),
             _ => return Ok(CatalogChange::ForgetSetting { nodes, key }),
         }
         statement.skip(1);

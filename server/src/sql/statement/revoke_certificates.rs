@@ -8,7 +8,7 @@ use crate::sql::variables::Context;
 /// What it asks for, from behind its head.
 pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
     if !statement.take("OF") {
-        return statement.expected("OF and whose, as 'node/tikv/tikv_1'");
+        return statement.expected("OF and an identity, such as 'node/tikv/tikv_1'");
     }
     let who = statement.text("'replica/ID', 'node/TYPE/ID' or 'user/NAME'")?;
     let of = who.parse().map_err(|invalid: unum_proto::model::Invalid| Error::Invalid(invalid.to_string()))?;

@@ -55,7 +55,7 @@ struct Assignments<'a, 'b> {
 pub fn use_schema(target: &Use, context: &Context<'_>) -> Result<SqlSession, Error> {
     let name = match target {
         Use::Object(name) | Use::Database(name) | Use::Schema(name) => last_part(name)?,
-        other => return Err(Error::Invalid(format!("{other} is refused; write USE and a schema"))),
+        other => return Err(Error::Invalid(format!("{other} is not supported; the syntax is USE schema_name"))),
     };
     Ok(SqlSession { schema: known_schema(name)?, ..context.session().clone() })
 }
@@ -71,7 +71,7 @@ pub(super) fn parse(tokens: Vec<TokenWithSpan>, context: &Context<'_>) -> Result
             break;
         }
     }
-    statement.end("the end, or another variable")?;
+    statement.end("end of statement or another variable")?;
     set.finish()
 }
 
@@ -124,7 +124,7 @@ impl Assignments<'_, '_> {
     fn characters(&mut self, statement: &mut Cursor<'_>, of: &[&str]) -> Result<(), Error> {
         let characters = word(statement, "a character set")?.to_lowercase();
         if !CHARACTERS.contains(&characters.as_str()) {
-            return Err(Error::Invalid(format!("there is no character set {characters}; all text is utf8mb4")));
+            return Err(Error::Invalid(format!("character set {characters} is not supported; use utf8mb4")));
         }
         let characters = if characters == "default" { CHARACTERS[0].to_owned() } else { characters };
         for of in of {
@@ -143,8 +143,10 @@ impl Assignments<'_, '_> {
             let first = word(statement, "an isolation level")?.to_uppercase();
             let level = match first.as_str() {
                 "SERIALIZABLE" => first,
-                "READ" | "REPEATABLE" => format!("{first}-{}", word(statement, "the rest of it")?.to_uppercase()),
-                _ => return statement.expected("an isolation level before this"),
+                "READ" | "REPEATABLE" => {
+                    format!("{first}-{}", word(statement, "COMMITTED, UNCOMMITTED or READ")?.to_uppercase())
+                }
+                _ => return statement.expected("a valid isolation level after ISOLATION LEVEL"),
             };
             (["transaction_isolation", "tx_isolation"], Setting::Text(level))
         } else if statement.take("READ") {
@@ -186,13 +188,15 @@ impl Assignments<'_, '_> {
 /// The session with the values that were evaluated.
 pub fn with_values(mut session: SqlSession, names: &[String], rows: &[RecordBatch]) -> Result<SqlSession, Error> {
     let Some(row) = rows.iter().find(|batch| batch.num_rows() > 0) else {
-        return Err(Error::Internal("the values of SET have no row".into()));
+        return Err(Error::Internal("evaluating the SET expressions returned no row".into()));
     };
     for (name, array) in names.iter().zip(row.columns()) {
         let array = values::canonical(array)?;
         let value = Column::new(&array, false)?.get(0);
         if matches!(&value, values::Value::Bytes(bytes) if std::str::from_utf8(bytes).is_err()) {
-            return Err(Error::Invalid(format!("SET {name} takes text, and these are bytes; HEX makes text of them")));
+            return Err(Error::Invalid(format!(
+                "cannot set {name} to a binary value that is not valid UTF-8; convert it with HEX()"
+            )));
         }
         let text = value.to_text().map(std::borrow::Cow::into_owned);
         let value = match text {
@@ -218,7 +222,10 @@ fn checked(session: SqlSession) -> Result<SqlSession, Error> {
 }
 
 fn refused_scope(scope: &str) -> Error {
-    Error::Invalid(format!("SET {scope} is refused; a session sets its own variables"))
+    Error::Invalid(format!(
+        "SET {scope} is not supported; use SET CONFIG unum key = value to change a server setting (SHOW CONFIG \
+         lists the keys), or SET SESSION to change a session variable"
+    ))
 }
 
 /// `name`, `@@session.name`, `@name`, `` @`name` ``.
@@ -228,7 +235,7 @@ fn name(statement: &mut Cursor<'_>) -> Result<String, Error> {
         return variable_name(&format!("@{}", statement.name()?));
     }
     let typed = statement.name()?.to_string();
-    if let Some((scope @ ("@@global" | "@@persist"), _)) = typed.to_lowercase().split_once('.') {
+    if let Some((scope @ ("@@global" | "@@persist" | "@@persist_only"), _)) = typed.to_lowercase().split_once('.') {
         return Err(refused_scope(&scope[2..].to_uppercase()));
     }
     variable_name(&typed)

@@ -36,13 +36,14 @@ pub fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
     let operators = tokens.iter().filter(|token| is_operator(&token.token)).count();
     if operators > OPERATORS_MAX {
         return Err(Error::Invalid(format!(
-            "the statement has {operators} operators, and {OPERATORS_MAX} is the most; write IN (…) for a chain of OR"
+            "the statement has {operators} operators, but the limit is {OPERATORS_MAX}; replace chains of OR \
+             with IN (…)"
         )));
     }
     let words = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).count();
     if words > TOKENS_MAX {
         return Err(Error::Invalid(format!(
-            "the statement has {words} words and signs, and {TOKENS_MAX} is the most; ask in several statements"
+            "the statement has {words} tokens, but the limit is {TOKENS_MAX}; split it into several statements"
         )));
     }
     Ok(())
@@ -84,11 +85,12 @@ pub fn check_reads(statement: &Ast) -> Result<(), Error> {
     match statement.visit(&mut Reads::default()) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(TooMany::Tables) => Err(Error::Invalid(format!(
-            "the statement reads more than {TABLES_READ_MAX} tables, counting each common table expression as often as it \
-             is read; read less"
+            "the statement reads more than {TABLES_READ_MAX} tables, counting every reference to a common \
+             table expression; split it into several statements"
         ))),
         ControlFlow::Break(TooMany::Columns) => Err(Error::Invalid(format!(
-            "a SELECT has more than {COLUMNS_MAX} columns, counting a * as {COLUMNS_OF_ALL}; ask in several statements"
+            "a SELECT has more than {COLUMNS_MAX} columns, counting each * as {COLUMNS_OF_ALL}; select fewer \
+             columns"
         ))),
     }
 }

@@ -223,7 +223,7 @@ fn interval_or_call(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
             let unit = Expr::Value(Value::SingleQuotedString(unit.value.to_uppercase()).into());
             Ok(call(INTERVAL, vec![count, unit]))
         }
-        _ => parser.expected("a unit of time, as MINUTE", token),
+        _ => parser.expected("a time unit, such as MINUTE", token),
     }
 }
 
@@ -262,7 +262,7 @@ fn cast(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
         parser.parse_identifier()?;
     }
     if parser.parse_keyword(Keyword::ARRAY) {
-        return Err(ParserError::ParserError("CAST to an ARRAY is for indexes; leave ARRAY out".to_owned()));
+        return Err(ParserError::ParserError("CAST to an ARRAY is not supported; remove ARRAY".to_owned()));
     }
     parser.expect_token(&Token::RParen)?;
     Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })

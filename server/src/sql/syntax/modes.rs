@@ -60,7 +60,7 @@ pub fn kept(value: &str) -> Result<String, String> {
         };
         if stands_for.is_empty() {
             let combined = COMBINED.map(|(name, _)| name).join(", ");
-            return Err(format!("it takes {} or {combined}, and not {word}", SINGLE.join(", ")));
+            return Err(format!("expected one of {}, {combined}, but found {word}", SINGLE.join(", ")));
         }
         let new = stands_for.iter().filter(|mode| !modes.contains(mode)).collect::<Vec<_>>();
         modes.extend(new);

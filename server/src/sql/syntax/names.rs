@@ -69,7 +69,7 @@ fn one_of(schemas: &[&str], name: String) -> Result<String, Error> {
 /// The last part of a name, in lower case.
 pub fn last_part(name: &ObjectName) -> Result<String, Error> {
     let ident = name.0.last().and_then(|part| part.as_ident());
-    Ok(ident.ok_or_else(|| Error::Invalid(format!("{name} is not a name")))?.value.to_lowercase())
+    Ok(ident.ok_or_else(|| Error::Invalid(format!("{name} is not a valid identifier")))?.value.to_lowercase())
 }
 
 /// `@@session.Name` and `NAME` are `name`; `@Name` is a user's variable, `@name`.
@@ -80,6 +80,6 @@ pub fn variable_name(typed: &str) -> Result<String, Error> {
         None => Ok(system.to_owned()),
         Some(("session" | "local", name)) => Ok(name.to_owned()),
         Some(("global", name)) => Ok(name.to_owned()),
-        Some(_) => Err(Error::Invalid(format!("{typed} is no variable; write @@name or @@session.name"))),
+        Some(_) => Err(Error::Invalid(format!("{typed} is not a valid variable name; use @@name or @@session.name"))),
     }
 }

@@ -112,8 +112,8 @@ pub fn with_literals(sql: &str, bound: Vec<Bound>) -> Result<(String, Vec<Value>
             Some(Bound::Literal(literal)) => {
                 let at = places.find(token.span.start);
                 if !sql[at..].starts_with('?') {
-                    let why =
-                        "a value of this type has no place in an executable comment; write the statement without it";
+                    let why = "a parameter of this type cannot be bound inside an executable comment; move it out \
+                         of the comment";
                     return Err(Error::Invalid(why.to_owned()));
                 }
                 written.push_str(&sql[from..at]);

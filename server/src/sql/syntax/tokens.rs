@@ -50,7 +50,8 @@ impl Tokens {
         if wanted != values.len() {
             let given = values.len();
             return Err(Error::Invalid(format!(
-                "the statement has {wanted} parameters (?) and {given} values came; bind one value for each"
+                "the statement has {wanted} parameters (?) but {given} values were supplied; bind one value \
+                 per parameter"
             )));
         }
         if wanted == 0 {
@@ -170,7 +171,9 @@ fn literal(value: &Value) -> Result<Vec<Token>, Error> {
         Value::Bytes(bytes) => vec![Token::HexStringLiteral(hex(bytes))],
         Value::Timestamp(us) => {
             let time = chrono::DateTime::from_timestamp_micros(*us).ok_or_else(|| {
-                Error::Invalid(format!("{us} us is no time; bind one between the years -262143 and 262142"))
+                Error::Invalid(format!(
+                    "timestamp {us} (microseconds) is out of range; bind a time between the years -262143 and 262142"
+                ))
             })?;
             let text = time.format("%Y-%m-%d %H:%M:%S%.6f").to_string();
             vec![Token::make_keyword("TIMESTAMP"), Token::SingleQuotedString(text)]

@@ -14,19 +14,19 @@ typed_rows! {
         let is_role = if account.kind == Kind::Role { "Y" } else { "N" };
         let plugin = account.password.as_ref().map(|password| password.method());
     }
-    "Host": Text, "always %: nobody is bound to an address" => "%";
-    "User": Text, "the user, or the role" => name;
-    "plugin": Text, "how its password is known; NULL if it has none" => plugin;
-    "authentication_string": Text, "always empty: it is nobody's business" => "";
-    "password_expired": Text, "always N" => "N";
-    "account_locked": Text, "Y for a role, as which nobody logs in" => is_role;
+    "Host": Text, "Always %: accounts are not host-specific" => "%";
+    "User": Text, "User or role name" => name;
+    "plugin": Text, "MySQL authentication plugin; NULL if the account has no password" => plugin;
+    "authentication_string": Text, "Always empty: password hashes are not exposed" => "";
+    "password_expired": Text, "Always N" => "N";
+    "account_locked": Text, "Y for a role; roles cannot log in" => is_role;
 }
 
 /// Empty for everybody who makes no users. `information_schema.accounts` has more.
 pub static TABLE: SystemTable = SystemTable {
     schema: MYSQL,
     name: "user",
-    comment: "users and roles, for whoever makes users",
+    comment: "Users and roles, for user administrators",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

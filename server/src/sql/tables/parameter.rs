@@ -81,6 +81,6 @@ impl ScalarUDFImpl for Open {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        internal_err!("the value {} is not known", self.name)
+        internal_err!("parameter {} is not bound", self.name)
     }
 }

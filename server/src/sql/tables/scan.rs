@@ -218,7 +218,7 @@ impl TableScan {
     /// The rows that may fulfil the condition.
     fn read(&self, view: &View) -> Result<Vec<RecordBatch>> {
         let Some(source) = view.source(self.name.schema, &self.name.table) else {
-            return internal_err!("the table {}.{} is not there any more", self.name.schema, self.name.table);
+            return internal_err!("table {}.{} no longer exists", self.name.schema, self.name.table);
         };
         let all = match source {
             Source::System(table) => table.batch(view),
@@ -343,7 +343,11 @@ impl ExecutionPlan for TableScan {
 
     fn execute(&self, _: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let Some(view) = &self.view else {
-            return internal_err!("the scan of {}.{} has no view to read", self.name.schema, self.name.table);
+            return internal_err!(
+                "the scan of {}.{} is not bound to a catalog view",
+                self.name.schema,
+                self.name.table
+            );
         };
         let scan = self.clone();
         let most = context.session_config().batch_size().min(BATCH_ROWS);

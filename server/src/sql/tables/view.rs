@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
+use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, Row, SqlSession, TableName, ValueRef};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -278,8 +279,8 @@ impl View {
                 name => name,
             };
             [
-                self.listed(name.to_string(), "what the answering replica pushed itself", Source::Local(table)),
-                self.listed(cluster, "all nodes' rows", Source::Cluster(table)),
+                self.listed(name.to_string(), "Rows pushed by the serving replica", Source::Local(table)),
+                self.listed(cluster, "Rows from all nodes", Source::Cluster(table)),
             ]
         });
         system.chain(pushed).collect()
@@ -371,7 +372,10 @@ impl View {
     /// What a reader of rows of these tables is told of their nodes.
     pub(in crate::sql) fn coverage(&self, tables: &[(&str, &str)]) -> Coverage {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
-        let warnings = if nodes_up == nodes_total { Vec::new() } else { self.warnings(tables.iter().copied()) };
+        let mut warnings = self.local_table_warnings(tables);
+        if nodes_up != nodes_total {
+            warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
+        }
         Coverage { nodes_up, nodes_total, warnings }
     }
 

@@ -196,8 +196,8 @@ impl<'a> Call<'a> {
     pub fn with_regex<T>(&self, pattern: &str, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
         let mut last = self.memo.regex.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| known != pattern) {
-            let regex =
-                Regex::new(pattern).map_err(|e| Stop::error(format!("{pattern:?} is no regular expression: {e}")))?;
+            let regex = Regex::new(pattern)
+                .map_err(|e| Stop::error(format!("{pattern:?} is not a valid regular expression: {e}")))?;
             *last = Some((pattern.to_owned(), regex));
         }
         match last.as_ref() {
@@ -210,7 +210,7 @@ impl<'a> Call<'a> {
     pub fn allow(&self, bytes: usize) -> Result<(), Stop> {
         if bytes > RESULT_BYTES_MAX {
             return Err(Stop::error(format!(
-                "{} makes more than {RESULT_BYTES_MAX} bytes of one row; make less of it",
+                "{} result exceeds {RESULT_BYTES_MAX} bytes for one row; use shorter values",
                 self.name
             )));
         }

@@ -26,17 +26,19 @@ pub static FUNCTIONS: &[Definition] = &[
     Definition::new("rpad", "rpad(text, length, padding)", (3, 3), returns::letters, |call| pad(call, false)),
     Definition::new("space", "space(count)", (1, 1), returns::text, space),
     Definition::new("repeat", "repeat(text, count)", (2, 2), returns::letters, repeat),
-    Definition::new("replace", "replace(text, part, by)", (3, 3), returns::letters, replace),
-    Definition::new("insert", "insert(text, from, length, by)", (4, 4), returns::letters, insert),
+    Definition::new("replace", "replace(text, substring, replacement)", (3, 3), returns::letters, replace),
+    Definition::new("insert", "insert(text, from, length, replacement)", (4, 4), returns::letters, insert),
     Definition::new("reverse", "reverse(text)", (1, 1), returns::letters, reverse),
     Definition::new("trim", "trim(text)", (1, 1), returns::letters, |call| trim(call, true, true)),
     Definition::new("ltrim", "ltrim(text)", (1, 1), returns::letters, |call| trim(call, true, false)),
     Definition::new("rtrim", "rtrim(text)", (1, 1), returns::letters, |call| trim(call, false, true)),
-    Definition::new("trim_both", "trim(BOTH what FROM text)", (2, 2), returns::letters, |call| trim(call, true, true)),
-    Definition::new("trim_leading", "trim(LEADING what FROM text)", (2, 2), returns::letters, |call| {
+    Definition::new("trim_both", "trim(BOTH substring FROM text)", (2, 2), returns::letters, |call| {
+        trim(call, true, true)
+    }),
+    Definition::new("trim_leading", "trim(LEADING substring FROM text)", (2, 2), returns::letters, |call| {
         trim(call, true, false)
     }),
-    Definition::new("trim_trailing", "trim(TRAILING what FROM text)", (2, 2), returns::letters, |call| {
+    Definition::new("trim_trailing", "trim(TRAILING substring FROM text)", (2, 2), returns::letters, |call| {
         trim(call, false, true)
     }),
     Definition::new("lower", "lower(text)", (1, 1), returns::letters, |call| cased(call, lower)),

@@ -16,8 +16,8 @@ use crate::sql::mysql::value::{Number, Value};
 
 /// The functions of this file.
 pub static FUNCTIONS: &[Definition] = &[
-    Definition::new("instr", "instr(text, part)", (2, 2), returns::int, |call| located(call, 1, 0, 1)),
-    Definition::new("locate", "locate(part, text[, from])", (2, 3), returns::int, locate),
+    Definition::new("instr", "instr(text, substring)", (2, 2), returns::int, |call| located(call, 1, 0, 1)),
+    Definition::new("locate", "locate(substring, text[, from])", (2, 3), returns::int, locate),
     Definition::new("field", "field(value, value, …)", (2, ANY), returns::int, field),
     Definition::new("find_in_set", "find_in_set(text, list)", (2, 2), returns::int, find_in_set),
     Definition::new("strcmp", "strcmp(text, text)", (2, 2), returns::int, strcmp),
@@ -25,7 +25,7 @@ pub static FUNCTIONS: &[Definition] = &[
     Definition::new("regexp_like", "regexp_like(text, pattern[, flags])", (2, 3), returns::bool, regexp_like),
     Definition::new(
         "regexp_instr",
-        "regexp_instr(text, pattern[, from[, occurrence[, behind[, flags]]]])",
+        "regexp_instr(text, pattern[, from[, occurrence[, return_end[, flags]]]])",
         (2, 6),
         returns::int,
         regexp_instr,
@@ -39,7 +39,7 @@ pub static FUNCTIONS: &[Definition] = &[
     ),
     Definition::new(
         "regexp_replace",
-        "regexp_replace(text, pattern, by[, from[, occurrence[, flags]]])",
+        "regexp_replace(text, pattern, replacement[, from[, occurrence[, flags]]])",
         (3, 6),
         returns::text,
         regexp_replace,

@@ -61,7 +61,7 @@ pub static FUNCTIONS: &[Definition] = &[
     Definition::new("maketime", "maketime(hours, minutes, seconds)", (3, 3), maketime_type, maketime),
     Definition::new("date_format", "date_format(time, format)", (2, 2), returns::text, date_format),
     Definition::new("time_format", "time_format(time, format)", (2, 2), returns::text, time_formatted),
-    Definition::new("get_format", "get_format(DATE, place)", (2, 2), returns::text, get_format),
+    Definition::new("get_format", "get_format(DATE, standard)", (2, 2), returns::text, get_format),
     Definition::new("str_to_date", "str_to_date(text, format)", (2, 2), str_to_date_type, str_to_date),
 ];
 

@@ -45,8 +45,9 @@ pub static FUNCTIONS: &[Definition] = &[
 
 fn unit(call: &Call<'_>, at: usize) -> Result<Unit, Stop> {
     let name = call.text(at)?;
-    Unit::parse(&name)
-        .ok_or_else(|| Stop::error(format!("{name} is no unit of time; DAY, SECOND and HOUR_MINUTE are such")))
+    Unit::parse(&name).ok_or_else(|| {
+        Stop::error(format!("{name} is not a valid time unit; use a unit such as DAY, SECOND or HOUR_MINUTE"))
+    })
 }
 
 /// The type of a time to which units are added; `at` has the positions of the time, the count and the unit.
@@ -154,7 +155,7 @@ fn extract(call: &Call<'_>) -> Outcome {
                 "MINUTE_SECOND" => minutes * 100 + seconds,
                 "MINUTE_MICROSECOND" => (minutes * 100 + seconds) * SECOND + micros,
                 "SECOND_MICROSECOND" => seconds * SECOND + micros,
-                other => return Err(Stop::error(format!("{other} is no unit of time"))),
+                other => return Err(Stop::error(format!("{other} is not a valid time unit"))),
             };
             if clock < Clock::ZERO { -number } else { number }
         }

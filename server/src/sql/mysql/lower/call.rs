@@ -161,7 +161,7 @@ impl Lowering {
             for arg in &mut args {
                 if let Expr::Placeholder(placeholder) = arg {
                     let Some(value) = self.literals.get(&placeholder.id) else {
-                        return plan_err!("the value {} is not known", placeholder.id);
+                        return plan_err!("parameter {} is not bound", placeholder.id);
                     };
                     *arg = literal(value.clone());
                 }
@@ -187,7 +187,7 @@ impl Lowering {
         self.asked_for_now = true;
         let digits = args.get(1).and_then(Argument::constant_int).unwrap_or(0);
         let Some(digits) = u8::try_from(digits).ok().filter(|_| (0..=DIGITS_MAX).contains(&digits)) else {
-            return plan_err!("now({digits}): the digits of a second are 0 to {DIGITS_MAX}");
+            return plan_err!("now({digits}): fractional seconds precision must be between 0 and {DIGITS_MAX}");
         };
         let form = args
             .first()
@@ -200,7 +200,7 @@ impl Lowering {
         let in_utc = form.as_deref().is_some_and(|form| form.starts_with("utc_"));
         let zone = if in_utc { Some(Zone::Fixed(0)) } else { Zone::parse(&self.zone) };
         let Some(now) = zone.zip(now).and_then(|(zone, now)| zone.local(now)) else {
-            return plan_err!("the clock is out of its range");
+            return plan_err!("the system time is out of range");
         };
         let digits = rounded_up(digits);
         let (value, data_type) = match form.as_deref() {
@@ -222,7 +222,7 @@ fn chain(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
     let ops = literal_value(&args.remove(0))?.and_then(|ops| ops.to_text().map(|ops| ops.into_owned()));
     let ops: Vec<Binary> = ops.unwrap_or_default().chars().map(Binary::of_sign).collect();
     let mut args = args.into_iter();
-    let Some(mut left) = args.next() else { return plan_err!("an operator has no left side") };
+    let Some(mut left) = args.next() else { return plan_err!("an operator has no left operand") };
     // Many comparisons of comparisons are values, not conditions: one function, so that the plan stays low.
     let as_values = ops.iter().filter(|op| op.is_comparison()).count() > COMPARISONS_MAX;
     let (mut steps, mut rest) = (Vec::new(), Vec::new());
@@ -270,8 +270,8 @@ fn cast(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
         literal_value(&args[1])?.and_then(|name| name.to_text().map(|name| name.into_owned())).unwrap_or_default();
     let Some(target) = Target::parse(&name) else {
         return plan_err!(
-            "CAST to {name} is not known; use SIGNED, UNSIGNED, CHAR, BINARY, DECIMAL(65,30) or less, DOUBLE, DATE, \
-             DATETIME(6) or less, TIME or JSON"
+            "CAST to {name} is not supported; use SIGNED, UNSIGNED, CHAR, BINARY, DECIMAL up to (65,30), \
+             DOUBLE, DATE, DATETIME up to (6), TIME or JSON"
         );
     };
     args.truncate(1);

@@ -21,7 +21,7 @@ use crate::sql::mysql::types::Type;
 use crate::sql::mysql::value::{Number, Value, leading_number};
 
 /// `left op right`. What has no column stands on the right: DataFusion takes `2 = v` and `v = 2` for two conditions that
-/// cannot both hold (docs/decisions/0030).
+/// cannot both hold (docs/design/sql.md).
 pub fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_turned = left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.turned(), left) } else { (left, op, right) };
@@ -59,7 +59,7 @@ pub fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result
 }
 
 /// `left <=> right`. Between columns it is two equalities of values that are never NULL: DataFusion mixes up joins by `=` and
-/// by `IS NOT DISTINCT FROM` when it puts several into one (docs/decisions/0029).
+/// by `IS NOT DISTINCT FROM` when it puts several into one (docs/design/sql.md).
 fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
     if left.column_refs().is_empty() || right.column_refs().is_empty() {
         return Ok(binary_expr(left, Native::IsNotDistinctFrom, right));
@@ -137,7 +137,7 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
             && other.has_date()
             && value.to_datetime().is_none()
         {
-            return plan_err!("{text:?} is no time; write one as '2024-03-01 12:00:00'");
+            return plan_err!("{text:?} is not a valid timestamp; use the format '2024-03-01 12:00:00'");
         }
         let fitted = match &value {
             Value::Text(text) if is_number(other) => match leading_number(text).0 {

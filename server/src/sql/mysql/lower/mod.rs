@@ -143,7 +143,7 @@ impl Lowering {
         let zone = literal(ScalarValue::Utf8(Some(self.zone.clone())));
         match all::find("to_session_zone") {
             Some(function) => Evaluated::call(function, data_type, vec![zone, time]),
-            None => internal_err!("there is no function for zones"),
+            None => internal_err!("the time zone conversion function is not registered"),
         }
     }
 

@@ -26,7 +26,9 @@ pub fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, quer
     };
     if values.iter().any(has_query) {
         return Err(Error::Invalid(
-            "a subquery is compared with the rows of another one; put one of them into a derived table".into(),
+            "comparing a subquery with the rows of another subquery is not supported; move one of them into a \
+             derived table"
+                .into(),
         ));
     }
     let column = |position: usize| Expr::CompoundIdentifier(vec![name(QUERY), name(&column_name(position))]);

@@ -32,7 +32,7 @@ pub fn numbered_set_operation(body: &mut SetExpr) -> Result<(), Error> {
         return Ok(());
     }
     let Some(columns) = width(left) else {
-        return Err(Error::Invalid(format!("{op} ALL takes columns by their names, not *")));
+        return Err(Error::Invalid(format!("{op} ALL does not support *; list the columns by name")));
     };
     let names = output_names(left);
     let op = *op;

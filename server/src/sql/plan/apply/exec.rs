@@ -102,7 +102,7 @@ impl ExecutionPlan for ApplyExec {
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let mut children = children.into_iter();
-        let Some(input) = children.next() else { return internal_err!("a subquery has one input") };
+        let Some(input) = children.next() else { return internal_err!("a subquery requires exactly one input") };
         let mut asked = self.asked.clone();
         for (asked, plan) in asked.iter_mut().zip(children) {
             asked.plan = plan;
@@ -207,7 +207,7 @@ impl Asking {
                 };
                 Ok(ScalarValue::Boolean(found.map(|found| found != negated)))
             }
-            _ => internal_err!("a subquery has no answer"),
+            _ => internal_err!("a subquery has no result"),
         }
     }
 }
@@ -237,9 +237,7 @@ async fn ask(asked: &Asked, values: Vec<ScalarValue>, tasks: &Arc<TaskContext>) 
             Kind::Scalar => {
                 for row in 0..batch.num_rows() {
                     if value.is_some() {
-                        return exec_err!(
-                            "a subquery that stands for one value returned more than one row; add LIMIT 1 or an aggregate"
-                        );
+                        return exec_err!("scalar subquery returned more than one row; add LIMIT 1 or an aggregate");
                     }
                     value = Some(ScalarValue::try_from_array(batch.column(0), row)?);
                 }

@@ -106,7 +106,8 @@ impl Extraction {
     fn join(&mut self, join: Join) -> Result<LogicalPlan> {
         if join.join_type != JoinType::Inner {
             return not_impl_err!(
-                "a subquery in the condition of an outer join is not answered; move it to WHERE, or into a derived table"
+                "subqueries are not supported in an outer join condition; move the subquery to WHERE or into \
+                 a derived table"
             );
         }
         let filter = join.filter.clone();
@@ -121,7 +122,9 @@ impl Extraction {
     fn any(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let inputs = plan.inputs();
         let [input] = inputs.as_slice() else {
-            return not_impl_err!("a subquery stands where none is answered; move it into a derived table");
+            return not_impl_err!(
+                "subqueries are not supported in this position; move the subquery into a derived table"
+            );
         };
         let shape = Arc::clone(plan.schema());
         let keeps_columns = matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Limit(_));

@@ -117,7 +117,7 @@ impl UserDefinedLogicalNodeCore for Apply {
         }
         match (inputs.pop(), inputs.is_empty()) {
             (Some(input), true) => Self::new(input, subqueries),
-            _ => internal_err!("a subquery has one input"),
+            _ => internal_err!("a subquery requires exactly one input"),
         }
     }
 }

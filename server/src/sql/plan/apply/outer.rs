@@ -40,7 +40,7 @@ impl ScalarUDFImpl for OuterValue {
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
         match self.slots.get(self.slot) {
             Some(value) => Ok(ColumnarValue::Scalar(value)),
-            None => internal_err!("no row asks for {}", self.name),
+            None => internal_err!("no outer row is bound for {}", self.name),
         }
     }
 }

@@ -37,7 +37,7 @@ impl<'a> ConfigureParser<'a> {
 
     /// The id of a change.
     pub(super) fn change(&mut self) -> Result<ChangeId, Error> {
-        self.cursor.number("the id of a change").map(ChangeId::from)
+        self.cursor.number("a change ID").map(ChangeId::from)
     }
 
     pub(super) fn set(&mut self) -> Result<What, Error> {
@@ -45,7 +45,7 @@ impl<'a> ConfigureParser<'a> {
             Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Chosen::Node(name),
             Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => Chosen::All,
             Token::Word(word) => Chosen::Type(word.value),
-            _ => return self.cursor.expected("ALL, a node type, or a node's id in quotes"),
+            _ => return self.cursor.expected("ALL, a node type, or a quoted node ID"),
         };
         self.cursor.skip(1);
         let mut assignments = Vec::new();
@@ -80,7 +80,7 @@ impl<'a> ConfigureParser<'a> {
                 Token::Period => key.push('.'),
                 Token::Minus => key.push('-'),
                 Token::Div => key.push('/'),
-                _ if key.is_empty() => return self.cursor.expected("a config key, as log.level"),
+                _ if key.is_empty() => return self.cursor.expected("a config key, such as log.level"),
                 _ => return self.cursor.expected("= and a value"),
             }
             self.cursor.skip(1);
@@ -117,7 +117,7 @@ impl<'a> ConfigureParser<'a> {
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
                 word.value.clone()
             }
-            _ => return self.cursor.expected("a value: a number, true, false, a word or a text in quotes"),
+            _ => return self.cursor.expected("a value: a number, true, false, a word or a quoted string"),
         };
         self.cursor.skip(1);
         self.values.push(token);
@@ -147,7 +147,7 @@ impl<'a> ConfigureParser<'a> {
             return Ok(None);
         }
         let [assignment] = update.assignments.as_slice() else {
-            return Err(Error::Invalid("UPDATE cluster_config sets one column; write SET value = 'x'".into()));
+            return Err(Error::Invalid("UPDATE cluster_config can set only one column; use SET value = 'x'".into()));
         };
         let column = match &assignment.target {
             AssignmentTarget::ColumnName(name) => name.to_string().replace('`', "").to_lowercase(),
@@ -155,11 +155,11 @@ impl<'a> ConfigureParser<'a> {
         };
         if column != "value" && column != "cluster_config.value" {
             return Err(Error::Invalid(format!(
-                "the column {column} of cluster_config cannot be set; write SET value = 'x'"
+                "column {column} of cluster_config cannot be set; use SET value = 'x'"
             )));
         }
         let Some((sign, value)) = literal(&assignment.value) else {
-            return Err(Error::Invalid(format!("SET value takes a literal, not {}", assignment.value)));
+            return Err(Error::Invalid(format!("SET value requires a literal, not {}", assignment.value)));
         };
         let value = match &value.value {
             Value::Number(number, long) => {
@@ -172,7 +172,7 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Value::Boolean(truth) => truth.to_string(),
-            other => return Err(Error::Invalid(format!("SET value takes a literal, not {other}"))),
+            other => return Err(Error::Invalid(format!("SET value requires a literal, not {other}"))),
         };
         let value = bare(value)?;
         let condition = update.selection.map(|mut condition| {
@@ -205,19 +205,21 @@ impl<'a> ConfigureParser<'a> {
             } else if self.cursor.take("CHANGE") {
                 options.change_key = Some(change_key::parse(&mut self.cursor)?);
             } else {
-                let what = "the end, DRY RUN, CANARY, IF REVISION = n, ENFORCE, WAIT 10s or CHANGE KEY 'text'";
+                let what = "end of statement, DRY RUN, CANARY, IF REVISION = n, ENFORCE, WAIT 10s or CHANGE KEY 'text'";
                 return self.cursor.end(what).map(|()| options);
             }
         }
     }
 
     fn canary(&mut self) -> Result<Canary, Error> {
-        let number = self.cursor.number("a number of nodes, or of percent")?;
+        let number = self.cursor.number("a node count or a percentage")?;
         let percent = self.cursor.take_token(&Token::Mod);
         match u32::try_from(number) {
             Ok(percents @ 1..=100) if percent => Ok(Canary::Percent(percents)),
             Ok(nodes @ 1..) if !percent => Ok(Canary::Nodes(nodes)),
-            _ => Err(Error::Invalid(format!("CANARY {number} is not legal; write 1 or more nodes, or 1% to 100%"))),
+            _ => {
+                Err(Error::Invalid(format!("CANARY {number} is out of range; specify at least 1 node, or 1% to 100%")))
+            }
         }
     }
 
@@ -236,15 +238,17 @@ impl<'a> ConfigureParser<'a> {
                 self.cursor.skip(1);
                 format!("{number}{}", self.unit_behind())
             }
-            _ => return self.cursor.expected("a time, as 10s"),
+            _ => return self.cursor.expected("a duration, such as 10s"),
         };
         match (ConfigType::Duration.check(&text), humantime::parse_duration(&text)) {
             (Ok(()), Ok(duration)) if duration <= WAIT_MAX => Ok(duration),
             (Ok(()), Ok(_)) => Err(Error::Invalid(format!(
-                "WAIT {text} is longer than {}; wait for less, and look at config_changes later",
+                "WAIT {text} exceeds the maximum of {}; use a shorter wait and check config_changes later",
                 humantime::format_duration(WAIT_MAX),
             ))),
-            _ => Err(Error::Invalid(format!("WAIT {text} is not a time; write it as 500ms, 10s or 5m"))),
+            _ => Err(Error::Invalid(format!(
+                "WAIT {text} is not a valid duration; use a value such as 500ms, 10s or 5m"
+            ))),
         }
     }
 
@@ -265,9 +269,11 @@ impl<'a> ConfigureParser<'a> {
 fn bare(value: String) -> Result<String, Error> {
     match Sealed::of_text(&value) {
         None => Ok(value),
-        Some(_) => {
-            Err(Error::Invalid("the value is sealed; write the secret itself, which is sealed for its node".into()))
-        }
+        Some(_) => Err(Error::Invalid(
+            "the value is already sealed (encrypted); specify the plaintext secret, which the server encrypts \
+                 for each node"
+                .into(),
+        )),
     }
 }
 

@@ -84,12 +84,12 @@ fn check_options(what: &What, options: &Options) -> Result<(), Error> {
         ("IF REVISION", if_revision.is_some() && !sets),
         ("ENFORCE", *enforce && !sets),
         ("WAIT", wait.is_some() && matches!(what, What::Cancel(_))),
-        ("WAIT beside DRY RUN", wait.is_some() && *dry_run),
+        ("WAIT with DRY RUN", wait.is_some() && *dry_run),
     ];
     match refused.into_iter().find(|(_, refused)| *refused) {
-        Some((option, _)) => {
-            Err(Error::Invalid(format!("{option} is refused here; docs/CONFIGURE.md has the grammar")))
-        }
+        Some((option, _)) => Err(Error::Invalid(format!(
+            "{option} is not allowed in this statement; see docs/FLEET-CONFIG.md for the syntax"
+        ))),
         None => Ok(()),
     }
 }
@@ -204,15 +204,15 @@ mod tests {
             ("SET CONFIG tikv a = NULL", "a value"),
             ("SET CONFIG tikv a = (-2", ")"),
             ("SET CONFIG tikv a = ('x')", "a value"),
-            ("SET CONFIG tikv a = 1 MAYBE", "the end, DRY RUN"),
+            ("SET CONFIG tikv a = 1 MAYBE", "end of statement, DRY RUN"),
             ("SET CONFIG tikv a = 1, a = 2", "set twice"),
             ("SET CONFIG tikv a = 1 CANARY 0", "CANARY 0"),
             ("SET CONFIG tikv a = 1 WAIT 5", "WAIT 5"),
-            ("SET CONFIG tikv a = 1 WAIT 2h", "WAIT 2h is longer than 1h"),
-            ("CANCEL CHANGE 3 DRY RUN", "DRY RUN is refused"),
-            ("CANCEL CHANGE x", "the id of a change"),
+            ("SET CONFIG tikv a = 1 WAIT 2h", "WAIT 2h exceeds the maximum of 1h"),
+            ("CANCEL CHANGE 3 DRY RUN", "DRY RUN is not allowed"),
+            ("CANCEL CHANGE x", "a change ID"),
             ("UPDATE cluster_config SET type = 'x'", "cannot be set"),
-            ("UPDATE cluster_config SET value = 1 + 1", "takes a literal"),
+            ("UPDATE cluster_config SET value = 1 + 1", "requires a literal"),
         ] {
             let error = parsed(sql).expect_err(sql).to_string();
             assert!(error.contains(part), "{sql}: {error}");
@@ -221,7 +221,7 @@ mod tests {
         for sql in [format!("SET CONFIG tikv a = '{sealed}'"), format!("UPDATE cluster_config SET value = '{sealed}'")]
         {
             let error = parsed(&sql).expect_err(&sql).to_string();
-            assert!(error.contains("write the secret itself") && !error.contains(&sealed), "{sql}: {error}");
+            assert!(error.contains("specify the plaintext secret") && !error.contains(&sealed), "{sql}: {error}");
         }
     }
 }

@@ -85,7 +85,7 @@ pub(super) fn parse(
         expr::to_condition(&mut condition);
         (choice.filter, choice.is_condition) = (Some(condition), true);
     }
-    cursor.end("the end, LIKE 'pattern' or WHERE condition")?;
+    cursor.end("end of statement, LIKE 'pattern' or WHERE condition")?;
     select(show, choice, context)
 }
 
@@ -160,7 +160,9 @@ fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
     let schema = schema_of(table, context.session());
     let mut nothing = parse_text("SELECT 1 FROM shown WHERE false")?;
     put_table(&mut nothing, "shown", table);
-    let Ast::Query(subquery) = nothing else { return Err(Error::Internal("a SELECT is no query".into())) };
+    let Ast::Query(subquery) = nothing else {
+        return Err(Error::Internal("the rewritten SHOW statement is not a query".into()));
+    };
     let none = Expr::Exists { subquery, negated: true };
     Ok(and(and(is("table_schema", &schema), is("table_name", &name)), none))
 }
@@ -185,7 +187,7 @@ fn is(column: &str, value: &str) -> Expr {
 
 /// Into the inner SELECT and the outer one.
 fn put_conditions(statement: &mut Ast, inner: Option<Expr>, outer: Option<Expr>) -> Result<(), Error> {
-    let no_select = || Error::Internal("what SHOW selects has another shape".into());
+    let no_select = || Error::Internal("the rewritten SHOW statement has an unexpected structure".into());
     let Ast::Query(query) = statement else { return Err(no_select()) };
     let SetExpr::Select(select) = query.body.as_mut() else { return Err(no_select()) };
     select.selection = outer;
@@ -209,6 +211,6 @@ fn like(column: &str, pattern: &str) -> Expr {
 
 fn parse_text(sql: &str) -> Result<Ast, Error> {
     let mut statements = Parser::parse_sql(&Dialected, sql)
-        .map_err(|e| Error::Internal(format!("the rewritten statement {sql} does not parse: {e}")))?;
+        .map_err(|e| Error::Internal(format!("failed to parse the rewritten statement {sql}: {e}")))?;
     Ok(statements.remove(0))
 }

@@ -13,12 +13,12 @@ const fn absent(name: &'static str, comment: &'static str, columns: &'static [Co
 type Column = (&'static str, DataType, &'static str);
 
 /// What is to be said of each column.
-const AS_MYSQL: &str = "as in MySQL";
+const AS_MYSQL: &str = "As in MySQL";
 
 /// There are none.
 pub static CHECK_CONSTRAINTS: SystemTable = absent(
     "check_constraints",
-    "conditions on rows: there are none here",
+    "Check constraints; always empty",
     &[
         ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
         ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
@@ -30,7 +30,7 @@ pub static CHECK_CONSTRAINTS: SystemTable = absent(
 /// There are none.
 pub static COLUMN_PRIVILEGES: SystemTable = absent(
     "column_privileges",
-    "columns that somebody was granted; SHOW GRANTS has them: there are none here",
+    "Column privileges; always empty, use SHOW GRANTS",
     &[
         ("GRANTEE", Text, AS_MYSQL),
         ("TABLE_CATALOG", Text, AS_MYSQL),
@@ -45,7 +45,7 @@ pub static COLUMN_PRIVILEGES: SystemTable = absent(
 /// There are none.
 pub static EVENTS: SystemTable = absent(
     "events",
-    "statements that run at a time: there are none here",
+    "Scheduled events; always empty",
     &[
         ("EVENT_CATALOG", Text, AS_MYSQL),
         ("EVENT_SCHEMA", Text, AS_MYSQL),
@@ -77,7 +77,7 @@ pub static EVENTS: SystemTable = absent(
 /// There are none.
 pub static FILES: SystemTable = absent(
     "files",
-    "files of tables: there are none here",
+    "Tablespace files; always empty",
     &[
         ("FILE_ID", Int64, AS_MYSQL),
         ("FILE_NAME", Text, AS_MYSQL),
@@ -105,7 +105,7 @@ pub static FILES: SystemTable = absent(
 /// There are none.
 pub static KEY_COLUMN_USAGE: SystemTable = absent(
     "key_column_usage",
-    "columns of keys: there are none here",
+    "Key columns; always empty",
     &[
         ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
         ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
@@ -125,7 +125,7 @@ pub static KEY_COLUMN_USAGE: SystemTable = absent(
 /// There are none.
 pub static PARAMETERS: SystemTable = absent(
     "parameters",
-    "what procedures take: there are none here",
+    "Stored routine parameters; always empty",
     &[
         ("SPECIFIC_CATALOG", Text, AS_MYSQL),
         ("SPECIFIC_SCHEMA", Text, AS_MYSQL),
@@ -149,7 +149,7 @@ pub static PARAMETERS: SystemTable = absent(
 /// There are none.
 pub static PARTITIONS: SystemTable = absent(
     "partitions",
-    "parts of tables: there are none here",
+    "Table partitions; always empty",
     &[
         ("TABLE_CATALOG", Text, AS_MYSQL),
         ("TABLE_SCHEMA", Text, AS_MYSQL),
@@ -182,7 +182,7 @@ pub static PARTITIONS: SystemTable = absent(
 /// There are none.
 pub static PLUGINS: SystemTable = absent(
     "plugins",
-    "what can be added to a server: there are none here",
+    "Server plugins; always empty",
     &[
         ("PLUGIN_NAME", Text, AS_MYSQL),
         ("PLUGIN_VERSION", Text, AS_MYSQL),
@@ -201,7 +201,7 @@ pub static PLUGINS: SystemTable = absent(
 /// There are none.
 pub static REFERENTIAL_CONSTRAINTS: SystemTable = absent(
     "referential_constraints",
-    "keys of other tables: there are none here",
+    "Foreign keys; always empty",
     &[
         ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
         ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
@@ -220,7 +220,7 @@ pub static REFERENTIAL_CONSTRAINTS: SystemTable = absent(
 /// There are none.
 pub static ROUTINES: SystemTable = absent(
     "routines",
-    "procedures and functions: there are none here",
+    "Stored procedures and functions; always empty",
     &[
         ("SPECIFIC_NAME", Text, AS_MYSQL),
         ("ROUTINE_CATALOG", Text, AS_MYSQL),
@@ -259,7 +259,7 @@ pub static ROUTINES: SystemTable = absent(
 /// There are none.
 pub static SCHEMA_PRIVILEGES: SystemTable = absent(
     "schema_privileges",
-    "schemas that somebody was granted: there are none here",
+    "Schema privileges; always empty",
     &[
         ("GRANTEE", Text, AS_MYSQL),
         ("TABLE_CATALOG", Text, AS_MYSQL),
@@ -272,7 +272,7 @@ pub static SCHEMA_PRIVILEGES: SystemTable = absent(
 /// There are none.
 pub static STATISTICS: SystemTable = absent(
     "statistics",
-    "indexes: there are none here",
+    "Indexes; always empty",
     &[
         ("TABLE_CATALOG", Text, AS_MYSQL),
         ("TABLE_SCHEMA", Text, AS_MYSQL),
@@ -298,7 +298,7 @@ pub static STATISTICS: SystemTable = absent(
 /// There are none.
 pub static TABLE_CONSTRAINTS: SystemTable = absent(
     "table_constraints",
-    "keys and conditions: there are none here",
+    "Table constraints; always empty",
     &[
         ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
         ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
@@ -313,7 +313,7 @@ pub static TABLE_CONSTRAINTS: SystemTable = absent(
 /// There are none.
 pub static TABLE_PRIVILEGES: SystemTable = absent(
     "table_privileges",
-    "tables that somebody was granted; SHOW GRANTS has them: there are none here",
+    "Table privileges; always empty, use SHOW GRANTS",
     &[
         ("GRANTEE", Text, AS_MYSQL),
         ("TABLE_CATALOG", Text, AS_MYSQL),
@@ -327,7 +327,7 @@ pub static TABLE_PRIVILEGES: SystemTable = absent(
 /// There are none.
 pub static TRIGGERS: SystemTable = absent(
     "triggers",
-    "statements that run when rows change: there are none here",
+    "Triggers; always empty",
     &[
         ("TRIGGER_CATALOG", Text, AS_MYSQL),
         ("TRIGGER_SCHEMA", Text, AS_MYSQL),
@@ -357,7 +357,7 @@ pub static TRIGGERS: SystemTable = absent(
 /// There are none.
 pub static USER_PRIVILEGES: SystemTable = absent(
     "user_privileges",
-    "what somebody was granted of all; SHOW GRANTS has it: there are none here",
+    "Global privileges; always empty, use SHOW GRANTS",
     &[
         ("GRANTEE", Text, AS_MYSQL),
         ("TABLE_CATALOG", Text, AS_MYSQL),
@@ -369,7 +369,7 @@ pub static USER_PRIVILEGES: SystemTable = absent(
 /// There are none.
 pub static VIEWS: SystemTable = absent(
     "views",
-    "SELECTs with a name: there are none here",
+    "Views; always empty",
     &[
         ("TABLE_CATALOG", Text, AS_MYSQL),
         ("TABLE_SCHEMA", Text, AS_MYSQL),

@@ -14,18 +14,18 @@ typed_rows! {
     fn row(name: &str, kind: Kind, account: Option<&Account>, about: &str) {
         let password = account.and_then(|account| account.password.as_ref()).map(|password| password.method());
     }
-    "NAME": Text, "its name" => name;
-    "KIND": Text, "user or role" => kind.as_str();
-    "PASSWORD": Text, "how its password is known, as MySQL's clients call it; NULL if it has none" => password;
-    "SINCE_REVISION": UInt64, "the revision at which it was made, or its password changed; NULL if it was always there" => account.map(|account| account.since);
-    "COMMENT": Text, "what it is for" => about;
+    "NAME": Text, "User or role name" => name;
+    "KIND": Text, "Account type: user or role" => kind.as_str();
+    "PASSWORD": Text, "MySQL authentication plugin; NULL if the account has no password" => password;
+    "SINCE_REVISION": UInt64, "Revision at which the account was created or its password last changed; NULL for built-in accounts" => account.map(|account| account.since);
+    "COMMENT": Text, "Description of a built-in account" => about;
 }
 
 /// Whoever makes users sees all, everybody else himself and what everybody has.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "accounts",
-    comment: "users and roles",
+    comment: "Users and roles",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

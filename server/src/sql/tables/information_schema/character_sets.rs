@@ -10,17 +10,17 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row() {}
-    "CHARACTER_SET_NAME": Text, "always utf8mb4" => "utf8mb4";
-    "DEFAULT_COLLATE_NAME": Text, "how it is compared" => "utf8mb4_bin";
-    "DESCRIPTION": Text, "what it is" => "UTF-8 Unicode";
-    "MAXLEN": Int64, "bytes of a character at most" => 4_i64;
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "DEFAULT_COLLATE_NAME": Text, "Default collation" => "utf8mb4_bin";
+    "DESCRIPTION": Text, "Character set description" => "UTF-8 Unicode";
+    "MAXLEN": Int64, "Maximum bytes per character" => 4_i64;
 }
 
 /// What text is in.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "character_sets",
-    comment: "what text is in",
+    comment: "Supported character sets",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -10,12 +10,12 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_config",
-    comment: "how each node is configured",
+    comment: "Configuration of each node",
     columns: &[
-        ("TYPE", DataType::Text, "type of the node"),
-        ("INSTANCE", DataType::Text, "the node: its label instance, or its id"),
-        ("KEY", DataType::Text, "the setting"),
-        ("VALUE", DataType::Text, "its value; masked where it is a secret"),
+        ("TYPE", DataType::Text, "Node type"),
+        ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"),
+        ("KEY", DataType::Text, "Setting name"),
+        ("VALUE", DataType::Text, "Setting value; secrets are masked"),
     ],
     reads: Reads::Pushed(CONFIG_TABLE),
     rows: |view| pushed::rows(view, CONFIG_TABLE, TABLE.columns),

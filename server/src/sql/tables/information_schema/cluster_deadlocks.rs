@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_deadlocks",
-    comment: "the last deadlocks of every TiDB",
+    comment: "Recent deadlocks on each TiDB node",
     columns: &COLUMNS,
     reads: Reads::Pushed("deadlocks"),
     rows: |view| pushed::rows(view, "deadlocks", &COLUMNS),

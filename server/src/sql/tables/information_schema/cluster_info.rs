@@ -19,21 +19,21 @@ typed_rows! {
         let clock = i64::try_from(node.epoch).ok().filter(|epoch| (EPOCH_MIN..=node.received_at_us).contains(epoch));
         let started = of_epoch.map(|publisher| publisher.since_us).or(clock);
     }
-    "TYPE": Text, "type of the node" => description.key.node_type.as_str();
-    "INSTANCE": Text, "the node: its label instance, or its id" => pushed::instance(node);
-    "STATUS_ADDRESS": Text, "the node's address, as it says" => description.ip.as_str();
-    "VERSION": Text, "the version of what runs there" => description.version.as_str();
-    "GIT_HASH": Text, "the commit it was built from: its label git_hash" => label("git_hash");
-    "START_TIME": Timestamp, "when this incarnation of the node began" => started;
-    "UPTIME": Text, "how long ago, up to the last push" => started.map(|started| uptime(node.received_at_us - started));
-    "SERVER_ID": Int64, "its label server_id" => label("server_id").and_then(|id| id.parse::<i64>().ok());
+    "TYPE": Text, "Node type" => description.key.node_type.as_str();
+    "INSTANCE": Text, "The node's instance label, or its ID if the label is not set" => pushed::instance(node);
+    "STATUS_ADDRESS": Text, "Address reported by the node" => description.ip.as_str();
+    "VERSION": Text, "Software version reported by the node" => description.version.as_str();
+    "GIT_HASH": Text, "Source commit, from the git_hash label" => label("git_hash");
+    "START_TIME": Timestamp, "Start time of the node's current epoch" => started;
+    "UPTIME": Text, "Uptime as of the last push" => started.map(|started| uptime(node.received_at_us - started));
+    "SERVER_ID": Int64, "Value of the server_id label" => label("server_id").and_then(|id| id.parse::<i64>().ok());
 }
 
 /// Every node that is not removed.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_info",
-    comment: "every node that is not removed",
+    comment: "All nodes except removed ones",
     columns: COLUMNS,
     reads: Reads::Nodes,
     rows,

@@ -8,7 +8,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_load",
-    comment: "how busy each node's host is",
+    comment: "Host load of each node",
     columns: cluster_hardware::COLUMNS,
     reads: Reads::Pushed("load"),
     rows: |view| pushed::rows(view, "load", TABLE.columns),

@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_memory_usage",
-    comment: "the memory of every TiDB",
+    comment: "Memory usage of each TiDB node",
     columns: &COLUMNS,
     reads: Reads::Pushed("memory_usage"),
     rows: |view| pushed::rows(view, "memory_usage", &COLUMNS),

@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_processlist",
-    comment: "what every node runs now, as of its last push",
+    comment: "Statements running on each node, as of its last push",
     columns: &COLUMNS,
     reads: Reads::Pushed("processlist"),
     rows: |view| pushed::rows(view, "processlist", TABLE.columns),

@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_slow_query",
-    comment: "the slow statements of every node",
+    comment: "Slow queries of each node",
     columns: &COLUMNS,
     reads: Reads::Pushed("slow_query"),
     rows: |view| pushed::rows(view, "slow_query", &COLUMNS),

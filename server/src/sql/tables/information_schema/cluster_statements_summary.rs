@@ -12,7 +12,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary",
-    comment: "the statements of every node by digest",
+    comment: "Statement statistics of each node, by digest",
     columns: &COLUMNS,
     reads: Reads::Pushed("statements_summary"),
     rows: |view| pushed::rows(view, "statements_summary", &COLUMNS),
@@ -22,7 +22,7 @@ pub static TABLE: SystemTable = SystemTable {
 pub static HISTORY: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary_history",
-    comment: "the statements of every node by digest, of windows that are over",
+    comment: "Statement statistics of each node for past windows, by digest",
     columns: &COLUMNS,
     reads: Reads::Pushed("statements_summary_history"),
     rows: |view| pushed::rows(view, "statements_summary_history", &COLUMNS),

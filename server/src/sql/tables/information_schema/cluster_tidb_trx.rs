@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_tidb_trx",
-    comment: "the open transactions of every TiDB",
+    comment: "Open transactions on each TiDB node",
     columns: &COLUMNS,
     reads: Reads::Pushed("tidb_trx"),
     rows: |view| pushed::rows(view, "tidb_trx", &COLUMNS),

@@ -10,18 +10,18 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row() {}
-    "COLLATION_NAME": Text, "always utf8mb4_bin" => "utf8mb4_bin";
-    "CHARACTER_SET_NAME": Text, "always utf8mb4" => "utf8mb4";
-    "FULL_COLLATION_NAME": Text, "the same as COLLATION_NAME, as MariaDB has it" => "utf8mb4_bin";
-    "ID": UInt64, "its number in MySQL's protocol" => 46_u64;
-    "IS_DEFAULT": Text, "always Yes" => "Yes";
+    "COLLATION_NAME": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "FULL_COLLATION_NAME": Text, "Same as COLLATION_NAME, for MariaDB compatibility" => "utf8mb4_bin";
+    "ID": UInt64, "Collation ID in the MySQL protocol" => 46_u64;
+    "IS_DEFAULT": Text, "Always Yes" => "Yes";
 }
 
 /// Which comparison goes with which text.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "collation_character_set_applicability",
-    comment: "which comparison goes with which text",
+    comment: "Character set of each collation",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

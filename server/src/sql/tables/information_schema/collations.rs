@@ -10,20 +10,20 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row() {}
-    "COLLATION_NAME": Text, "always utf8mb4_bin: texts are equal if their bytes are" => "utf8mb4_bin";
-    "CHARACTER_SET_NAME": Text, "always utf8mb4" => "utf8mb4";
-    "ID": UInt64, "its number in MySQL's protocol" => 46_u64;
-    "IS_DEFAULT": Text, "always Yes" => "Yes";
-    "IS_COMPILED": Text, "always Yes" => "Yes";
-    "SORTLEN": Int64, "always 1" => 1_i64;
-    "PAD_ATTRIBUTE": Text, "always NO PAD: blanks at the end count" => "NO PAD";
+    "COLLATION_NAME": Text, "Always utf8mb4_bin: strings are compared byte by byte" => "utf8mb4_bin";
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "ID": UInt64, "Collation ID in the MySQL protocol" => 46_u64;
+    "IS_DEFAULT": Text, "Always Yes" => "Yes";
+    "IS_COMPILED": Text, "Always Yes" => "Yes";
+    "SORTLEN": Int64, "Always 1" => 1_i64;
+    "PAD_ATTRIBUTE": Text, "Always NO PAD: trailing spaces are significant" => "NO PAD";
 }
 
 /// How text is compared.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "collations",
-    comment: "how text is compared",
+    comment: "Supported collations",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

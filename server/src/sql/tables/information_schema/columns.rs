@@ -32,34 +32,34 @@ typed_rows! {
         let whole = field.data_type().is_integer() || field.data_type() == &ArrowType::Boolean;
         let base_type = if field.data_type() == &ArrowType::Boolean { "tinyint".to_owned() } else { sql_type.to_lowercase() };
     }
-    "TABLE_CATALOG": Text, "always def" => CATALOG;
-    "TABLE_SCHEMA": Text, "the table's schema" => table.schema;
-    "TABLE_NAME": Text, "the table" => &table.name;
-    "COLUMN_NAME": Text, "the column" => shown(field);
-    "ORDINAL_POSITION": UInt64, "its place in the table, from 1" => position as u64 + 1;
-    "COLUMN_DEFAULT": Text, "always NULL" => Null;
-    "IS_NULLABLE": Text, "always YES: a node that lacks the column has NULL there" => "YES";
-    "DATA_TYPE": Text, "its type in lower case, without UNSIGNED" => base_type.trim_end_matches(" unsigned");
-    "CHARACTER_MAXIMUM_LENGTH": UInt64, "bytes of a text or BLOB, as clients plan for them" => length;
-    "CHARACTER_OCTET_LENGTH": UInt64, "the same" => length;
-    "NUMERIC_PRECISION": UInt64, "digits of a number" => precision;
-    "NUMERIC_SCALE": UInt64, "digits behind the point of a whole number: 0" => whole.then_some(0u64);
-    "DATETIME_PRECISION": UInt64, "digits of a second" => field.data_type().is_temporal().then_some(6u64);
-    "CHARACTER_SET_NAME": Text, "of a text: utf8mb4" => text("utf8mb4");
-    "COLLATION_NAME": Text, "of a text: utf8mb4_bin" => text("utf8mb4_bin");
-    "COLUMN_TYPE": Text, "its type" => column_type(field.data_type());
-    "COLUMN_KEY": Text, "always empty" => "";
-    "EXTRA": Text, "always empty" => "";
-    "PRIVILEGES": Text, "always select" => "select";
-    "COLUMN_COMMENT": Text, "what it means" => field.metadata().get(columnar::COMMENT).map_or("", String::as_str);
-    "GENERATION_EXPRESSION": Text, "always empty" => "";
+    "TABLE_CATALOG": Text, "Always def" => CATALOG;
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
+    "COLUMN_NAME": Text, "Column name" => shown(field);
+    "ORDINAL_POSITION": UInt64, "Position in the table, starting at 1" => position as u64 + 1;
+    "COLUMN_DEFAULT": Text, "Always NULL" => Null;
+    "IS_NULLABLE": Text, "Always YES: the value is NULL for nodes that do not push the column" => "YES";
+    "DATA_TYPE": Text, "Type name in lower case, without UNSIGNED" => base_type.trim_end_matches(" unsigned");
+    "CHARACTER_MAXIMUM_LENGTH": UInt64, "Nominal maximum length of a TEXT or BLOB column, in bytes" => length;
+    "CHARACTER_OCTET_LENGTH": UInt64, "Same as CHARACTER_MAXIMUM_LENGTH" => length;
+    "NUMERIC_PRECISION": UInt64, "Precision of a numeric column" => precision;
+    "NUMERIC_SCALE": UInt64, "0 for integer columns" => whole.then_some(0u64);
+    "DATETIME_PRECISION": UInt64, "Fractional seconds precision" => field.data_type().is_temporal().then_some(6u64);
+    "CHARACTER_SET_NAME": Text, "Character set: utf8mb4 for TEXT columns" => text("utf8mb4");
+    "COLLATION_NAME": Text, "Collation: utf8mb4_bin for TEXT columns" => text("utf8mb4_bin");
+    "COLUMN_TYPE": Text, "Full column type" => column_type(field.data_type());
+    "COLUMN_KEY": Text, "Always empty" => "";
+    "EXTRA": Text, "Always empty" => "";
+    "PRIVILEGES": Text, "Always select" => "select";
+    "COLUMN_COMMENT": Text, "Column description" => field.metadata().get(columnar::COMMENT).map_or("", String::as_str);
+    "GENERATION_EXPRESSION": Text, "Always empty" => "";
 }
 
 /// Every column of every table.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "columns",
-    comment: "every column of every table",
+    comment: "Columns of all tables",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

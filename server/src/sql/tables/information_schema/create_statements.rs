@@ -14,16 +14,16 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(table: &Listed<'_>) {}
-    "TABLE_SCHEMA": Text, "its schema" => table.schema;
-    "TABLE_NAME": Text, "its name" => &table.name;
-    "CREATE_STATEMENT": Text, "the statement" => statement(table);
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
+    "CREATE_STATEMENT": Text, "CREATE TABLE statement" => statement(table);
 }
 
 /// Each table as a statement that would make it.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "create_statements",
-    comment: "each table as a statement that would make it",
+    comment: "Table definitions as CREATE TABLE statements",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -12,17 +12,17 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(role: &UserName) {}
-    "ROLE_NAME": Text, "the role" => role.as_str();
-    "ROLE_HOST": Text, "always %: a role is the same from wherever one comes" => "%";
-    "IS_DEFAULT": Text, "always YES: a session begins with all of one's roles" => "YES";
-    "IS_MANDATORY": Text, "always NO: nobody has a role that he was not granted" => "NO";
+    "ROLE_NAME": Text, "Role name" => role.as_str();
+    "ROLE_HOST": Text, "Always %: roles are not host-specific" => "%";
+    "IS_DEFAULT": Text, "Always YES: all granted roles are active when a session starts" => "YES";
+    "IS_MANDATORY": Text, "Always NO: mandatory roles are not supported" => "NO";
 }
 
 /// One row a role, by name.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "enabled_roles",
-    comment: "one's own roles, as far as SET ROLE has left them",
+    comment: "Roles that are active in the current session",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -10,19 +10,19 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row() {}
-    "ENGINE": Text, "always Unum" => "Unum";
-    "SUPPORT": Text, "always DEFAULT" => "DEFAULT";
-    "COMMENT": Text, "what it is" => "a catalog that every replica has in memory and on its disk";
-    "TRANSACTIONS": Text, "always NO: each statement reads one revision" => "NO";
-    "XA": Text, "always NO" => "NO";
-    "SAVEPOINTS": Text, "always NO" => "NO";
+    "ENGINE": Text, "Always Unum" => "Unum";
+    "SUPPORT": Text, "Always DEFAULT" => "DEFAULT";
+    "COMMENT": Text, "Engine description" => "Replicated catalog, held in memory and on disk by every replica";
+    "TRANSACTIONS": Text, "Always NO: each statement reads one revision" => "NO";
+    "XA": Text, "Always NO" => "NO";
+    "SAVEPOINTS": Text, "Always NO" => "NO";
 }
 
 /// What keeps tables.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "engines",
-    comment: "what keeps tables",
+    comment: "Storage engines",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

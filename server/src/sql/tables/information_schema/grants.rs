@@ -13,18 +13,18 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(grantee: &str, what: &str, on: Option<String>, is_role: bool, statement: String) {}
-    "GRANTEE": Text, "a user or a role" => grantee;
-    "PRIVILEGE": Text, "what it may do, or a role that it has" => what;
-    "GRANTED_ON": Text, "the tables or nodes; NULL for what is on none" => on;
-    "IS_ROLE": Bool, "whether it is a role" => is_role;
-    "STATEMENT": Text, "the same as a GRANT" => statement;
+    "GRANTEE": Text, "User or role name" => grantee;
+    "PRIVILEGE": Text, "Granted privilege or role" => what;
+    "GRANTED_ON": Text, "Tables or nodes that the grant covers; NULL if it has no scope" => on;
+    "IS_ROLE": Bool, "Whether the grant is a role" => is_role;
+    "STATEMENT": Text, "Equivalent GRANT statement" => statement;
 }
 
 /// Whoever makes users sees all, everybody else what was granted to himself, to his roles, and to those that are there from the start.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "grants",
-    comment: "what was granted to whom",
+    comment: "Privileges and roles granted to each account",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,15 +11,15 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(word: &str) {}
-    "WORD": Text, "the word" => word;
-    "RESERVED": Int64, "always 0: in backticks every word is a name" => 0_i64;
+    "WORD": Text, "Keyword" => word;
+    "RESERVED": Int64, "Always 0: any keyword is a valid identifier in backticks" => 0_i64;
 }
 
 /// Every word that may be typed, besides names and functions.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "keywords",
-    comment: "every word that may be typed, besides names and functions",
+    comment: "SQL keywords, excluding function names",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,16 +11,16 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(name: &str, on: &str, about: &str) {}
-    "PRIVILEGE": Text, "its name in GRANT" => name;
-    "GRANTED_ON": Text, "tables or nodes; empty for what is on none" => on;
-    "ABOUT": Text, "what it allows" => about;
+    "PRIVILEGE": Text, "Privilege name, as used in GRANT" => name;
+    "GRANTED_ON": Text, "Scope: tables or nodes; empty for global privileges" => on;
+    "ABOUT": Text, "Operations that the privilege allows" => about;
 }
 
 /// Everything that there is.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "privileges",
-    comment: "what can be granted",
+    comment: "Privileges that can be granted",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable, View};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "processlist",
-    comment: "what the answering replica runs at this moment",
+    comment: "Queries currently running on the serving replica",
     // All but whose row it is.
     columns: cluster_processlist::COLUMNS.split_at(1).1,
     reads: Reads::Nothing,

@@ -25,7 +25,7 @@ pub type Column = (&'static str, DataType, &'static str);
 /// Columns of a pushed table under the names that TiDB writes, and before them whose row it is. A name that the table lacks does not
 /// compile.
 pub const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
-    let mut columns = [("INSTANCE", DataType::Text, "the node: its label instance, or its id"); N];
+    let mut columns = [("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"); N];
     let mut at = 1;
     while at < N {
         let mut found = 0;

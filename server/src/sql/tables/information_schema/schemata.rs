@@ -11,18 +11,18 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(name: &str) {}
-    "CATALOG_NAME": Text, "always def" => CATALOG;
-    "SCHEMA_NAME": Text, "the schema" => name;
-    "DEFAULT_CHARACTER_SET_NAME": Text, "always utf8mb4" => "utf8mb4";
-    "DEFAULT_COLLATION_NAME": Text, "always utf8mb4_bin" => "utf8mb4_bin";
-    "SQL_PATH": Text, "always NULL" => Null;
+    "CATALOG_NAME": Text, "Always def" => CATALOG;
+    "SCHEMA_NAME": Text, "Schema name" => name;
+    "DEFAULT_CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "DEFAULT_COLLATION_NAME": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+    "SQL_PATH": Text, "Always NULL" => Null;
 }
 
 /// The schemas.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "schemata",
-    comment: "the schemas",
+    comment: "Available schemas",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -10,15 +10,15 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(name: &str, value: String) {}
-    "VARIABLE_NAME": Text, "its name" => name;
-    "VARIABLE_VALUE": Text, "its value" => value;
+    "VARIABLE_NAME": Text, "Counter name" => name;
+    "VARIABLE_VALUE": Text, "Counter value" => value;
 }
 
 /// Counters of the answering replica.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "session_status",
-    comment: "counters of the answering replica",
+    comment: "Status counters of the serving replica",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,15 +11,15 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(name: &str, value: String) {}
-    "VARIABLE_NAME": Text, "its name" => name;
-    "VARIABLE_VALUE": Text, "its value in this session" => value;
+    "VARIABLE_NAME": Text, "Variable name" => name;
+    "VARIABLE_VALUE": Text, "Value in the current session" => value;
 }
 
 /// The variables of the session.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "session_variables",
-    comment: "the variables of the session",
+    comment: "Session variables",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,17 +11,17 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(position: usize, message: &str) {}
-    "LEVEL": Text, "always Warning" => "Warning";
-    "CODE": Int64, "MySQL's number: 1292 of a value that is none, 1365 of a division by 0, else 1105" => warnings::code(message);
-    "MESSAGE": Text, "what the reader of the rows should know" => message;
-    "ORDINAL_POSITION": UInt64, "which of them, from 1" => position as u64 + 1;
+    "LEVEL": Text, "Always Warning" => "Warning";
+    "CODE": Int64, "MySQL warning code: 1292 for an invalid value, 1365 for division by zero, otherwise 1105" => warnings::code(message);
+    "MESSAGE": Text, "Warning text" => message;
+    "ORDINAL_POSITION": UInt64, "Position in the list, starting at 1" => position as u64 + 1;
 }
 
 /// The warnings of the statement before.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "session_warnings",
-    comment: "the warnings of the statement before",
+    comment: "Warnings from the previous statement",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

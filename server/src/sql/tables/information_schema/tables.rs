@@ -15,34 +15,34 @@ typed_rows! {
         // What tools take for tables is what people look for.
         let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
     }
-    "TABLE_CATALOG": Text, "always def" => CATALOG;
-    "TABLE_SCHEMA": Text, "its schema" => table.schema;
-    "TABLE_NAME": Text, "its name" => &table.name;
+    "TABLE_CATALOG": Text, "Always def" => CATALOG;
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
     "TABLE_TYPE": Text, "SYSTEM VIEW in information_schema, BASE TABLE elsewhere" => kind;
-    "ENGINE": Text, "always Unum" => "Unum";
-    "VERSION": Int64, "always NULL" => Null;
-    "ROW_FORMAT": Text, "always NULL" => Null;
-    "TABLE_ROWS": UInt64, "its rows, where that is known without reading it" => rows;
-    "AVG_ROW_LENGTH": UInt64, "bytes of a row of a cluster table, on average" => average(table.bytes(), rows);
-    "DATA_LENGTH": UInt64, "bytes of a cluster table's values" => table.bytes();
-    "MAX_DATA_LENGTH": UInt64, "always NULL" => Null;
-    "INDEX_LENGTH": UInt64, "always 0" => 0u64;
-    "DATA_FREE": UInt64, "always 0" => 0u64;
-    "AUTO_INCREMENT": UInt64, "always NULL" => Null;
-    "CREATE_TIME": Timestamp, "always NULL" => Null;
-    "UPDATE_TIME": Timestamp, "when one of its nodes last pushed other rows" => table.received_at_us(own);
-    "CHECK_TIME": Timestamp, "always NULL" => Null;
-    "TABLE_COLLATION": Text, "always utf8mb4_bin" => "utf8mb4_bin";
-    "CHECKSUM": UInt64, "always NULL" => Null;
-    "CREATE_OPTIONS": Text, "always empty" => "";
-    "TABLE_COMMENT": Text, "what it is" => &table.comment;
+    "ENGINE": Text, "Always Unum" => "Unum";
+    "VERSION": Int64, "Always NULL" => Null;
+    "ROW_FORMAT": Text, "Always NULL" => Null;
+    "TABLE_ROWS": UInt64, "Row count; NULL for system tables" => rows;
+    "AVG_ROW_LENGTH": UInt64, "Average row size of a cluster table, in bytes" => average(table.bytes(), rows);
+    "DATA_LENGTH": UInt64, "Data size of a cluster table, in bytes" => table.bytes();
+    "MAX_DATA_LENGTH": UInt64, "Always NULL" => Null;
+    "INDEX_LENGTH": UInt64, "Always 0" => 0u64;
+    "DATA_FREE": UInt64, "Always 0" => 0u64;
+    "AUTO_INCREMENT": UInt64, "Always NULL" => Null;
+    "CREATE_TIME": Timestamp, "Always NULL" => Null;
+    "UPDATE_TIME": Timestamp, "Time of the last push that changed the rows" => table.received_at_us(own);
+    "CHECK_TIME": Timestamp, "Always NULL" => Null;
+    "TABLE_COLLATION": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+    "CHECKSUM": UInt64, "Always NULL" => Null;
+    "CREATE_OPTIONS": Text, "Always empty" => "";
+    "TABLE_COMMENT": Text, "Table description" => &table.comment;
 }
 
 /// Every table there is.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "tables",
-    comment: "every table there is",
+    comment: "Tables in all schemas",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,13 +11,13 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(key: &NodeKey, problem: &Problem<'_>) {}
-    "node_type": Text, "type of the node" => key.node_type.as_str();
-    "node_id": Text, "id of the node" => key.id.as_str();
-    "problem": Text, "table refused, not read, or two publishers" => problem.kind;
-    "table_name": Text, "the table that it is about" => problem.table;
-    "message": Text, "what is wrong, and what to do" => problem.message.as_str();
-    "pushed_at": Timestamp, "when that was asked for of which this is told, by the leader's clock" => problem.at_us;
-    "revision": UInt64, "the revision of that push" => problem.revision;
+    "node_type": Text, "Node type" => key.node_type.as_str();
+    "node_id": Text, "Node ID" => key.id.as_str();
+    "problem": Text, "Problem type: 'table refused', 'not read' or 'two publishers'" => problem.kind;
+    "table_name": Text, "Affected table" => problem.table;
+    "message": Text, "Cause and remedy" => problem.message.as_str();
+    "pushed_at": Timestamp, "Time of the request that raised the problem (leader clock)" => problem.at_us;
+    "revision": UInt64, "Revision of the push that raised the problem" => problem.revision;
 }
 
 struct Problem<'a> {
@@ -32,7 +32,7 @@ struct Problem<'a> {
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "cluster_agents",
-    comment: "what is wrong with what nodes push: tables that were refused, what of a host does not answer, names that two publishers want",
+    comment: "Current publishing problems: rejected tables, failed collection and publisher conflicts",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,
@@ -63,8 +63,8 @@ fn rival(key: &NodeKey, publisher: &Publisher) -> Option<Row> {
     let rival = publisher.rival.as_ref()?;
     let evidence = rival.instance.evidence();
     let message = format!(
-        "instance {} on host {} ({}) asks for the name that {} has; stop one of them, give it another id, or let it take \
-         the name with --take-over",
+        "instance {} on host {} ({}) is requesting the lease held by {}; stop one of them, use a different \
+         node ID, or pass --take-over",
         rival.instance.id(),
         evidence.host,
         evidence.ip,

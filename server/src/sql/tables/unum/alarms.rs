@@ -10,17 +10,17 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(alarm: &AlarmRow) {}
-    "replica": UInt64, "which replica" => alarm.replica;
-    "alarm": Text, "what is wrong with it: docs/OPERATIONS.md says what to do" => alarm.name;
-    "value": UInt64, "how much of it, as the message says" => alarm.value;
-    "message": Text, "the same for people" => alarm.message.as_str();
+    "replica": UInt64, "Replica ID" => alarm.replica;
+    "alarm": Text, "Alarm name; see docs/MONITORING.md for remedies" => alarm.name;
+    "value": UInt64, "Measured value; the message gives the unit" => alarm.value;
+    "message": Text, "Human-readable description" => alarm.message.as_str();
 }
 
 /// One row an alarm; none when all is well. What another replica has comes from its last report to the leader, a second old at most.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "alarms",
-    comment: "what is wrong with members of the Raft group, as the answering replica knows it",
+    comment: "Active alarms of cluster members, as seen by the serving replica",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

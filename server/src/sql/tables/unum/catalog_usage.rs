@@ -13,19 +13,19 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(holder: &str, name: &str, nodes: u64, held: Held) {}
-    "holder": Text, "catalog: all of it, with the columns of its tables and its own records; address: all nodes of one; node" => holder;
-    "name": Text, "the address, or the node" => name;
-    "nodes": UInt64, "nodes, without removed ones" => nodes;
-    "tables": UInt64, "tables that these have rows in, counted for each node" => held.tables;
-    "rows": UInt64, "their rows" => held.rows;
-    "bytes": UInt64, "bytes of these, as they are kept: what limits.catalog_bytes_max and limits.node_bytes_max count" => held.bytes;
+    "holder": Text, "Scope: catalog (total, including schemas and internal records), address (all nodes at one address) or node" => holder;
+    "name": Text, "Address or node name" => name;
+    "nodes": UInt64, "Number of nodes, excluding removed ones" => nodes;
+    "tables": UInt64, "Number of tables with rows, counted once per node" => held.tables;
+    "rows": UInt64, "Number of rows" => held.rows;
+    "bytes": UInt64, "Stored size in bytes, as counted against limits.catalog_bytes_max and limits.node_bytes_max" => held.bytes;
 }
 
 /// One row for the catalog, one an address, one a node.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "catalog_usage",
-    comment: "who holds how much of the catalog: all, each address, each node",
+    comment: "Quota usage for the whole catalog, each address and each node",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

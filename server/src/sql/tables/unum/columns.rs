@@ -13,22 +13,22 @@ typed_rows! {
     fn row(table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
         let widened = facts.widened.as_ref();
     }
-    "table_name": Text, "the table; cluster_<name> has all nodes' rows" => table.as_str();
-    "column_name": Text, "the column" => column.name.as_str();
-    "data_type": Text, "what all its values are read as" => column.data_type.to_string();
-    "has_values": Bool, "whether a node ever pushed a value that is not NULL; until then any type may come" => facts.has_type;
-    "widened_from": Text, "what the type was before it became this wider one; NULL if it never did" => widened.map(|widened| widened.from.to_string());
-    "widened_at": Timestamp, "when that was, by the leader's clock" => widened.map(|widened| widened.at_us);
-    "widened_revision": UInt64, "the revision since which it is so" => widened.map(|widened| widened.revision);
-    "unused_since": Timestamp, "since when no row has a value in it: it goes when that is limits.unused_kept_ms ago" => unused_since_us;
-    "comment": Text, "what it means, as its publisher says" => column.comment.as_str();
+    "table_name": Text, "Table name; query cluster_<name> for the rows of all nodes" => table.as_str();
+    "column_name": Text, "Column name" => column.name.as_str();
+    "data_type": Text, "Column type used in queries" => column.data_type.to_string();
+    "has_values": Bool, "Whether any node has pushed a non-NULL value; until then, any type is accepted" => facts.has_type;
+    "widened_from": Text, "Type before the column was widened; NULL if it was never widened" => widened.map(|widened| widened.from.to_string());
+    "widened_at": Timestamp, "Time at which the column was widened (leader clock)" => widened.map(|widened| widened.at_us);
+    "widened_revision": UInt64, "Revision at which the column was widened" => widened.map(|widened| widened.revision);
+    "unused_since": Timestamp, "Time since which the column has held no values; it is dropped after limits.unused_kept_ms" => unused_since_us;
+    "comment": Text, "Column description supplied by the publisher" => column.comment.as_str();
 }
 
 /// One row a column, by table and in the order of SELECT *.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "columns",
-    comment: "every column that nodes pushed, and since when it has its type",
+    comment: "Columns of pushed tables and their type changes",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -14,25 +14,25 @@ typed_rows! {
         let description = &node.description;
         let labels = serde_json::to_string(&description.labels).expect("a map of strings is JSON");
     }
-    "node_type": Text, "kind of node" => description.key.node_type.as_str();
-    "id": Text, "unique within the type" => description.key.id.as_str();
-    "status": Text, "up; stale after its TTL without a push, down after three; removed by hand" => node.status.as_str();
-    "status_since": Timestamp, "when the status became what it is, by the leader's clock" => node.status_since_us;
-    "ttl_ms": UInt64, "how long the node may be silent before it is stale" => description.ttl_ms;
-    "ip": Text, "the address under which the node is reached, as it says" => description.ip.as_str();
-    "version": Text, "the version of what runs there, as it says" => description.version.as_str();
-    "labels": Text, "the node's labels as JSON" => labels;
-    "epoch": UInt64, "the node's incarnation" => node.epoch;
-    "sequence": UInt64, "the last applied push of that incarnation" => node.sequence;
-    "received_at": Timestamp, "when the leader took that push in, by its clock" => node.received_at_us;
-    "revision": UInt64, "the revision of that push" => node.revision;
+    "node_type": Text, "Node type" => description.key.node_type.as_str();
+    "id": Text, "Node ID, unique within the node type" => description.key.id.as_str();
+    "status": Text, "Node status: up, stale (no push for one TTL), down (no push for three TTLs) or removed" => node.status.as_str();
+    "status_since": Timestamp, "Time of the last status change (leader clock)" => node.status_since_us;
+    "ttl_ms": UInt64, "Time without a push after which the node becomes stale" => description.ttl_ms;
+    "ip": Text, "Address reported by the node" => description.ip.as_str();
+    "version": Text, "Software version reported by the node" => description.version.as_str();
+    "labels": Text, "Node labels as JSON" => labels;
+    "epoch": UInt64, "Epoch of the node's publisher" => node.epoch;
+    "sequence": UInt64, "Sequence number of the last applied push in this epoch" => node.sequence;
+    "received_at": Timestamp, "Time at which the leader received the last push (leader clock)" => node.received_at_us;
+    "revision": UInt64, "Revision of the last push" => node.revision;
 }
 
 /// One row a node, by type and id.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "nodes",
-    comment: "every node of the catalog",
+    comment: "All nodes in the catalog",
     columns: COLUMNS,
     reads: Reads::Nodes,
     rows,

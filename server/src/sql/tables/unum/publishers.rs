@@ -15,29 +15,29 @@ typed_rows! {
         let rival = publisher.rival.as_ref();
         let of_rival = rival.map(|rival| rival.instance.evidence());
     }
-    "node_type": Text, "type of the node" => node.node_type.as_str();
-    "node_id": Text, "id of the node" => node.id.as_str();
-    "status": Text, "live: its TTL runs; registered: it has not pushed yet; silent: another one may have the name; released: it has given it back" => status;
-    "epoch": UInt64, "the epoch of its pushes" => publisher.epoch;
-    "instance": Text, "the id that it keeps over restarts" => publisher.instance.id();
-    "host": Text, "the name of its host" => evidence.host.as_str();
-    "ip": Text, "its address" => evidence.ip.as_str();
-    "machine_id": Text, "what its system calls the machine" => evidence.machine_id.as_str();
-    "boot_id": Text, "what its kernel calls this boot" => evidence.boot_id.as_str();
-    "since": Timestamp, "when it was given the name, by the leader's clock" => publisher.since_us;
-    "rival_instance": Text, "the publisher that asked for the name last, while this one was live" => rival.map(|rival| rival.instance.id());
-    "rival_host": Text, "the name of its host" => of_rival.map(|evidence| evidence.host.as_str());
-    "rival_ip": Text, "its address" => of_rival.map(|evidence| evidence.ip.as_str());
-    "rival_machine_id": Text, "what its system calls the machine" => of_rival.map(|evidence| evidence.machine_id.as_str());
-    "rival_since": Timestamp, "when it asked first, by the leader's clock" => rival.map(|rival| rival.since_us);
-    "rival_last": Timestamp, "when it asked last, ten seconds earlier at most" => rival.map(|rival| rival.last_us);
+    "node_type": Text, "Node type" => node.node_type.as_str();
+    "node_id": Text, "Node ID" => node.id.as_str();
+    "status": Text, "Lease status: live (lease is active), registered (no push yet), silent (lease expired) or released (lease released)" => status;
+    "epoch": UInt64, "Epoch of the publisher's pushes" => publisher.epoch;
+    "instance": Text, "Instance ID, stable across restarts" => publisher.instance.id();
+    "host": Text, "Hostname of the publisher" => evidence.host.as_str();
+    "ip": Text, "IP address of the publisher" => evidence.ip.as_str();
+    "machine_id": Text, "Machine ID reported by the operating system" => evidence.machine_id.as_str();
+    "boot_id": Text, "Boot ID reported by the kernel" => evidence.boot_id.as_str();
+    "since": Timestamp, "Time at which the lease was acquired (leader clock)" => publisher.since_us;
+    "rival_instance": Text, "Last competing publisher that requested the lease while it was held" => rival.map(|rival| rival.instance.id());
+    "rival_host": Text, "Hostname of the competing publisher" => of_rival.map(|evidence| evidence.host.as_str());
+    "rival_ip": Text, "IP address of the competing publisher" => of_rival.map(|evidence| evidence.ip.as_str());
+    "rival_machine_id": Text, "Machine ID of the competing publisher" => of_rival.map(|evidence| evidence.machine_id.as_str());
+    "rival_since": Timestamp, "Time of the competing publisher's first request (leader clock)" => rival.map(|rival| rival.since_us);
+    "rival_last": Timestamp, "Time of the competing publisher's last request; may lag by up to 10 seconds" => rival.map(|rival| rival.last_us);
 }
 
 /// One row a registered name.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "publishers",
-    comment: "who publishes under the name of each node, where, since when, and who else wants to",
+    comment: "The publisher that holds each node's lease, and any competing publisher",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -11,19 +11,19 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(name: &TableName, table: &Table, unused_since_us: Option<i64>) {}
-    "name": Text, "the table; cluster_<name> has all nodes' rows" => name.as_str();
-    "columns": UInt64, "columns that any node ever pushed" => table.schema.columns.len() as u64;
-    "nodes": UInt64, "nodes that push it" => table.snapshots.len() as u64;
-    "rows": UInt64, "rows over all nodes" => table.rows() as u64;
-    "bytes": UInt64, "bytes of their values" => table.bytes();
-    "unused_since": Timestamp, "since when no node has rows in it: it goes when that is limits.unused_kept_ms ago" => unused_since_us;
+    "name": Text, "Table name; query cluster_<name> for the rows of all nodes" => name.as_str();
+    "columns": UInt64, "Number of columns pushed by any node" => table.schema.columns.len() as u64;
+    "nodes": UInt64, "Number of nodes that push the table" => table.snapshots.len() as u64;
+    "rows": UInt64, "Total number of rows across all nodes" => table.rows() as u64;
+    "bytes": UInt64, "Total data size in bytes" => table.bytes();
+    "unused_since": Timestamp, "Time since which the table has been empty; it is dropped after limits.unused_kept_ms" => unused_since_us;
 }
 
 /// One row a pushed table, by name.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "tables",
-    comment: "every table that nodes pushed, and what it costs",
+    comment: "Pushed tables and their sizes",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

@@ -15,24 +15,24 @@ typed_rows! {
     fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target) {
         let actual = config_row(state, &setting.node, &setting.key).and_then(|row| row.value);
     }
-    "change_id": UInt64, "the change" => id;
-    "node_type": Text, "the node's type" => setting.node.node_type.as_str();
-    "node_id": Text, "the node" => setting.node.id.as_str();
-    "key": Text, "the setting" => setting.key.as_str();
-    "old": Text, "its value at the commit; masked where it is a secret" => shown(target.old.as_deref(), target.secret);
-    "desired": Text, "the value that it is to have" => wanted(&target.value, target.secret);
-    "actual": Text, "the value in the node's last push" => shown(actual, target.secret);
-    "state": Text, "waiting (behind the canaries), pending, applied, needs restart, failed, rejected, cancelled" => target.state.as_str();
-    "error": Text, "why it is not applied" => target.state.error();
-    "attempts": UInt64, "how often the node has tried" => target.attempts;
-    "applied_at": Timestamp, "when the node last said something of it, by the leader's clock" => target.reported_at_us;
+    "change_id": UInt64, "Change ID" => id;
+    "node_type": Text, "Node type" => setting.node.node_type.as_str();
+    "node_id": Text, "Node ID" => setting.node.id.as_str();
+    "key": Text, "Setting name" => setting.key.as_str();
+    "old": Text, "Value when the change was committed; secrets are masked" => shown(target.old.as_deref(), target.secret);
+    "desired": Text, "Desired value" => wanted(&target.value, target.secret);
+    "actual": Text, "Value in the node's last push" => shown(actual, target.secret);
+    "state": Text, "State: waiting (held back by a canary rollout), pending, applied, needs restart, failed, rejected or cancelled" => target.state.as_str();
+    "error": Text, "Reason the value was not applied" => target.state.error();
+    "attempts": UInt64, "Number of attempts by the node" => target.attempts;
+    "applied_at": Timestamp, "Time of the node's last report (leader clock)" => target.reported_at_us;
 }
 
 /// One row a change and setting, by change, node and key.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_change_nodes",
-    comment: "what each change sets, and what came of it",
+    comment: "Status of each configuration change, by node and setting",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
     rows,

@@ -19,26 +19,26 @@ typed_rows! {
             Kind::Rollback { of } => Some(of),
         };
     }
-    "id": UInt64, "the change: the revision of its commit" => id;
-    "state": Text, "running; canary: waits for RESUME; done, needs restart, failed; cancelled" => state_of(change, targets.clone());
-    "statement": Text, "as it was typed, secrets masked" => change.statement.as_str();
-    "targets": UInt64, "settings that it sets" => targets.clone().count() as u64;
-    "applied": UInt64, "of these applied, or applied with the next restart" => count(is_applied);
-    "failed": UInt64, "of these failed or rejected" => count(is_failed);
-    "open": UInt64, "of these neither" => count(TargetState::is_open);
-    "who": Text, "who wanted it, as the client says" => change.who.as_str();
-    "host": Text, "the client's address" => change.host.as_str();
-    "created_at": Timestamp, "when it was committed, by the leader's clock" => change.at_us;
-    "rollback_of": UInt64, "the change that it rolls back" => rollback_of;
-    "enforce": Bool, "whether a value that somebody changes underneath is set again" => change.enforce;
-    "change_key": Text, "what tells a retry from another change" => change.change_key.as_str();
+    "id": UInt64, "Change ID, equal to its commit revision" => id;
+    "state": Text, "State: running, canary (waiting for RESUME CHANGE), done, needs restart, failed or cancelled" => state_of(change, targets.clone());
+    "statement": Text, "Statement text, with secrets masked" => change.statement.as_str();
+    "targets": UInt64, "Number of settings targeted" => targets.clone().count() as u64;
+    "applied": UInt64, "Number of settings applied or awaiting a restart" => count(is_applied);
+    "failed": UInt64, "Number of settings that failed or were rejected" => count(is_failed);
+    "open": UInt64, "Number of settings that are neither applied nor failed" => count(TargetState::is_open);
+    "who": Text, "User who made the change; client-supplied if authentication is disabled" => change.who.as_str();
+    "host": Text, "Client address" => change.host.as_str();
+    "created_at": Timestamp, "Commit time (leader clock)" => change.at_us;
+    "rollback_of": UInt64, "ID of the change that this one rolls back" => rollback_of;
+    "enforce": Bool, "Whether the value is reapplied after it drifts" => change.enforce;
+    "change_key": Text, "Idempotency key that identifies retries" => change.change_key.as_str();
 }
 
 /// One row a change, the oldest first.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_changes",
-    comment: "changes of the nodes' configuration, the last 1000 and all in progress",
+    comment: "Configuration changes: the last 1000 and all that are in progress",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows,

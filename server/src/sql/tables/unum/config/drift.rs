@@ -16,21 +16,21 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(node: &NodeKey, key: &str, drift: &Drift<'_>) {}
-    "node_type": Text, "the node's type" => node.node_type.as_str();
-    "node_id": Text, "the node" => node.id.as_str();
-    "key": Text, "the setting" => key;
-    "reason": Text, "desired: it is not what a change set; peers: nodes of the type have different values" => drift.reason;
-    "expected": Text, "what a change set, or what most nodes of the type have; NULL if there is no such value" => drift.expected;
-    "actual": Text, "the value in the node's last push" => drift.actual;
-    "change_id": UInt64, "the change that set it" => drift.change;
-    "state": Text, "how far that change is on the node" => drift.state;
+    "node_type": Text, "Node type" => node.node_type.as_str();
+    "node_id": Text, "Node ID" => node.id.as_str();
+    "key": Text, "Setting name" => key;
+    "reason": Text, "Drift type: desired (differs from the value set by a change) or peers (differs among nodes of the same type)" => drift.reason;
+    "expected": Text, "Value set by a change, or the majority value for the node type; NULL if there is none" => drift.expected;
+    "actual": Text, "Value in the node's last push" => drift.actual;
+    "change_id": UInt64, "ID of the change that set the desired value" => drift.change;
+    "state": Text, "State of that change on the node" => drift.state;
 }
 
 /// One row a setting and reason.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_drift",
-    comment: "settings that are not what was wanted of them, or that differ inside one node type",
+    comment: "Settings that differ from their desired value or among nodes of the same type",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
     rows,

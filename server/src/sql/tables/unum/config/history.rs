@@ -15,22 +15,22 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(node: &NodeKey, key: &str, secret: bool, span: &Span<'_>) {}
-    "node_type": Text, "the node's type" => node.node_type.as_str();
-    "node_id": Text, "the node" => node.id.as_str();
-    "key": Text, "the setting" => key;
-    "value": Text, "its value; NULL where the node did not publish the key" => shown(span.value, secret);
-    "from_revision": UInt64, "the first revision that has it" => span.from;
-    "until_revision": UInt64, "the first revision that has another one; NULL for the value of now" => span.until;
-    "from_time": Timestamp, "when that was, by the leader's clock" => span.from_us;
-    "until_time": Timestamp, "when it ended" => span.until_us;
-    "change_id": UInt64, "the change that set it; NULL if it was not changed from here" => span.by;
+    "node_type": Text, "Node type" => node.node_type.as_str();
+    "node_id": Text, "Node ID" => node.id.as_str();
+    "key": Text, "Setting name" => key;
+    "value": Text, "Setting value; NULL if the node did not publish the key" => shown(span.value, secret);
+    "from_revision": UInt64, "First revision with this value" => span.from;
+    "until_revision": UInt64, "First revision with a different value; NULL for the current value" => span.until;
+    "from_time": Timestamp, "Time at which the value took effect (leader clock)" => span.from_us;
+    "until_time": Timestamp, "Time at which the value was replaced (leader clock)" => span.until_us;
+    "change_id": UInt64, "ID of the change that set the value; NULL if it was set outside Unum" => span.by;
 }
 
 /// One row a value, by node, key and time.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_history",
-    comment: "every value of every setting with the revisions between which it was; the last 32 of each",
+    comment: "The last 32 values of each setting, with their revision ranges",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
     rows,
