@@ -13,11 +13,11 @@ async fn main() -> Result<(), Error> {
 
     let node = NodeDescription::new(NodeKey::parse("tikv", "tikv_1")?);
     let mut publisher = client.publisher(node);
-    let table = Table::new("backlog", &[("depth", DataType::Float64, "requests that wait")])?.row([0.25.into()]);
+    let table = Table::new("backlog", &[("depth", DataType::Float64, "Number of queued requests")])?.row([0.25.into()]);
     let acked = publisher.push(vec![table.snapshot()]).await?;
 
     let result = client.query("SELECT node_id, depth FROM cluster_backlog ORDER BY node_id").await?;
-    assert!(result.revision >= acked.revision, "an acknowledged push is in every later answer");
+    assert!(result.revision >= acked.revision, "every later query sees an acknowledged push");
     let mut out = std::io::stdout();
     for row in result.rows() {
         let (node, depth) = (row.get::<String>("node_id")?, row.get::<Option<f64>>("depth")?);

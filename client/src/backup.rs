@@ -43,7 +43,15 @@ fn checksum(before: u32, data: &[u8]) -> u32 {
 }
 
 fn invalid(why: impl Into<String>) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("this is no whole backup: {}", why.into()))
+    io::Error::new(
+        ErrorKind::InvalidData,
+        format!("invalid backup: {}; use an intact file written by `unum backup save`", why.into()),
+    )
+}
+
+/// Only an early end of file means truncation. Other I/O errors keep their cause.
+fn truncated(error: io::Error, why: &str) -> io::Error {
+    if error.kind() == ErrorKind::UnexpectedEof { invalid(why) } else { error }
 }
 
 /// Writes a backup, block by block.
@@ -106,13 +114,17 @@ impl<R: Read> Reader<R> {
     /// When it is no backup.
     pub fn begin(mut from: R) -> io::Result<Self> {
         let mut magic = [0; MAGIC.len()];
-        from.read_exact(&mut magic).map_err(|_| invalid("it is too short"))?;
+        from.read_exact(&mut magic).map_err(|e| truncated(e, "the file is empty or too short"))?;
+        if let Some((kind, command)) = crate::compression::detect(&magic) {
+            let why = format!("invalid backup: the file is {kind}-compressed; decompress it first with `{command}`");
+            return Err(io::Error::new(ErrorKind::InvalidData, why));
+        }
         if magic != *MAGIC {
-            return Err(invalid("it does not begin as one; `unum backup save` writes them"));
+            return Err(invalid("the file is not a Unum backup"));
         }
         let mut checksum = 0;
         let header = next(&mut from, 0, &mut checksum)?;
-        let header = serde_json::from_slice(&header).map_err(|e| invalid(format!("its header: {e}")))?;
+        let header = serde_json::from_slice(&header).map_err(|e| invalid(format!("cannot parse the header: {e}")))?;
         Ok(Self { from, header, block: io::Cursor::default(), blocks: 0, checksum, ended: false })
     }
 
@@ -135,20 +147,20 @@ impl<R: Read> Reader<R> {
 }
 
 fn next(from: &mut impl Read, number: u64, before: &mut u32) -> io::Result<Vec<u8>> {
-    let cut = |_| invalid(format!("it ends within block {number}"));
+    let cut = |e| truncated(e, &format!("the file is truncated in block {number}"));
     let mut head = [0; 8];
     from.read_exact(&mut head).map_err(cut)?;
     let [a, b, c, d, crc32 @ ..] = head;
     let length = u32::from_le_bytes([a, b, c, d]) as usize;
     if length > BLOCK_BYTES_MAX {
-        return Err(invalid(format!("block {number} has {length} bytes; the limit is {BLOCK_BYTES_MAX}")));
+        return Err(invalid(format!("block {number} has {length} bytes (the limit is {BLOCK_BYTES_MAX})")));
     }
     let mut data = vec![0; length];
     from.read_exact(&mut data).map_err(cut)?;
     *before = checksum(*before, &data);
     match *before == u32::from_le_bytes(crc32) {
         true => Ok(data),
-        false => Err(invalid(format!("block {number} is damaged"))),
+        false => Err(invalid(format!("block {number} is damaged (checksum mismatch)"))),
     }
 }
 
@@ -201,7 +213,7 @@ mod tests {
             let mut damaged = whole.clone();
             damaged[position] ^= 0x10;
             let told = read(&damaged).unwrap_err().to_string();
-            assert!(told.contains("no whole backup"), "{position}: {told}");
+            assert!(told.contains("invalid backup"), "{position}: {told}");
         }
         // Without the block of "ab" the next one does not follow.
         let block = 8 + 2;

@@ -94,14 +94,14 @@ impl ClientBuilder {
         let own = self.dialer.certificates.as_ref().and_then(Certificates::own);
         if let (Some(_), Some(own)) = (&self.dialer.log_in, own) {
             let why = format!(
-                "the certificate is that of {}, and the password that of {}: read it with Certificates::believed to come as the latter",
+                "cannot use both the certificate of {} and the password of {}; to log in by password, load the \
+                 directory with Certificates::believed",
                 own.who, self.user
             );
             return Err(Error::Refused(why));
         }
         if self.dialer.log_in.is_some() && self.dialer.certificates.is_none() {
-            let why = "a password is told only to replicas that show who they are: name a directory with replicas-authority.pem as \
-                       certificates (--certs)";
+            let why = "password authentication requires TLS; pass --certs with a directory that contains replicas-authority.pem";
             return Err(Error::Refused(why.into()));
         }
         let endpoints = Endpoints::parse(self.endpoints, &self.dialer)?;

@@ -6,8 +6,8 @@ use unum_proto::tls::Certificates;
 pub async fn keep_up(certificates: Certificates) {
     loop {
         match certificates.changed().await {
-            Ok(()) => tracing::info!("the certificates were read again, and hold for new connections"),
-            Err(error) => tracing::error!(%error, "the certificates stay as they were"),
+            Ok(()) => tracing::info!("certificates reloaded; new connections will use them"),
+            Err(error) => tracing::error!(%error, "cannot reload the certificates; keeping the current ones"),
         }
     }
 }

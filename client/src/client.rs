@@ -157,7 +157,10 @@ impl Client {
     /// How each endpoint sees the group, in the order in which they were named; all are asked at once, each only once.
     pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
         let ask = async |endpoint: &Endpoint| {
-            let status = transport::status(endpoint, self.timeout).await.map_err(Attempt::into_why);
+            let status = match transport::status(endpoint, self.timeout).await.map_err(Attempt::into_why) {
+                Ok(status) => Ok(status),
+                Err(why) => Err(transport::explain_wrong_port(std::slice::from_ref(endpoint), why).await),
+            };
             (endpoint.addr.clone(), status)
         };
         futures::future::join_all(self.endpoints.all().iter().map(ask)).await

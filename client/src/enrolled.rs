@@ -64,7 +64,7 @@ impl Newcomer {
         let made = self.client(Certificates::of_newcomer(token.authority)?)?.enroll(token.secret, request).await?;
         let authority = CertificateDer::from_pem_slice(made.replicas_authority.as_bytes());
         if !authority.is_ok_and(|authority| fingerprint(&authority) == token.authority) {
-            return Err(Error::Protocol("the replica names another authority than the token".into()));
+            return Err(Error::Protocol("the replica's CA does not match the enrollment token".into()));
         }
         keep(dir, made, &key)?;
         tracing::info!(who = %self.who, dir = %dir.display(), "enrolled");
@@ -97,7 +97,8 @@ fn key_in(dir: &Path) -> Result<KeyPair, Error> {
 }
 
 fn new_key() -> Result<KeyPair, Error> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|e| Error::Refused(format!("no key can be made: {e}")))
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .map_err(|e| Error::Refused(format!("cannot generate a private key: {e}")))
 }
 
 fn keep(dir: &Path, made: MadeCertificate, key: &KeyPair) -> Result<(), Error> {
@@ -127,9 +128,9 @@ fn is_due((from, until): (Duration, Duration), now: Duration) -> bool {
 pub async fn keep_renewed(dir: &Path, client: &Client) {
     loop {
         match renew(dir, client).await {
-            Ok(true) => tracing::info!("the certificate is renewed"),
+            Ok(true) => tracing::info!("certificate renewed"),
             Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "the certificate is not renewed yet"),
+            Err(error) => tracing::warn!(%error, "certificate renewal failed; retrying later"),
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }

@@ -34,6 +34,7 @@ mod builder;
 mod certificates;
 mod client;
 pub mod collect;
+mod compression;
 pub mod config;
 mod enrolled;
 mod enrolment;

@@ -60,7 +60,7 @@ impl LogLines {
             let thread = std::thread::current();
             let trace = Backtrace::capture();
             let trace = if trace.status() == BacktraceStatus::Captured { format!("\n{trace}") } else { String::new() };
-            log.line(&format!("thread {:?} {panic}{trace}", thread.name().unwrap_or("without a name")));
+            log.line(&format!("thread {:?} {panic}{trace}", thread.name().unwrap_or("unnamed")));
         }));
     }
 
@@ -107,7 +107,10 @@ fn write_all(lines: &Receiver<Message>, mut sink: impl Write, lost: &AtomicU64) 
             Message::Line(line) => {
                 let all = lost.load(Ordering::Relaxed);
                 // What cannot be written can be told of nowhere else.
-                if all > told && writeln!(sink, "{} lines of this log are lost: nobody read them", all - told).is_ok() {
+                if all > told
+                    && writeln!(sink, "{} log lines dropped: the log output was blocked or not writable", all - told)
+                        .is_ok()
+                {
                     told = all;
                 }
                 if sink.write_all(&line).is_err() {
@@ -201,7 +204,7 @@ mod tests {
         gate.open();
         log.last_line("last", Duration::from_secs(60));
         let written = gate.written();
-        assert!(written.contains(" lines of this log are lost") && written.ends_with("last\n"), "{written}");
+        assert!(written.contains(" log lines dropped") && written.ends_with("last\n"), "{written}");
     }
 
     #[test]

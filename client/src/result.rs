@@ -112,7 +112,7 @@ impl Row<'_> {
             Place::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
         };
         let mistyped = |what: &str| {
-            Error::Refused(format!("column {column:?} is {what} here; read it as another type, or as an Option"))
+            Error::Refused(format!("column {column:?} is {what}; read it as another type, or as an Option"))
         };
         match value {
             Found::Plain(ValueRef::Null) => T::from_null().ok_or_else(|| mistyped("NULL")),

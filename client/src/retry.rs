@@ -10,7 +10,7 @@ use rand::Rng;
 use tokio::time::Instant;
 
 use crate::Error;
-use crate::transport::{Endpoint, Endpoints};
+use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
 
 /// The pause after the first lap over all endpoints that failed; it doubles with every further lap …
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -25,7 +25,7 @@ const SHARE_OF_REST: u32 = 3;
 const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 
 /// What is to be told where nothing was tried.
-const NO_TIME: &str = "there was no time for an attempt";
+const NO_TIME: &str = "the timeout was too short to send the request";
 
 /// Why one attempt at one endpoint failed.
 #[derive(Debug)]
@@ -96,6 +96,27 @@ pub(crate) async fn over_endpoints<T, F>(
     endpoints: &Endpoints,
     timeout: Duration,
     repeat: Repeat,
+    attempt: impl FnMut(Endpoint, Time) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Attempt>>,
+{
+    let mut error = match until_deadline(endpoints, timeout, repeat, attempt).await {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+    if let Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } =
+        &mut error
+    {
+        *last = explain_wrong_port(endpoints.all(), std::mem::take(last)).await;
+    }
+    Err(error)
+}
+
+async fn until_deadline<T, F>(
+    endpoints: &Endpoints,
+    timeout: Duration,
+    repeat: Repeat,
     mut attempt: impl FnMut(Endpoint, Time) -> F,
 ) -> Result<T, Error>
 where
@@ -121,13 +142,15 @@ where
                 }
                 // It says how this attempt ended: an earlier one may have been done, and may even be why.
                 Err(Attempt::Final(error)) if so_far.unknown => {
-                    let last = format!("an earlier attempt was not answered, and this one ended so: {error}");
+                    let last = format!("an earlier attempt got no response, and the retry failed: {error}");
                     return Err(Error::OutcomeUnknown { timeout, last });
                 }
                 Err(Attempt::Final(error) | Attempt::Certain(error)) => return Err(error),
                 Err(Attempt::Ended(last)) => return Err(Error::OutcomeUnknown { timeout, last }),
                 Err(Attempt::Died(last)) if so_far.died => {
-                    let last = format!("two replicas died under it, and no third one is asked ({last})");
+                    let last = format!(
+                        "two replicas went down while running this statement, so it was not retried on a third ({last})"
+                    );
                     return Err(Error::OutcomeUnknown { timeout, last });
                 }
                 Err(Attempt::TooLate) => return Err(so_far.give_up(endpoints, timeout)),
@@ -201,8 +224,14 @@ mod tests {
     }
 
     async fn ended_after(first: fn() -> Attempt, then: fn() -> Attempt) -> Error {
-        let endpoints = Endpoints::parse(vec!["127.0.0.1:1".into(), "127.0.0.1:2".into()], &Dialer::default())
-            .expect("legal addresses");
+        // A failed call probes its endpoints, so the test reserves two ports that refuse connections.
+        let sockets = [(); 2].map(|()| {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            socket
+        });
+        let addresses = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
+        let endpoints = Endpoints::parse(addresses, &Dialer::default()).expect("legal addresses");
         let tries = AtomicUsize::new(0);
         let attempt = |_: Endpoint, _: Time| {
             let earlier = tries.fetch_add(1, Ordering::SeqCst);
@@ -242,6 +271,9 @@ mod tests {
         assert!(matches!(&killed, Error::OutcomeUnknown { last, .. } if last.contains("killed")), "{killed}");
         let died = || Attempt::Died("the result broke off".into());
         let fatal = ended_after(died, died).await;
-        assert!(matches!(&fatal, Error::OutcomeUnknown { last, .. } if last.contains("no third")), "{fatal}");
+        assert!(
+            matches!(&fatal, Error::OutcomeUnknown { last, .. } if last.contains("not retried on a third")),
+            "{fatal}"
+        );
     }
 }

@@ -75,7 +75,7 @@ impl SharedFile {
         match self.ask(question).await? {
             FileAnswer::Same => Ok(None),
             FileAnswer::Read(contents) => Ok(Some(contents)),
-            FileAnswer::Replaced(_) => Err(self.told("it answered another question")),
+            FileAnswer::Replaced(_) => Err(self.told("internal error: unexpected reply from the file helper process")),
         }
     }
 
@@ -88,7 +88,9 @@ impl SharedFile {
         let question = FileQuestion::Replace { path: self.path.clone(), before: read.clone(), bytes };
         match self.ask(question).await? {
             FileAnswer::Replaced(stamp) => Ok(stamp),
-            FileAnswer::Same | FileAnswer::Read(_) => Err(self.told("it answered another question")),
+            FileAnswer::Same | FileAnswer::Read(_) => {
+                Err(self.told("internal error: unexpected reply from the file helper process"))
+            }
         }
     }
 
@@ -159,7 +161,7 @@ impl Kind for FileKeeper {
 }
 
 fn unreadable(error: &std::io::Error) -> String {
-    format!("it cannot be read: {error}")
+    format!("the file cannot be read: {error}")
 }
 
 fn stamp(path: &Path) -> std::io::Result<Stamp> {
@@ -193,7 +195,7 @@ fn still(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents,
         }
         before = now;
     }
-    Err("somebody writes it all the time; it is taken when it is still".into())
+    Err("the file keeps changing and cannot be read consistently; retry when writes have stopped".into())
 }
 
 /// The file as one look sees it.
@@ -202,7 +204,7 @@ fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
         // A pipe or a device would be waited for, for ever.
         let metadata = std::fs::metadata(path)?;
         if !metadata.is_file() {
-            return Err(std::io::Error::other("it is no file"));
+            return Err(std::io::Error::other("not a regular file"));
         }
         let file = std::fs::File::open(path)?;
         let stamp = stamp_of(&file.metadata()?);
@@ -212,14 +214,14 @@ fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
     };
     let contents = read().map_err(|e| unreadable(&e))?;
     if contents.bytes.len() as u64 > bytes_max {
-        return Err(format!("it has {} bytes; the limit is {bytes_max}", contents.stamp.size));
+        return Err(format!("the file has {} bytes; the limit is {bytes_max}", contents.stamp.size));
     }
     Ok(contents)
 }
 
 /// The new bytes take the place of the old ones in one step, durably.
 fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
-    let failed = |e: std::io::Error| format!("it cannot be written: {e}");
+    let failed = |e: std::io::Error| format!("the file cannot be written: {e}");
     // Through links: what they lead to is replaced.
     let path = path.canonicalize().map_err(|e| unreadable(&e))?;
     let is_same = || -> Result<(), String> {
@@ -241,7 +243,7 @@ fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String
 }
 
 fn changed() -> String {
-    "somebody else has changed it meanwhile; it stays as it is".into()
+    "the file was modified by another process and was not overwritten; retry the change".into()
 }
 
 /// Gives the new file what hangs on the old one: its mode, its owner, its attributes and with them access lists and labels.
@@ -251,7 +253,7 @@ fn dress(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std:
     if metadata.nlink() > 1 {
         let names = metadata.nlink();
         return Err(std::io::Error::other(format!(
-            "it has {names} names (hard links), and the others would keep the old text"
+            "it has {names} hard links, and replacing it would leave the other links with the old contents"
         )));
     }
     let own = new.as_file().metadata()?;
@@ -331,7 +333,7 @@ mod tests {
         // The same bytes again, but written by another.
         std::fs::write(&path, "new").unwrap();
         let why = replace(&path, &now, b"mine").unwrap_err();
-        assert!(why.contains("somebody else has changed it"), "{why}");
+        assert!(why.contains("modified by another process"), "{why}");
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left behind");
     }
@@ -350,15 +352,15 @@ mod tests {
             })
         };
         assert_eq!(grows(3).unwrap().bytes, b"bbb");
-        assert!(grows(LOOKS_MAX + 1).unwrap_err().contains("somebody writes it all the time"));
+        assert!(grows(LOOKS_MAX + 1).unwrap_err().contains("the file keeps changing"));
     }
 
     #[test]
     fn what_is_too_large_or_no_file_is_refused() {
         let (dir, path) = file("12345");
-        assert_eq!(still(|| look(&path, 4)).unwrap_err(), "it has 5 bytes; the limit is 4");
-        assert!(still(|| look(dir.path(), 4)).unwrap_err().contains("it is no file"));
-        assert!(still(|| look(&dir.path().join("no"), 4)).unwrap_err().contains("it cannot be read"));
+        assert_eq!(still(|| look(&path, 4)).unwrap_err(), "the file has 5 bytes; the limit is 4");
+        assert!(still(|| look(dir.path(), 4)).unwrap_err().contains("not a regular file"));
+        assert!(still(|| look(&dir.path().join("no"), 4)).unwrap_err().contains("the file cannot be read"));
     }
 
     #[cfg(target_os = "linux")]
@@ -382,7 +384,7 @@ mod tests {
         // One with a second name would be parted from it.
         std::fs::hard_link(&path, dir.path().join("second")).unwrap();
         let why = replace(&path, &still(|| look(&path, 10)).unwrap(), b"x").unwrap_err();
-        assert!(why.contains("2 names"), "{why}");
+        assert!(why.contains("2 hard links"), "{why}");
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
     }
 }

@@ -89,7 +89,7 @@ mod unix {
     }
 
     pub fn register((kind, name): Named) -> Option<Signal> {
-        signal(kind()).inspect_err(|error| tracing::warn!(%error, "{name} is not handled")).ok()
+        signal(kind()).inspect_err(|error| tracing::warn!(%error, "cannot install the {name} handler")).ok()
     }
 
     async fn received(signal: Option<Signal>, name: &'static str) -> &'static str {
@@ -106,7 +106,7 @@ mod unix {
 pub fn stop() -> impl Future<Output = &'static str> + Send {
     async {
         if let Err(error) = tokio::signal::ctrl_c().await {
-            tracing::warn!(%error, "Ctrl-C is not handled");
+            tracing::warn!(%error, "cannot install the Ctrl-C handler");
             std::future::pending::<()>().await;
         }
         "Ctrl-C"

@@ -1,5 +1,6 @@
 //! The command line of `unum`, as far as it needs no replica.
 
+use std::path::Path;
 use std::process::Command;
 
 #[test]
@@ -29,4 +30,68 @@ fn wrong_usage_exits_2() {
         let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(args).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{args:?}");
     }
+}
+
+/// Runs `unum` in `dir` with empty standard input. Checks the exit code and that standard error contains `message`.
+#[track_caller]
+fn check(dir: &Path, args: &[&str], code: i32, message: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_unum"));
+    let output = command.args(args).current_dir(dir).env_clear().env("HOME", dir).output().expect("unum starts");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(code) && stderr.contains(message), "{args:?}: {output:?}");
+}
+
+/// An endpoint that the test owns, so that a regression cannot reach a real cluster on the default port.
+fn unused_endpoint() -> (std::net::TcpListener, String) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let flag = format!("--endpoints={}", listener.local_addr().expect("a bound socket"));
+    (listener, flag)
+}
+
+#[test]
+fn positional_sql_points_to_the_flags() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, endpoint) = unused_endpoint();
+    check(dir.path(), &["sql", &endpoint, "SELECT 1"], 2, "-e 'SQL'");
+    check(dir.path(), &["sql", &endpoint, "-e", "SELECT", "1"], 2, "in quotes");
+    check(dir.path(), &["sql", &endpoint, "report.sql"], 2, "-f FILE");
+}
+
+#[test]
+fn cert_issue_without_a_ca_points_to_the_authority_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let issue = ["cert", "issue", "user/x", "--out", "x"];
+    check(dir.path(), &issue, 1, "pass --authority DIR");
+    check(dir.path(), &["setup", "--replicas", "127.0.0.1"], 0, "");
+    let suggestion = "did you mean --authority cluster/authority?";
+    check(dir.path(), &issue, 1, suggestion);
+    check(dir.path(), &[&issue[..], &["--authority", "cluster"]].concat(), 1, suggestion);
+    assert!(!dir.path().join("x").exists());
+    check(dir.path(), &[&issue[..], &["--authority", "cluster/authority"]].concat(), 0, "");
+}
+
+#[test]
+fn push_reports_empty_and_compressed_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, endpoint) = unused_endpoint();
+    std::fs::write(dir.path().join("blank"), "\u{feff} \n").unwrap();
+    std::fs::write(dir.path().join("x.csv.gz"), b"\x1f\x8b\x08\x00").unwrap();
+    for (file, message) in [("-", "the input is empty"), ("blank", "the input is empty"), ("x.csv.gz", "gzip -dc")] {
+        check(dir.path(), &["push", &endpoint, "--node-type=t", "--id=a", "--table=t", "--file", file], 1, message);
+    }
+}
+
+#[test]
+fn invalid_backups_are_reported_with_their_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    for (bytes, message) in [
+        (&b""[..], "invalid backup: the file is empty"),
+        (b"id,name\n1,a\n", "not a Unum backup; use an intact file written by `unum backup save`"),
+        (b"unumbak1\x10", "truncated in block 0"),
+        (b"\x1f\x8b\x08\x00\x00\x00\x00\x00", "gzip-compressed; decompress it"),
+    ] {
+        std::fs::write(dir.path().join("backup"), bytes).unwrap();
+        check(dir.path(), &["backup", "inspect", "backup"], 1, message);
+    }
+    check(dir.path(), &["backup", "inspect", "."], 1, "Is a directory");
 }

@@ -75,9 +75,9 @@ async fn a_file_is_read_and_replaced_by_a_child() {
     assert_eq!(std::fs::read(&path).unwrap(), b"new");
     assert_eq!(file.read(Some(stamp)).await.unwrap(), None);
     let why = file.replace(&read, b"again".to_vec()).await.unwrap_err();
-    assert!(why.contains("somebody else has changed it"), "{why}");
+    assert!(why.contains("modified by another process"), "{why}");
     std::fs::remove_file(&path).unwrap();
-    assert!(file.read(None).await.unwrap_err().contains("it cannot be read"));
+    assert!(file.read(None).await.unwrap_err().contains("the file cannot be read"));
 }
 
 /// A helper whose parent has gone ends by itself.

@@ -273,12 +273,12 @@ fn what_is_not_whole_or_not_sure_is_refused() {
         Ok(rows) => panic!("{:?} is {:?}", String::from_utf8_lossy(bytes), rows),
     };
     for (text, part) in [
-        ("a,b\n1,\"two\n3,4\n", "ends inside the quotes that begin in line 2"),
-        ("a\tb,c\n", "does not tell its format"),
-        ("", "does not tell its format"),
-        ("[{\"a\": 1}", "is not JSON"),
+        ("a,b\n1,\"two\n3,4\n", "unterminated quoted field starting on line 2"),
+        ("a\tb,c\n", "cannot detect the input format"),
+        ("", "the input is empty"),
+        ("[{\"a\": 1}", "invalid JSON"),
         ("# Time: 2024-03-01T12:00:00Z\n# Query_time: 1\n", "has no statement"),
-        ("level=info msg=\"half\nlevel=info\n", "does not tell its format"),
+        ("level=info msg=\"half\nlevel=info\n", "cannot detect the input format"),
     ] {
         let why = refused(text.as_bytes());
         assert!(why.contains(part), "{text:?}: {why}");

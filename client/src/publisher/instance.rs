@@ -43,7 +43,7 @@ impl OwnInstance {
     /// # Errors
     /// [`Error::Refused`] when another process has it, when it cannot be read or written, or when what it has is no id.
     pub fn kept_in(path: &Path) -> Result<Self, Error> {
-        let refused = |why: String| Error::Refused(format!("the instance id in {}: {why}", path.display()));
+        let refused = |why: String| Error::Refused(format!("instance ID file {}: {why}", path.display()));
         let open = || {
             if let Some(directory) = path.parent() {
                 private_directory(directory)?;
@@ -58,16 +58,14 @@ impl OwnInstance {
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                return Err(refused(
-                    "another process publishes with it; stop that one, or give this one another id".into(),
-                ));
+                return Err(refused("locked by another process; stop that process or use a different node ID".into()));
             }
             Err(TryLockError::Error(e)) => return Err(refused(e.to_string())),
         }
         let mut text = String::new();
         let most = INSTANCE_ID_CHARS_MAX as u64 + 2;
         Read::by_ref(&mut file).take(most).read_to_string(&mut text).map_err(|e| match e.kind() {
-            ErrorKind::InvalidData => refused("it is no text; remove the file".into()),
+            ErrorKind::InvalidData => refused("not valid UTF-8; remove the file".into()),
             _ => refused(e.to_string()),
         })?;
         // One that was not written whole, before it was ever used, is as none.
@@ -140,7 +138,7 @@ mod tests {
         let path = directory.path().join("state/agent-tikv-one.instance");
         let first = OwnInstance::kept_in(&path).unwrap();
         let error = OwnInstance::kept_in(&path).unwrap_err().to_string();
-        assert!(error.contains("another process publishes with it"), "{error}");
+        assert!(error.contains("locked by another process"), "{error}");
         let id = first.instance.id().to_owned();
         drop(first);
         assert_eq!(OwnInstance::kept_in(&path).unwrap().instance.id(), id);
@@ -149,7 +147,8 @@ mod tests {
         let other = OwnInstance::kept_in(&path).unwrap();
         assert_ne!(other.instance.id(), id);
         drop(other);
-        for (text, part) in [(&b"a b\n"[..], "is no id of an instance"), (b"\xff\n", "it is no text; remove the file")]
+        for (text, part) in
+            [(&b"a b\n"[..], "is no id of an instance"), (b"\xff\n", "not valid UTF-8; remove the file")]
         {
             std::fs::write(&path, text).unwrap();
             let error = OwnInstance::kept_in(&path).unwrap_err().to_string();

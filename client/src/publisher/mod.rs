@@ -280,7 +280,7 @@ impl Publisher {
                 lean = lean.whole().into();
                 let sent = self.send_until(&lean.push, deadline).await;
                 sent.and_then(|ack| {
-                    ack.ok_or_else(|| Error::Protocol("a replica asks for rows that it has".to_owned()))
+                    ack.ok_or_else(|| Error::Protocol("the replica requested rows that were already sent".to_owned()))
                 })
             }
             Ok(Some(ack)) => Ok(ack),

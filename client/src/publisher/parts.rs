@@ -39,7 +39,7 @@ pub(super) fn of(tables: Vec<TableSnapshot>) -> Pushes {
                 // It is what SET CONFIG goes by, and comes whole: beside others it has to wait for a push of its own.
                 pushes.before.push(table);
             } else {
-                let why = format!("it has about {bytes} bytes; the limit is {ROOM}: publish fewer keys");
+                let why = format!("the table has about {bytes} bytes and the limit is {ROOM}; publish fewer keys");
                 pushes.refused.push(TableRefusal::new(CONFIG_TABLE, why));
             }
         } else {

@@ -38,7 +38,7 @@ pub(super) async fn register(
                 registered => return Ok(registered),
             }
         }
-        Err(Attempt::Retry(format!("{}: others register under the same name", endpoint.addr)))
+        Err(Attempt::Retry(format!("{}: another publisher is registering the same node", endpoint.addr)))
     };
     // One that was done and not answered is the epoch that the next one asks after.
     let time = deadline.saturating_duration_since(Instant::now());

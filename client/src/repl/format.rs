@@ -23,17 +23,17 @@ pub enum Format {
     /// Aligned columns.
     #[default]
     Table,
-    /// One line a value.
+    /// One line per column.
     Vertical,
     /// Comma-separated, with a header.
     Csv,
-    /// The same for spreadsheets: no text begins as a formula does.
+    /// CSV with spreadsheet formulas escaped.
     CsvSafe,
     /// Tab-separated, with a header.
     Tsv,
-    /// One array of objects.
+    /// A JSON array of objects.
     Json,
-    /// One object a line.
+    /// One JSON object per line.
     Ndjson,
     /// A Markdown table.
     Markdown,
@@ -165,7 +165,10 @@ const ALIGNED_ROWS_MAX: usize = 1_000_000;
 
 fn aligned(result: &QueryResult, preset: &str, shown: fn(&str) -> String) -> Result<Table, ArrowError> {
     if result.row_count() > ALIGNED_ROWS_MAX {
-        let what = format!("{} rows; a table has {ALIGNED_ROWS_MAX} at most: use --format csv", result.row_count());
+        let what = format!(
+            "cannot format {} rows as a table (the limit is {ALIGNED_ROWS_MAX}); use --format csv",
+            result.row_count()
+        );
         return Err(ArrowError::InvalidArgumentError(what));
     }
     let mut table = Table::new();

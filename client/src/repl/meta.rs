@@ -42,22 +42,22 @@ pub enum Meta {
 
 /// How each is written, for help and completion.
 pub const COMMANDS: &[(&str, &str)] = &[
-    ("\\d [TABLE]", "the tables, or the columns of one (also .tables)"),
-    ("\\l", "the schemas"),
-    ("\\u SCHEMA", "use a schema"),
-    (".schema TABLE", "a table as CREATE TABLE"),
-    ("\\x", "one value a line, on or off; \\G instead of ; for one statement"),
-    ("\\format NAME", "table, vertical, csv, csv-safe, tsv, json, ndjson or markdown (also .mode)"),
-    ("\\timing [on|off]", "the time in the footer (also .timer)"),
-    ("\\watch [SECONDS]", "the statement before, every 2 seconds, until Ctrl-C"),
-    ("\\o [FILE]", "results go to a file, or back to the terminal (also .output)"),
-    ("\\i FILE", "run the statements of a file (also .read)"),
-    ("\\bind VALUE …", "values for the ? of the next statement: numbers, 'texts', NULL, TRUE, FALSE"),
-    ("\\e", "the statement before in $VISUAL or $EDITOR; then it runs"),
-    ("\\pager [CMD|off]", "what shows long results; default $PAGER, or less"),
-    ("\\s", "where this is: replica, revision, schema"),
-    ("\\q", "leave (also Ctrl-D, .quit)"),
-    ("\\?", "this help (also .help)"),
+    ("\\d [TABLE|PATTERN]", "describe a table, or list tables; * and % are wildcards (also \\dt, .tables)"),
+    ("\\l", "list schemas"),
+    ("\\u SCHEMA", "change the current schema"),
+    (".schema TABLE", "show the CREATE TABLE statement"),
+    ("\\x", "toggle expanded display (one line per column)"),
+    ("\\format NAME", "set the format: table, vertical, csv, csv-safe, tsv, json, ndjson or markdown (also .mode)"),
+    ("\\timing [on|off]", "show or hide the query time (also .timer)"),
+    ("\\watch [SECONDS]", "repeat the last statement until Ctrl-C (default: every 2 seconds)"),
+    ("\\o [FILE]", "write results to FILE, or to the terminal if omitted (also .output)"),
+    ("\\i FILE", "run the statements in a file (also .read)"),
+    ("\\bind VALUE …", "set the ? parameters of the next statement: numbers, 'strings', NULL, TRUE, FALSE"),
+    ("\\e", "edit the last statement in $VISUAL or $EDITOR, then run it"),
+    ("\\pager [CMD|off]", "set the pager for long results (default: $PAGER or less)"),
+    ("\\s", "show the connection status"),
+    ("\\q", "quit (also Ctrl-D, .quit)"),
+    ("\\?", "show this help (also .help)"),
 ];
 
 /// Other spellings.
@@ -91,20 +91,20 @@ pub fn parse(line: &str) -> Result<Meta, Error> {
     let (typed, argument) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let argument = argument.trim();
     let some = || (!argument.is_empty()).then(|| argument.to_owned());
-    let needed = |what: &str| some().ok_or_else(|| Error::Refused(format!("{typed} takes {what}")));
+    let needed = |what: &str| some().ok_or_else(|| Error::Refused(format!("{typed} requires {what}")));
     let name = SPELLINGS.iter().find(|(spelling, _)| *spelling == typed).map_or(typed, |(_, name)| *name);
     Ok(match name {
-        "\\d" => Meta::Sql(some().map_or_else(|| "SHOW TABLES".to_owned(), |table| describe(&table))),
+        "\\d" => Meta::Sql(tables(typed, argument)?),
         "\\l" => Meta::Sql("SHOW DATABASES".into()),
-        "\\u" => Meta::Sql(format!("USE {}", needed("a schema")?)),
-        ".schema" => Meta::Sql(format!("SHOW CREATE TABLE {}", needed("a table")?)),
+        "\\u" => Meta::Sql(format!("USE {}", identifier(typed, &needed("a schema")?)?)),
+        ".schema" => Meta::Sql(format!("SHOW CREATE TABLE {}", identifier(typed, &needed("a table")?)?)),
         "\\x" => Meta::Expanded,
         "\\format" => Meta::Show(format(&needed("a format")?)?),
         "\\timing" => Meta::Timing(match argument {
             "" => None,
             "on" => Some(true),
             "off" => Some(false),
-            other => return Err(Error::Refused(format!("{typed} {other:?} is not known; write on or off"))),
+            other => return Err(Error::Refused(format!("invalid value {other:?} for {typed}; use on or off"))),
         }),
         "\\watch" => Meta::Watch(match some() {
             None => WATCH_DEFAULT,
@@ -122,11 +122,49 @@ pub fn parse(line: &str) -> Result<Meta, Error> {
     })
 }
 
+/// The statement for `\d`: list all tables, list those that match a pattern, or describe one.
+fn tables(command: &str, argument: &str) -> Result<String, Error> {
+    const WILDCARDS: [char; 3] = ['%', '*', '?'];
+    let argument = argument.trim_end_matches([';', ' ']);
+    if argument.is_empty() {
+        return Ok("SHOW TABLES".to_owned());
+    }
+    let unquoted = argument.trim_matches(['\'', '"']);
+    let (schema, pattern) = unquoted.rsplit_once('.').map_or((None, unquoted), |(schema, name)| (Some(schema), name));
+    if !pattern.contains(WILDCARDS) || !pattern.chars().all(|c| is_name_char(c) || WILDCARDS.contains(&c)) {
+        return Ok(describe(identifier(command, argument)?));
+    }
+    let from = match schema {
+        Some(schema) => format!(" FROM {}", identifier(command, schema)?),
+        None => String::new(),
+    };
+    Ok(format!("SHOW TABLES{from} LIKE '{}'", pattern.to_ascii_lowercase().replace('*', "%").replace('?', "_")))
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// Validates a name before it is put into SQL, so that errors do not refer to a statement that the user never typed.
+fn identifier<'a>(command: &str, argument: &'a str) -> Result<&'a str, Error> {
+    let name = argument.trim_end_matches([';', ' ']);
+    let is_valid = |part: &str| {
+        let part = part.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')).unwrap_or(part);
+        !part.is_empty() && part.chars().all(is_name_char)
+    };
+    match name.split('.').all(is_valid) {
+        true => Ok(name),
+        false => Err(Error::Refused(format!(
+            "invalid name {name:?} for {command}; specify one exact name (\\d lists tables, \\l lists schemas)"
+        ))),
+    }
+}
+
 fn format(name: &str) -> Result<Format, Error> {
     Format::from_str(name, true).map_err(|_| {
         let names: Vec<_> = Format::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
         let names: Vec<_> = names.iter().map(|value| value.get_name()).collect();
-        Error::Refused(format!("the format {name:?} is not known; use {}", names.join(", ")))
+        Error::Refused(format!("unknown format {name:?}; use {}", names.join(", ")))
     })
 }
 
@@ -137,7 +175,9 @@ fn values(line: &str) -> Result<Vec<Value>, Error> {
     while !rest.is_empty() {
         if let Some(quoted) = rest.strip_prefix('\'') {
             let (text, after) = quoted_text(quoted).ok_or_else(|| {
-                Error::Refused(format!("\\bind {line}: a quote is open; write '' for a quote in a text"))
+                Error::Refused(format!(
+                    "\\bind {line}: unterminated string; close the quote, and use '' for a quote inside a string"
+                ))
             })?;
             values.push(Value::Text(text));
             rest = after.trim_start();
@@ -184,7 +224,7 @@ fn interval(seconds: &str) -> Result<Duration, Error> {
     let parsed = seconds.parse::<f64>().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     parsed.filter(|interval| *interval >= WATCH_MIN).ok_or_else(|| {
         Error::Refused(format!(
-            "\\watch {seconds:?} is not an interval; write seconds, {} or more",
+            "invalid \\watch interval {seconds:?}; use a number of seconds, at least {}",
             WATCH_MIN.as_secs_f64()
         ))
     })
@@ -208,16 +248,16 @@ fn unknown(typed: &str) -> Error {
     let similarity = |name: &str| strsim::normalized_damerau_levenshtein(typed, name);
     let near = names().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     match near.filter(|name| similarity(name) >= SIMILARITY_MIN) {
-        Some(near) => Error::Refused(format!("there is no command {typed}; did you mean {near}?")),
-        None => Error::Refused(format!("there is no command {typed}; \\? lists them")),
+        Some(near) => Error::Refused(format!("unknown command {typed}; did you mean {near}?")),
+        None => Error::Refused(format!("unknown command {typed}; type \\? for help")),
     }
 }
 
 /// What `\?` shows.
 pub fn help() -> String {
     let lines = COMMANDS.iter().map(|(written, what)| format!("  {written:<18} {what}"));
-    let head = "A statement ends with ; or \\g, or with \\G to see one value a line. Tab completes, Ctrl-R searches the \
-                history,\nCtrl-C ends a query that runs.";
+    let head = "End a statement with ; or \\g, or with \\G for expanded display. Tab completes, Ctrl-R searches the \
+     history,\nand Ctrl-C cancels the running query.";
     [head.to_owned()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
 }
 
@@ -231,6 +271,15 @@ mod tests {
         for (line, expected) in [
             ("\\d", sql("SHOW TABLES")),
             ("\\d  cluster_load", Ok(Meta::Sql(describe("cluster_load")))),
+            ("\\d unum.`nodes`;", Ok(Meta::Sql(describe("unum.`nodes`")))),
+            ("\\dt repl%", sql("SHOW TABLES LIKE 'repl%'")),
+            (".tables 'Repl%'", sql("SHOW TABLES LIKE 'repl%'")),
+            ("\\d unum.n?d*", sql("SHOW TABLES FROM unum LIKE 'n_d%'")),
+            ("\\d a b", Err("invalid name \"a b\" for \\d")),
+            ("\\d a'%", Err("invalid name")),
+            ("\\dt *.*", Err("invalid name \"*\"")),
+            (".schema repl%", Err("invalid name \"repl%\" for .schema")),
+            ("\\u info*", Err("invalid name")),
             (".tables", sql("SHOW TABLES")),
             ("\\l", sql("SHOW DATABASES")),
             (".schema nodes", sql("SHOW CREATE TABLE nodes")),
@@ -255,13 +304,13 @@ mod tests {
                     "word".into(),
                 ])),
             ),
-            ("\\bind 'open", Err("a quote is open")),
-            (".schema", Err(".schema takes a table")),
-            ("\\watch soon", Err("\"soon\" is not an interval")),
-            ("\\watch 0", Err("\"0\" is not an interval")),
-            (".mode xml", Err("the format \"xml\" is not known; use table, vertical, csv")),
-            ("\\timin", Err("there is no command \\timin; did you mean \\timing?")),
-            ("\\frobnicate", Err("there is no command \\frobnicate; \\? lists them")),
+            ("\\bind 'open", Err("unterminated string")),
+            (".schema", Err(".schema requires a table")),
+            ("\\watch soon", Err("invalid \\watch interval \"soon\"")),
+            ("\\watch 0", Err("invalid \\watch interval \"0\"")),
+            (".mode xml", Err("unknown format \"xml\"; use table, vertical, csv")),
+            ("\\timin", Err("unknown command \\timin; did you mean \\timing?")),
+            ("\\frobnicate", Err("unknown command \\frobnicate; type \\? for help")),
         ] {
             match (parse(line), expected) {
                 (Ok(meta), Ok(expected)) => assert_eq!(meta, expected, "{line}"),

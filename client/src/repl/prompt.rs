@@ -27,8 +27,8 @@ const MENU: &str = "completion";
 /// When the terminal cannot be read or written.
 pub async fn run_interactive(client: &Client, format: Format, rc: bool) -> Result<(), Error> {
     let mut out = std::io::stdout();
-    let greeting = writeln!(out, "unum: many nodes, one SQL table. \\? for help, \\q to leave.");
-    greeting.map_err(|e| Error::Refused(format!("the terminal cannot be written: {e}")))?;
+    let greeting = writeln!(out, "unum: many nodes, one SQL table. \\? for help, \\q to quit.");
+    greeting.map_err(|e| Error::Refused(format!("cannot write to the terminal: {e}")))?;
     let names = LiveNames::new(client.clone());
     let mut editor = editor(names.clone());
     let mut runner = Runner::of_prompt(client, format, &mut out);
@@ -45,13 +45,13 @@ pub async fn run_interactive(client: &Client, format: Format, rc: bool) -> Resul
             (editor, signal)
         })
         .await
-        .map_err(|e| Error::Refused(format!("the terminal cannot be read: {e}")))?;
+        .map_err(|e| Error::Refused(format!("cannot read from the terminal: {e}")))?;
         editor = back;
         let text = match signal {
             Ok(Signal::Success(text)) => text,
             Ok(Signal::CtrlD) => return Ok(()),
             Ok(_) => continue,
-            Err(e) => return Err(Error::Refused(format!("the terminal cannot be read: {e}"))),
+            Err(e) => return Err(Error::Refused(format!("cannot read from the terminal: {e}"))),
         };
         let text = if is_word(&text) { word(&text) } else { text };
         if run_all(&mut runner, &text).await == Flow::Quit {
@@ -137,7 +137,7 @@ fn editor(names: LiveNames) -> Reedline {
     match OwnHistory::open(path.clone()) {
         Ok(history) => editor.with_history(Box::new(history)),
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "the history is not kept");
+            tracing::warn!(path = %path.display(), %error, "cannot open the history file; history will not be saved");
             editor
         }
     }

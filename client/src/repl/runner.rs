@@ -109,7 +109,7 @@ impl<'a> Runner<'a> {
     }
 
     fn say(&mut self, text: &str) -> Result<(), Error> {
-        writeln!(self.out, "{text}").map_err(|e| Error::Refused(format!("the terminal cannot be written: {e}")))
+        writeln!(self.out, "{text}").map_err(|e| Error::Refused(format!("cannot write to the terminal: {e}")))
     }
 
     async fn meta(&mut self, meta: Meta) -> Result<Flow, Error> {
@@ -119,7 +119,7 @@ impl<'a> Runner<'a> {
             Meta::Show(format) => self.format = format,
             Meta::Expanded => {
                 self.expanded = !self.expanded;
-                self.note(&format!("one value a line is {}", on_off(self.expanded)))?;
+                self.note(&format!("expanded display is {}", on_off(self.expanded)))?;
             }
             Meta::Timing(wanted) => {
                 self.timing = wanted.unwrap_or(!self.timing);
@@ -138,7 +138,9 @@ impl<'a> Runner<'a> {
             }
             Meta::Pager(command) if self.interactive => self.pager = pager::Pager::new(command),
             Meta::Watch(_) | Meta::Edit | Meta::Pager(_) => {
-                return Err(Error::Refused("this command needs the prompt; leave it out of scripts".into()));
+                return Err(Error::Refused(
+                    "this command is only available in the interactive shell; remove it from the script".into(),
+                ));
             }
         }
         Ok(Flow::Continue)
@@ -163,7 +165,7 @@ impl<'a> Runner<'a> {
     async fn read(&mut self, path: &str) -> Result<Flow, Error> {
         let refused = |why: String| Error::Refused(format!("the file {path} cannot be read: {why}"));
         if self.reads == READS_NESTED_MAX {
-            return Err(refused(format!("files read files more than {READS_NESTED_MAX} deep")));
+            return Err(refused(format!("includes are nested more than {READS_NESTED_MAX} levels deep")));
         }
         let text = std::fs::read_to_string(path).map_err(|e| refused(e.to_string()))?;
         self.reads += 1;
@@ -175,7 +177,7 @@ impl<'a> Runner<'a> {
     /// The statement before, until its caller drops this at Ctrl-C, or an error.
     async fn watch(&mut self, interval: Duration) -> Result<(), Error> {
         let Some(last) = self.last.clone() else {
-            return Err(Error::Refused("\\watch repeats the statement before, and there is none".into()));
+            return Err(Error::Refused("\\watch has no statement to repeat; run a statement first".into()));
         };
         loop {
             self.statement(&last, false, false).await?;

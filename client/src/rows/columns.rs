@@ -35,13 +35,12 @@ pub(super) fn read(text: &str, nulls: &[String], notes: &mut Vec<String>) -> Res
     let all: Vec<Line<'_>> = (1..).zip(text.lines()).map(|(number, line)| (number, line.trim_end())).collect();
     let lines = profile(&all).unwrap_or_else(|| all.clone());
     let Table { header, rule, body } = table(&lines).ok_or_else(|| {
-        Invalid::new("no header is found in the text", "name the format: --format csv, tsv, ndjson, json …")
+        Invalid::new("no header line found in the input", "specify the format: --format csv, tsv, ndjson, json …")
     })?;
     let used = 1 + usize::from(rule.is_some()) + body.len();
     let left_out = all.iter().filter(|(_, line)| !line.trim().is_empty()).count().saturating_sub(used);
     if left_out > 0 {
-        notes
-            .push(format!("line {} is taken for the header; {left_out} lines around the table are left out", header.0));
+        notes.push(format!("using line {} as the header; skipped {left_out} lines outside the table", header.0));
     }
     let by_rule = rule.and_then(|rule| ruled(rule, header.1, &body));
     let (columns, cut): (Vec<Column>, Cut) = match by_rule.or_else(|| aligned(header.1, &body)) {
@@ -55,8 +54,8 @@ pub(super) fn read(text: &str, nulls: &[String], notes: &mut Vec<String>) -> Res
     let mut rows: Vec<(u64, Vec<String>)> = Vec::new();
     for (number, line) in body {
         let mut cells = cut(line, &columns).ok_or_else(|| {
-            let what = format!("{} does not stand below the names of the header", quoted(line));
-            at(number, what, "name another --format, or print it with a separator")
+            let what = format!("{} is not aligned with the header", quoted(line));
+            at(number, what, "use delimited input, for example with --format csv")
         })?;
         let filled: Vec<usize> = (0..cells.len()).filter(|at| !cells[*at].is_empty()).collect();
         match (filled.as_slice(), rows.last_mut()) {
@@ -65,8 +64,8 @@ pub(super) fn read(text: &str, nulls: &[String], notes: &mut Vec<String>) -> Res
                 before[*only] = format!("{}\n{}", before[*only], std::mem::take(&mut cells[*only]));
             }
             ([_], _) if columns.len() > 2 => {
-                let what = format!("{} is a part of a row", quoted(line));
-                return Err(at(number, what, "print it without line breaks in rows, as df -P does"));
+                let what = format!("{} is an incomplete row", quoted(line));
+                return Err(at(number, what, "print each row on one line, as df -P does"));
             }
             _ => rows.push((number, cells)),
         }

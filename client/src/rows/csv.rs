@@ -79,14 +79,14 @@ pub(super) fn read(text: &str, between: Option<u8>, nulls: &[String]) -> Result<
     let open = open_quote(text, between);
     let has_quotes = between != TAB || open.is_none();
     if let Some(line) = open.filter(|_| has_quotes) {
-        let what = format!("the text ends inside the quotes that begin in line {line}");
-        return Err(Invalid::new(what, "take the whole file, or close the quotes"));
+        let what = format!("unterminated quoted field starting on line {line}");
+        return Err(Invalid::new(what, "close the quote, or check whether the input is truncated"));
     }
     let mut reader = ReaderBuilder::new().delimiter(between).quoting(has_quotes).from_reader(text.as_bytes());
     let mut sheet = Sheet::default();
     let header = reader.headers().map_err(|e| refused(&e))?;
     if header.is_empty() {
-        return Err(Invalid::new("the CSV text is empty", "begin with a header: the names of the columns"));
+        return Err(Invalid::new("the CSV input is empty", "start with a header line of column names"));
     }
     for (position, name) in header.iter().enumerate() {
         sheet
@@ -132,7 +132,8 @@ fn boxed(text: &str, nulls: &[String]) -> Result<Sheet, Invalid> {
     let mut sheet = Sheet::default();
     let is_rule = |line: &str| !line.is_empty() && line.chars().all(|c| matches!(c, '+' | '-'));
     let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !is_rule(line.trim()));
-    let (number, header) = lines.next().ok_or_else(|| Invalid::new("the table is empty", "draw a header"))?;
+    let (number, header) =
+        lines.next().ok_or_else(|| Invalid::new("the table is empty", "start with a header line of column names"))?;
     // psql draws no bars at the sides.
     let has_sides = header.trim().starts_with('|');
     let cells = |line: &str| -> Vec<String> {
@@ -146,8 +147,8 @@ fn boxed(text: &str, nulls: &[String]) -> Result<Sheet, Invalid> {
     for (line, text) in lines {
         let fields = cells(text);
         if fields.len() != sheet.columns.len() {
-            let what = format!("the row has {} cells, and the header {}", fields.len(), sheet.columns.len());
-            return Err(at(line, what, "a value with a | in it cannot be told apart; print it as CSV"));
+            let what = format!("the row has {} cells, but the header has {}", fields.len(), sheet.columns.len());
+            return Err(at(line, what, "use CSV if values contain |"));
         }
         let cell = |field: String| {
             (!field.is_empty() && field != "NULL" && !nulls.contains(&field)).then(|| Cell::untyped(&field))
@@ -163,8 +164,8 @@ fn refused(error: &csv::Error) -> Invalid {
         ErrorKind::UnequalLengths { pos, expected_len, len } => at(
             line(pos),
             format!("the record has {len} fields, but the header has {expected_len}"),
-            "write a field for every column, and quote a field that has a comma or a tab in it",
+            "provide one field per column, and quote fields that contain the delimiter",
         ),
-        _ => Invalid::new(format!("the CSV text is not readable: {error}"), "write it as RFC 4180 has it"),
+        _ => Invalid::new(format!("invalid CSV: {error}"), "format the input according to RFC 4180"),
     }
 }

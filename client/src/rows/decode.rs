@@ -4,6 +4,12 @@ use unum_proto::model::Invalid;
 
 /// The text, whoever wrote it.
 pub(super) fn text(bytes: &[u8]) -> Result<String, Invalid> {
+    if let Some((kind, command)) = crate::compression::detect(bytes) {
+        // XLSX and ODS files are zip archives.
+        let spreadsheet = if kind == "zip" { ", or export it as CSV if it is a spreadsheet" } else { "" };
+        let remedy = format!("decompress it first with `{command}`{spreadsheet}");
+        return Err(Invalid::new(format!("the input is {kind}-compressed"), remedy));
+    }
     let text = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest)?,
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
@@ -28,7 +34,7 @@ fn without_count(text: String) -> String {
 }
 
 fn utf8(bytes: &[u8]) -> Result<String, Invalid> {
-    let remedy = "convert it, for example by iconv -f latin1 -t utf-8";
+    let remedy = "convert the input, for example with iconv -f latin1 -t utf-8";
     String::from_utf8(bytes.to_vec()).map_err(|e| {
         let line = bytes[..e.utf8_error().valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
         Invalid::new(format!("line {line} is not UTF-8"), remedy)
@@ -36,7 +42,7 @@ fn utf8(bytes: &[u8]) -> Result<String, Invalid> {
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Invalid> {
-    let broken = || Invalid::new("the text begins as UTF-16 and is not", "write it as UTF-8");
+    let broken = || Invalid::new("the input starts like UTF-16 but is not valid UTF-16", "convert it to UTF-8");
     if !bytes.len().is_multiple_of(2) {
         return Err(broken());
     }
@@ -85,5 +91,23 @@ mod tests {
         }
         assert!(text(b"a\nb\xe4\n").unwrap_err().to_string().contains("line 2 is not UTF-8"));
         assert!(text(b"\xff\xfea").is_err());
+    }
+
+    #[test]
+    fn compressed_input_is_reported_with_its_format() {
+        for (bytes, kind) in [
+            (&b"\x1f\x8b\x08\x00"[..], "gzip"),
+            (b"\x28\xb5\x2f\xfd", "zstd"),
+            (b"\xfd7zXZ\x00", "xz"),
+            (b"BZh91AY&SY", "bzip2"),
+            (b"\x04\x22\x4d\x18", "lz4"),
+            (b"PK\x03\x04", "zip"),
+            (b"7z\xbc\xaf\x27\x1c", "7z"),
+        ] {
+            assert_eq!(text(bytes).unwrap_err().what, format!("the input is {kind}-compressed"));
+        }
+        for plain in ["PK,name\n", "BZh9,name\n"] {
+            assert_eq!(text(plain.as_bytes()).unwrap(), plain);
+        }
     }
 }

@@ -5,21 +5,21 @@ use std::path::Path;
 /// How rows are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Separated by `,`, `;`, tabs or `|`, with a header; or drawn, as `mysql -t` and `psql` do.
+    /// Separated by `,`, `;`, tabs or `|`, with a header; also the ASCII tables of `mysql -t` and `psql`.
     Csv,
     /// Tab-separated, with a header.
     Tsv,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Ndjson,
-    /// JSON in any layout: an array of objects, or a document that has one.
+    /// A JSON array of objects, or a document that contains one.
     Json,
-    /// Columns by blanks below a header, as ps, df, kubectl and docker print them.
+    /// Whitespace-separated columns with a header, as printed by ps, df, kubectl and docker.
     Columns,
-    /// Samples of Prometheus.
+    /// Prometheus text exposition format.
     Prometheus,
-    /// A slow query log of MySQL, MariaDB, Percona Server or TiDB.
+    /// A MySQL, MariaDB, Percona Server or TiDB slow query log.
     SlowLog,
-    /// Lines of `name=value`.
+    /// Lines of `name=value` pairs.
     Logfmt,
 }
 

@@ -26,7 +26,9 @@ impl std::str::FromStr for Path {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let wrong = || Invalid::new(format!("{} is no path", quoted(text)), "write it as .items[] or .data.result[]");
+        let wrong = || {
+            Invalid::new(format!("invalid JSON path {}", quoted(text)), "use a path such as .items[] or .data.result[]")
+        };
         let mut steps = Vec::new();
         let mut rest = text.trim();
         rest = rest.strip_prefix('$').unwrap_or(rest);
@@ -63,7 +65,7 @@ pub(super) fn read(text: &str, path: Option<&Path>, notes: &mut Vec<String>) -> 
     let mut documents = 0;
     for document in serde_json::Deserializer::from_str(text).into_iter::<Json>() {
         let document = document.map_err(|e| {
-            Invalid::new(format!("the text is not JSON: {e}"), "write one whole document, or an object a line")
+            Invalid::new(format!("invalid JSON: {e}"), "provide a complete document, or one object per line")
         })?;
         documents += 1;
         match path {
@@ -72,29 +74,38 @@ pub(super) fn read(text: &str, path: Option<&Path>, notes: &mut Vec<String>) -> 
         }
     }
     if documents == 0 {
-        return Err(Invalid::new("the JSON text is empty", "write an array of objects"));
+        return Err(Invalid::new("the JSON input is empty", "provide an array of objects"));
     }
     Ok(rows.into_sheet())
 }
 
 fn add_at(json: &Json, steps: &[Step], rows: &mut Rows) -> Result<(), Invalid> {
     let Some((step, rest)) = steps.split_first() else { return rows.add(json) };
-    let missing = |what: String| Invalid::new(format!("the JSON has {what}"), "name the rows with --path, as .items[]");
+    let missing = |what: String| {
+        Invalid::new(
+            format!("the JSON path does not match: {what}"),
+            "select the row objects, for example with --path .items[]",
+        )
+    };
     match (step, json) {
         (Step::Member(name), Json::Object(members)) => {
-            let member =
-                members.get(name).ok_or_else(|| missing(format!("no {name:?} there, but {}", names(members))))?;
+            let member = members
+                .get(name)
+                .ok_or_else(|| missing(format!("key {name:?} not found (available keys: {})", names(members))))?;
             add_at(member, rest, rows)
         }
         (Step::Element(number), Json::Array(elements)) => {
-            let element = elements.get(*number).ok_or_else(|| missing(format!("{} elements there", elements.len())))?;
+            let element = elements.get(*number).ok_or_else(|| {
+                missing(format!("index {number} is out of range for an array of {} elements", elements.len()))
+            })?;
             add_at(element, rest, rows)
         }
         (Step::All, Json::Array(elements)) => elements.iter().try_for_each(|element| add_at(element, rest, rows)),
         (Step::All, Json::Object(members)) => members.values().try_for_each(|member| add_at(member, rest, rows)),
         // Nothing is no rows: an empty list is often null.
         (_, Json::Null) => Ok(()),
-        (step, _) => Err(missing(format!("no place for {step:?}"))),
+        (Step::Member(name), _) => Err(missing(format!("expected an object with the key {name:?}"))),
+        (Step::Element(_) | Step::All, _) => Err(missing("expected an array".to_owned())),
     }
 }
 
@@ -108,7 +119,8 @@ fn add(json: &Json, rows: &mut Rows, notes: &mut Vec<String>) -> Result<(), Inva
         return elements.iter().try_for_each(|element| rows.add(element));
     }
     let Some((name, elements)) = only_list(json) else { return rows.add(json) };
-    let note = format!("the rows are .{name}[]; --path names others, and --path . the whole object");
+    let note =
+        format!("reading rows from .{name}[]; use --path to select other rows, or --path . for the whole object");
     if !notes.contains(&note) {
         notes.push(note);
     }

@@ -13,7 +13,8 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
         if text.trim().is_empty() {
             continue;
         }
-        let pairs = pairs(text).ok_or_else(|| at(line, "the line ends inside quotes", "write the whole line"))?;
+        let pairs =
+            pairs(text).ok_or_else(|| at(line, "unterminated quoted value", "close the quote on the same line"))?;
         let cell = |value: Option<String>| match value {
             Some(value) if value.is_empty() => None,
             Some(value) => Some(Cell::untyped(&value)),

@@ -81,7 +81,7 @@ impl Reading {
         let name: TableName = table.parse()?;
         if bytes.len() > TEXT_BYTES_MAX {
             return Err(Invalid::new(
-                format!("the text has {} bytes", bytes.len()),
+                format!("the input has {} bytes", bytes.len()),
                 format!("the limit is {TEXT_BYTES_MAX}: push fewer rows"),
             ));
         }
@@ -93,14 +93,21 @@ impl Reading {
         }
         let told = self.format.or_else(|| Format::of_file(file?)).or_else(|| Format::of_text(&text));
         let unknown = || {
-            let remedy = "name it: --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
-            Invalid::new("how the text begins does not tell its format", remedy)
+            let remedy = "specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
+            Invalid::new("cannot detect the input format", remedy)
         };
         // Where rows are named by a path, a line is one document of several.
         let format = match told {
             Some(Format::Ndjson) if self.path.is_some() => Format::Json,
+            Some(Format::Columns) if text.trim().is_empty() => {
+                return Err(Invalid::new("the input is empty", "start with a header line of column names"));
+            }
             Some(format) => format,
             None if text.trim().is_empty() && self.columns.is_some() => Format::Ndjson,
+            None if text.trim().is_empty() => {
+                let remedy = "check the command that produced it, or pass --schema to publish an empty table";
+                return Err(Invalid::new("the input is empty", remedy));
+            }
             None => return Err(unknown()),
         };
         let sheet = match format {

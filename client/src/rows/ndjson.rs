@@ -21,7 +21,7 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
             continue;
         }
         let Object(members) = serde_json::from_str(text).map_err(|e| {
-            at(line, format!("{} is not a JSON object: {e}", quoted(text)), "write one whole object on each line")
+            at(line, format!("{} is not a JSON object: {e}", quoted(text)), "provide one complete object per line")
         })?;
         rows.add_members(line, members.into_iter().map(|(key, json)| (key, cell(json))))?;
     }
@@ -42,7 +42,7 @@ impl Rows {
     pub(super) fn add(&mut self, json: &Json) -> Result<(), Invalid> {
         let Json::Object(members) = json else {
             let what = format!("row {}: {} is not a JSON object", self.count + 1, quoted(&json.to_string()));
-            return Err(Invalid::new(what, "name the list of objects with --path, as .items[]"));
+            return Err(Invalid::new(what, "select the row objects, for example with --path .items[]"));
         };
         let members = members.iter().map(|(key, json)| (key.clone(), cell(json.clone())));
         self.add_members(self.count + 1, members)
@@ -67,8 +67,8 @@ impl Rows {
                 let column = &self.sheet.columns[position];
                 return Err(at(
                     line,
-                    format!("the object has the column {column} twice"),
-                    "give each key once; capitals do not count",
+                    format!("duplicate key {column}"),
+                    "use each key once per object (keys are case-insensitive)",
                 ));
             }
         }

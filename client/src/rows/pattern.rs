@@ -24,11 +24,12 @@ impl FromStr for LinePattern {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let remedy = "name the columns in it, as (?<level>\\w+) (?<message>.*)";
-        let regex = Regex::new(text).map_err(|e| Invalid::new(format!("the pattern {}: {e}", quoted(text)), remedy))?;
+        let remedy = "use one named group per column, for example (?<level>\\w+) (?<message>.*)";
+        let regex =
+            Regex::new(text).map_err(|e| Invalid::new(format!("invalid pattern {}: {e}", quoted(text)), remedy))?;
         match regex.capture_names().flatten().next() {
             Some(_) => Ok(Self(regex)),
-            None => Err(Invalid::new(format!("the pattern {} names no column", quoted(text)), remedy)),
+            None => Err(Invalid::new(format!("the pattern {} has no named groups", quoted(text)), remedy)),
         }
     }
 }
@@ -50,7 +51,7 @@ pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, notes: &mut Vec
         rows.add_members(line, names.iter().map(cell))?;
     }
     if others > 0 {
-        notes.push(format!("{others} lines are not as the pattern has them"));
+        notes.push(format!("skipped {others} lines that do not match the pattern"));
     }
     Ok(rows.into_sheet())
 }

@@ -29,7 +29,11 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
             continue;
         }
         let Sample { name, labels, value } = sample(text).ok_or_else(|| {
-            at(line, format!("{} is no sample", quoted(text)), "write it as name{label=\"text\"} 1.5")
+            at(
+                line,
+                format!("{} is not a valid Prometheus sample", quoted(text)),
+                "use the form name{label=\"text\"} 1.5",
+            )
         })?;
         let base = ENDS.iter().find_map(|end| types.get(name.strip_suffix(end)?));
         let kind = types.get(name).or(base);

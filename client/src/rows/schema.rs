@@ -27,8 +27,8 @@ impl FromStr for Columns {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let wrong = |why: String| {
             Invalid::new(
-                format!("the schema {text:?} does not parse: {why}"),
-                "write it as in CREATE TABLE: a BIGINT, b TEXT",
+                format!("invalid schema {text:?}: {why}"),
+                "use CREATE TABLE column syntax, for example: a BIGINT, b TEXT",
             )
         };
         let parse = || {
@@ -41,10 +41,13 @@ impl FromStr for Columns {
         };
         let (columns, constraints) = parse().map_err(|e: sqlparser::parser::ParserError| wrong(e.to_string()))?;
         if let Some(constraint) = constraints.first() {
-            return Err(Invalid::new(format!("the schema has {constraint}"), "name columns only"));
+            return Err(Invalid::new(
+                format!("unsupported constraint {constraint} in the schema"),
+                "list only columns",
+            ));
         }
         if columns.is_empty() {
-            return Err(wrong("it is empty".to_owned()));
+            return Err(wrong("no columns are defined".to_owned()));
         }
         columns.into_iter().map(column).collect::<Result<_, _>>().map(Self)
     }
@@ -52,8 +55,9 @@ impl FromStr for Columns {
 
 fn column(definition: ColumnDef) -> Result<Column, Invalid> {
     let name = definition.name.value.to_ascii_lowercase().parse()?;
-    let data_type = data_type(&definition.data_type)
-        .ok_or_else(|| Invalid::new(format!("column {name} has the type {}", definition.data_type), LEGAL))?;
+    let data_type = data_type(&definition.data_type).ok_or_else(|| {
+        Invalid::new(format!("column {name} has the unsupported type {}", definition.data_type), LEGAL)
+    })?;
     let mut column = Column { name, data_type, nullable: true, comment: String::new() };
     for option in definition.options {
         match option.option {
@@ -62,8 +66,8 @@ fn column(definition: ColumnDef) -> Result<Column, Invalid> {
             ColumnOption::Comment(comment) => column.comment = comment,
             other => {
                 return Err(Invalid::new(
-                    format!("column {} has the option {other}", column.name),
-                    "only NULL, NOT NULL and COMMENT mean anything here",
+                    format!("column {} has the unsupported option {other}", column.name),
+                    "use only NULL, NOT NULL and COMMENT",
                 ));
             }
         }

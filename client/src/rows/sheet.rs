@@ -11,7 +11,7 @@ use super::schema::Columns;
 use super::types::{self, Cell};
 
 /// What is said of a text that has neither rows nor names of columns.
-pub(crate) const NO_ROWS: &str = "there are no rows to tell the columns from";
+pub(crate) const NO_ROWS: &str = "the input has no rows to infer the columns from";
 
 /// Rows of a table that is read: the most that a replica can be set to take.
 pub const ROWS_MAX: usize = TABLE_ROWS_MAX as usize;
@@ -37,11 +37,11 @@ pub(super) struct Record {
 impl Sheet {
     pub(super) fn add_column(&mut self, line: u64, name: &str) -> Result<(), Invalid> {
         if self.columns.len() == COLUMNS_MAX {
-            return Err(at(line, format!("{name:?} is a column too many"), format!("the limit is {COLUMNS_MAX}")));
+            return Err(at(line, format!("too many columns at {name:?}"), format!("the limit is {COLUMNS_MAX}")));
         }
         let column = names::legal(name, self.columns.len(), &self.positions);
         if column.as_str() != name.trim().to_ascii_lowercase() {
-            self.renamed.push(format!("{name} is {column}"));
+            self.renamed.push(format!("{name} renamed to {column}"));
         }
         self.positions.insert(column.clone(), self.columns.len());
         self.columns.push(column);
@@ -54,7 +54,7 @@ impl Sheet {
             let name = self.columns[position].clone();
             if PROVENANCE_COLUMNS.contains(&name.as_str()) {
                 let column = names::free(&format!("{name}_"), &self.positions);
-                self.renamed.push(format!("{name} is {column}"));
+                self.renamed.push(format!("{name} renamed to {column}"));
                 self.positions.remove(&name);
                 self.positions.insert(column.clone(), position);
                 self.columns[position] = column;
@@ -66,8 +66,8 @@ impl Sheet {
         if self.records.len() == ROWS_MAX {
             return Err(at(
                 record.line,
-                "this row is one too many",
-                format!("the limit is {ROWS_MAX} rows of one table on one node: push fewer"),
+                "too many rows",
+                format!("the limit is {ROWS_MAX} rows per table and node: push fewer rows"),
             ));
         }
         self.records.push(record);
@@ -80,7 +80,7 @@ impl Sheet {
         match self.columns.iter().find(|name| columns.iter().all(|column| column.name != **name)) {
             Some(name) => Err(Invalid::new(
                 format!("the column {name} is not in the schema, which has {}", names()),
-                "name it there with its type, or leave it out of the file",
+                "add it to the schema or remove it from the input",
             )),
             None => Ok(columns.clone()),
         }
@@ -89,7 +89,7 @@ impl Sheet {
     /// Each column with the narrowest type that fits all its values. Where there are none, the catalog takes it for unknown.
     pub(super) fn inferred(&self) -> Result<Vec<Column>, Invalid> {
         if self.columns.is_empty() && self.records.is_empty() {
-            return Err(Invalid::new(NO_ROWS, "name them with a schema"));
+            return Err(Invalid::new(NO_ROWS, "pass --schema to publish an empty table"));
         }
         let column = |(position, name): (usize, &ColumnName)| Column {
             name: name.clone(),

@@ -68,7 +68,7 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
             return Err(at(
                 entry.line,
                 "the last entry has no statement",
-                "take the log when it is still, or without its last entry",
+                "retry once the entry is fully written, or remove it",
             ));
         }
         finish(entry, &time, &database, &mut rows)?;

@@ -71,9 +71,9 @@ fn csv_is_read_by_its_header() {
     check(Format::Csv, "\u{feff}ID,empty,mixed,word\r\n1,,1,a\r\n\r\n2,\"\",0.5,true", None, Ok((columns, rows)));
     check(Format::Csv, "a,b\n", None, Ok(("a TEXT, b TEXT", vec![])));
     for (text, error) in [
-        ("", "the CSV text is empty"),
+        ("", "the CSV input is empty"),
         ("a,b\n1,2\n3\n", "line 3: the record has 1 fields, but the header has 2"),
-        ("a,b\n1,\"2\n", "the text ends inside the quotes that begin in line 2"),
+        ("a,b\n1,\"2\n", "unterminated quoted field starting on line 2"),
     ] {
         check(Format::Csv, text, None, Err(error));
     }
@@ -90,10 +90,10 @@ fn ndjson_has_the_union_of_all_keys_in_their_order() {
     check(Format::Ndjson, lines, None, Ok((columns, vec![first, second])));
     check(Format::Ndjson, r#"{"a": null}"#, None, Ok(("a TEXT", vec![vec![Null]])));
     for (text, error) in [
-        ("", "no rows to tell the columns from"),
+        ("", "no rows to infer the columns from"),
         ("{\"a\": 1}\n[1]", "line 2: \"[1]\" is not a JSON object"),
         ("{\"a\": 1", "line 1: \"{\\\"a\\\": 1\" is not a JSON object: EOF"),
-        ("{\"a\": null, \"A\": 1}", "line 1: the object has the column a twice"),
+        ("{\"a\": null, \"A\": 1}", "line 1: duplicate key a"),
         ("{}", "has no columns"),
     ] {
         check(Format::Ndjson, text, None, Err(error));
@@ -109,20 +109,20 @@ fn a_schema_rules_over_the_values() {
     check(Format::Csv, csv, Some(schema), Ok((columns, vec![row])));
     check(Format::Ndjson, "", Some("a BIGINT"), Ok(("a BIGINT", vec![])));
     for (text, schema, error) in [
-        ("a\n1\nx\n", "a BIGINT", "line 3: column a is BIGINT, not \"x\"; write an integer"),
+        ("a\n1\nx\n", "a BIGINT", "line 3: column a is BIGINT, not \"x\"; use a signed 64-bit integer"),
         ("a\n-1\n", "a BIGINT UNSIGNED", "line 2: column a is BIGINT UNSIGNED, not \"-1\""),
-        ("a\ninf\n", "a DOUBLE", "not \"inf\"; write a finite number"),
-        ("a\n2\n", "a BOOL", "not \"2\"; write true, false, 1 or 0"),
-        ("a\nnow\n", "a TIMESTAMP", "not \"now\"; write it as 2026-"),
-        ("a,b\n1,\n", "a BIGINT, b TEXT NOT NULL", "line 2: column b is NULL; the schema says NOT NULL"),
+        ("a\ninf\n", "a DOUBLE", "not \"inf\"; use a finite number"),
+        ("a\n2\n", "a BOOL", "not \"2\"; use true, false, 1 or 0"),
+        ("a\nnow\n", "a TIMESTAMP", "not \"now\"; use the form 2026-"),
+        ("a,b\n1,\n", "a BIGINT, b TEXT NOT NULL", "line 2: column b is NULL; provide a value or remove NOT NULL"),
         ("a,c\n1,2\n", "a BIGINT, b TEXT", "the column c is not in the schema, which has a, b"),
-        ("a\n1\n", "a GEOMETRY", "column a has the type GEOMETRY; use BOOL, BIGINT"),
-        ("a\n1\n", "a BIGINT PRIMARY KEY", "column a has the option PRIMARY KEY"),
-        ("a\n1\n", "a BIGINT, UNIQUE (a)", "the schema has UNIQUE"),
-        ("a\n1\n", "a BIGINT); DROP TABLE (x", "does not parse"),
+        ("a\n1\n", "a GEOMETRY", "column a has the unsupported type GEOMETRY; use BOOL, BIGINT"),
+        ("a\n1\n", "a BIGINT PRIMARY KEY", "column a has the unsupported option PRIMARY KEY"),
+        ("a\n1\n", "a BIGINT, UNIQUE (a)", "unsupported constraint UNIQUE"),
+        ("a\n1\n", "a BIGINT); DROP TABLE (x", "invalid schema"),
         ("a\n1\n", "a BIGINT, a TEXT", "names the column a twice"),
-        ("a\n1\n", "a-b TEXT", "does not parse"),
-        ("a\n1\n", "", "it is empty"),
+        ("a\n1\n", "a-b TEXT", "invalid schema"),
+        ("a\n1\n", "", "no columns are defined"),
     ] {
         check(Format::Csv, text, Some(schema), Err(error));
     }
@@ -136,11 +136,11 @@ fn what_is_too_much_is_refused() {
     let mut record = |line| sheet.add_record(Record { line, cells: Vec::new() });
     assert_eq!((1..=ROWS_MAX as u64).try_for_each(&mut record), Ok(()));
     let told = record(7).unwrap_err().to_string();
-    assert!(told.contains("line 7: this row is one too many") && told.contains("10000000 rows"), "{told}");
-    let told = "the text has 268435457 bytes; the limit is 268435456";
+    assert!(told.contains("line 7: too many rows") && told.contains("10000000 rows"), "{told}");
+    let told = "the input has 268435457 bytes; the limit is 268435456";
     check(Format::Csv, &"x".repeat(TEXT_BYTES_MAX + 1), None, Err(told));
     let wide = (0..=COLUMNS_MAX).map(|i| format!("c{i}")).collect::<Vec<_>>().join(",");
-    check(Format::Csv, &wide, None, Err("line 1: \"c512\" is a column too many (field 513"));
+    check(Format::Csv, &wide, None, Err("line 1: too many columns at \"c512\" (field 513"));
     let reserved = parse("cluster_t", "a\n1\n", Format::Csv, None).unwrap_err().to_string();
     assert!(reserved.contains("is the catalog's own"), "{reserved}");
 }
@@ -193,7 +193,12 @@ fn names_that_are_none_are_made_legal_and_told() {
     let table = rows.table.snapshot();
     let names: Vec<_> = table.schema.columns.iter().map(|column| column.name.as_str()).collect();
     assert_eq!(names, ["a", "b_c", "a_2", "column_4", "pct_cpu"]);
-    let told = ["column b c is b_c", "column A is a_2", "column  is column_4", "column %CPU is pct_cpu"];
+    let told = [
+        "column b c renamed to b_c",
+        "column A renamed to a_2",
+        "column  renamed to column_4",
+        "column %CPU renamed to pct_cpu",
+    ];
     assert_eq!(rows.notes, told);
 }
 

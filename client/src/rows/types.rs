@@ -99,7 +99,9 @@ pub(super) fn value(cell: Option<&Cell>, column: &Column) -> Result<Value, Inval
     let (name, data_type) = (&column.name, column.data_type);
     match cell {
         None if column.nullable => Ok(Value::Null),
-        None => Err(Invalid::new(format!("column {name} is NULL"), "the schema says NOT NULL: write a value")),
+        None => {
+            Err(Invalid::new(format!("column {name} is NULL"), "provide a value or remove NOT NULL from the schema"))
+        }
         Some(cell) => convert(&cell.text, data_type).ok_or_else(|| {
             Invalid::new(format!("column {name} is {data_type}, not {}", quoted(&cell.text)), remedy(data_type))
         }),
@@ -121,12 +123,14 @@ fn convert(text: &str, data_type: DataType) -> Option<Value> {
 /// What `convert` takes for the type.
 fn remedy(data_type: DataType) -> &'static str {
     match data_type {
-        DataType::Bool => "write true, false, 1 or 0",
-        DataType::Int64 => "write an integer of 64 bits",
-        DataType::UInt64 => "write an integer of 64 bits that is not negative",
-        DataType::Float64 => "write a finite number",
-        DataType::Timestamp => "write it as 2026-01-31 23:59:59.123456, which is UTC, or with Z or +02:00 after it",
-        DataType::Text | DataType::Bytes => "write UTF-8 text",
+        DataType::Bool => "use true, false, 1 or 0",
+        DataType::Int64 => "use a signed 64-bit integer",
+        DataType::UInt64 => "use an unsigned 64-bit integer",
+        DataType::Float64 => "use a finite number",
+        DataType::Timestamp => {
+            "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00"
+        }
+        DataType::Text | DataType::Bytes => "use UTF-8 text",
     }
 }
 

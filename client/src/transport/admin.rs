@@ -68,18 +68,20 @@ pub(crate) async fn backup(endpoint: &Endpoint, stale: bool, time: Duration) -> 
     let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(endpoint, time))?;
     let (header, pieces) = begun.map_err(|status: tonic::Status| to_attempt(&endpoint.addr, &status))?;
     let header = serde_json::from_str(&header)
-        .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: what the backup is of: {e}", endpoint.addr))))?;
+        .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: invalid backup header: {e}", endpoint.addr))))?;
     Ok(BackupStream { header, addr: endpoint.addr.clone(), pieces })
 }
 
 impl BackupStream {
     /// The next of its bytes, if they come in that time; none at the end.
     pub(crate) async fn next(&mut self, time: Duration) -> Result<Option<Vec<u8>>, Error> {
-        let broken = |why: String| Error::Protocol(format!("{}: the backup breaks off: {why}", self.addr));
+        let broken = |why: String| Error::Protocol(format!("{}: backup transfer interrupted: {why}", self.addr));
         let piece = tokio::time::timeout(time, self.pieces.message()).await;
-        let piece = piece.map_err(|_| broken(format!("nothing came for {} ms", time.as_millis())))?;
+        let piece = piece.map_err(|_| broken(format!("no data received for {} ms", time.as_millis())))?;
         match piece.map_err(|status| broken(status.message().to_owned()))? {
-            Some(piece) if crc32fast::hash(&piece.data) != piece.crc32 => Err(broken("a piece is damaged".into())),
+            Some(piece) if crc32fast::hash(&piece.data) != piece.crc32 => {
+                Err(broken("checksum mismatch in a received block".into()))
+            }
             Some(piece) => Ok(Some(piece.data)),
             None => Ok(None),
         }

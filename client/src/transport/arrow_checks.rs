@@ -10,18 +10,18 @@ use arrow::ipc::{self, DateUnit, Precision, TimeUnit, Type};
 const ROWS_MAX: i64 = 1 << 16;
 
 fn refused(what: &str) -> ArrowError {
-    ArrowError::IpcError(format!("the answer is none of a replica: {what}"))
+    ArrowError::IpcError(format!("malformed result: {what}"))
 }
 
 /// Whether all columns are of types that results have.
 pub(super) fn check_schema(schema: ipc::Schema<'_>) -> Result<(), ArrowError> {
     let fields = schema.fields().ok_or_else(|| refused("no columns"))?;
     if schema.endianness() != ipc::Endianness::Little {
-        return Err(refused("bytes in another order"));
+        return Err(refused("unsupported byte order"));
     }
     match fields.iter().all(is_plain) {
         true => Ok(()),
-        false => Err(refused("a column of a type that no result has")),
+        false => Err(refused("unsupported column type")),
     }
 }
 
@@ -65,15 +65,15 @@ fn is_unit(unit: TimeUnit) -> bool {
 pub(super) fn check_rows(rows: ipc::RecordBatch<'_>, schema: &Schema, body: usize) -> Result<(), ArrowError> {
     let (nodes, buffers) = (rows.nodes().unwrap_or_default(), rows.buffers().unwrap_or_default());
     if rows.compression().is_some() || !(0..=ROWS_MAX).contains(&rows.length()) {
-        return Err(refused("rows in another way than a replica sends them"));
+        return Err(refused("compressed batch or invalid row count"));
     }
     if nodes.len() != schema.fields().len() {
-        return Err(refused("rows of other columns"));
+        return Err(refused("column count does not match the schema"));
     }
     let mut buffers = buffers.iter();
     for (node, field) in nodes.iter().zip(schema.fields()) {
         if node.length() != rows.length() || !(0..=node.length()).contains(&node.null_count()) {
-            return Err(refused("columns of other lengths"));
+            return Err(refused("inconsistent column lengths"));
         }
         // How many buffers, and how wide the values of the second one are.
         let (count, width) = match field.data_type() {
@@ -83,19 +83,19 @@ pub(super) fn check_rows(rows: ipc::RecordBatch<'_>, schema: &Schema, body: usiz
             plain => (2, plain.primitive_width().unwrap_or(1)),
         };
         for position in 0..count {
-            let buffer = buffers.next().ok_or_else(|| refused("rows without their values"))?;
+            let buffer = buffers.next().ok_or_else(|| refused("missing buffer"))?;
             let (Ok(offset), Ok(length)) = (usize::try_from(buffer.offset()), usize::try_from(buffer.length())) else {
-                return Err(refused("values at no place"));
+                return Err(refused("invalid buffer offset or length"));
             };
             if offset.checked_add(length).is_none_or(|end| end > body) {
-                return Err(refused("values behind its end"));
+                return Err(refused("buffer extends past the end of the message"));
             }
             if position == 1 && length % width != 0 {
-                return Err(refused("half a value"));
+                return Err(refused("buffer length is not a multiple of the value size"));
             }
             // Bits that say which values there are.
             if position == 0 && node.null_count() > 0 && (length as u64) < node.length().unsigned_abs().div_ceil(8) {
-                return Err(refused("values of which it is not known whether they are there"));
+                return Err(refused("validity bitmap is too short"));
             }
         }
     }

@@ -89,7 +89,7 @@ impl Pieces {
     /// The next one.
     pub(crate) fn add(&mut self, piece: &[u8]) -> Result<(), ArrowError> {
         if self.is_over && !piece.is_empty() {
-            return Err(ArrowError::IpcError("a result that goes on behind its end".into()));
+            return Err(ArrowError::IpcError("unexpected data after the end of the result".into()));
         }
         self.open.extend_from_slice(piece);
         loop {
@@ -108,7 +108,7 @@ impl Pieces {
                     self.is_over = true;
                     return Ok(());
                 }
-                Next::CutOff => return Err(cut_off("a message")),
+                Next::CutOff => return Err(cut_off("the end of a message")),
             }
         }
     }
@@ -147,8 +147,8 @@ fn message_bytes(stream: &[u8]) -> Result<Option<usize>, ArrowError> {
         return Ok(Some(PREFIX_BYTES));
     }
     let message = root_as_message(encoded).map_err(|e| ArrowError::IpcError(e.to_string()))?;
-    let body = usize::try_from(message.bodyLength()).map_err(|_| cut_off("a body"))?;
-    let whole = (PREFIX_BYTES + metadata).checked_add(body).ok_or_else(|| cut_off("a body"))?;
+    let body = usize::try_from(message.bodyLength()).map_err(|_| cut_off("a message body"))?;
+    let whole = (PREFIX_BYTES + metadata).checked_add(body).ok_or_else(|| cut_off("a message body"))?;
     Ok((stream.len() >= whole).then_some(whole))
 }
 
@@ -169,7 +169,7 @@ fn next(stream: &Buffer, schema: &SchemaRef) -> Result<Next, ArrowError> {
     let start = PREFIX_BYTES + metadata;
     let message = root_as_message(&stream[PREFIX_BYTES..start]).map_err(|e| ArrowError::IpcError(e.to_string()))?;
     let batch = message.header_as_record_batch().filter(|_| message.header_type() == MessageHeader::RecordBatch);
-    let batch = batch.ok_or_else(|| ArrowError::IpcError("a message that is no rows".into()))?;
+    let batch = batch.ok_or_else(|| ArrowError::IpcError("expected a record batch message".into()))?;
     let body = stream.slice_with_length(start, bytes - start);
     arrow_checks::check_rows(batch, schema, body.len())?;
     let batch = read_record_batch(&body, batch, Arc::clone(schema), &HashMap::new(), None, &message.version())?;
@@ -177,7 +177,7 @@ fn next(stream: &Buffer, schema: &SchemaRef) -> Result<Next, ArrowError> {
 }
 
 fn cut_off(what: &str) -> ArrowError {
-    ArrowError::IpcError(format!("a result that is cut off before {what}"))
+    ArrowError::IpcError(format!("the result is truncated before {what}"))
 }
 
 #[cfg(test)]

@@ -26,7 +26,8 @@ const UNAUTHENTICATED: &[u8] = b"16";
 /// Why an answer counts for nothing.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it is a replica of cluster {of}, and this client speaks with cluster {known}; start it again to go on with the other one"
+    "the replica belongs to cluster {of}, but this client first connected to cluster {known}; restart the client \
+     to switch clusters"
 )]
 pub(super) struct OtherCluster {
     of: String,
@@ -69,6 +70,11 @@ impl Channel {
             // Another answer was quicker.
             let _ = known.set(seen);
         }
+    }
+
+    /// Whether a replica of a bootstrapped cluster has responded on this channel.
+    pub(super) fn has_answered(&self) -> bool {
+        lock(&self.seen).is_some()
     }
 
     /// Whether an answer is from another cluster than the one that this is used for.

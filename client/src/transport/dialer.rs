@@ -1,4 +1,4 @@
-//! How the SDK makes connections: timeouts, keepalive, frames. Nothing else in it opens a socket; `unum bench` reads metrics by one of its own.
+//! How the SDK makes connections: timeouts, keepalive, frames. Only failure probes open other sockets; `unum bench` reads metrics by one of its own.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ impl Dialer {
     /// A connection that is made when it is first used, and made again when it breaks.
     pub(crate) fn channel(&self, addr: &Address) -> Result<Channel, Error> {
         let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{addr}"))
-            .map_err(|e| Error::Refused(format!("{addr} cannot be reached: {e}")))?
+            .map_err(|e| Error::Refused(format!("invalid endpoint {addr}: {e}")))?
             .max_frame_size(FRAME_BYTES_MAX)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)

@@ -43,7 +43,7 @@ impl Endpoints {
         };
         let all: Vec<_> = addresses.into_iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;
         if all.is_empty() {
-            return Err(Error::Refused("no endpoint is named; write host:port, for example 127.0.0.1:7400".into()));
+            return Err(Error::Refused("no endpoints specified; use host:port, for example 127.0.0.1:7400".into()));
         }
         Ok(Self { all: Arc::new(all), current: Arc::default(), certificates: dialer.certificates.clone() })
     }

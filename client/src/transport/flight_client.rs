@@ -30,7 +30,9 @@ impl FlightClient {
     /// # Errors
     /// When it is not reached.
     pub async fn connect(endpoint: &str, consistency: Consistency) -> Result<Self, Error> {
-        let refused = |why: &dyn std::fmt::Display| Error::Refused(format!("{endpoint}, over Flight SQL: {why}"));
+        let refused = |why: &dyn std::fmt::Display| {
+            Error::Refused(format!("cannot connect to {endpoint} over Flight SQL: {why}"))
+        };
         let address = Endpoint::from_shared(format!("http://{endpoint}")).map_err(|why| refused(&why))?;
         let channel = address.tcp_nodelay(true).connect().await.map_err(|why| refused(&why))?;
         let mut client = FlightSqlServiceClient::new(channel);

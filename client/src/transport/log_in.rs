@@ -62,7 +62,7 @@ impl LogIn {
         let request = wire::LogInRequest { user: self.0.user.clone(), password: self.0.password.clone() };
         let wire::LogInReply { token, valid_ms } = AccessClient::new(channel).log_in(request).await?.into_inner();
         let mut header = HeaderValue::try_from(format!("Bearer {token}"))
-            .map_err(|_| Status::internal("the replica sent a token that is no text"))?;
+            .map_err(|_| Status::internal("the replica sent a malformed session token"))?;
         header.set_sensitive(true);
         // Well before it ends.
         let renewed_at = Instant::now() + Duration::from_millis(valid_ms / 3 * 2);

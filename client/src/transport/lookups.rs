@@ -208,7 +208,7 @@ impl Drop for Forgotten<'_> {
 
 /// Whoever asks again does no harm: a lookup changes nothing.
 fn broke_off() -> Status {
-    Status::unavailable("the result broke off")
+    Status::unavailable("the result stream was interrupted")
 }
 
 /// Requests in the order in which they came. Those that are made at one moment go as one write: each would be one of its own if the first
@@ -297,7 +297,7 @@ struct Columns {
 fn columns(found: &FoundRows, known: &mut Vec<Option<Columns>>, schemas: &Schemas) -> Result<Columns, String> {
     let number = found.columns as usize;
     if number >= COLUMNS_MAX {
-        return Err(format!("a result has columns of number {number}"));
+        return Err(format!("result schema ID {number} is out of range"));
     }
     if known.len() <= number {
         known.resize(number + 1, None);
@@ -305,10 +305,10 @@ fn columns(found: &FoundRows, known: &mut Vec<Option<Columns>>, schemas: &Schema
     if !found.arrow_schema.is_empty() {
         let schema = columns_of(&found.arrow_schema, schemas).map_err(|e| e.to_string())?;
         let types = schema.fields().iter().map(|field| plain(field)).collect::<Option<_>>();
-        let types = types.ok_or("a small result has a column of a type that no table has")?;
+        let types = types.ok_or("unsupported column type in a lookup result")?;
         known[number] = Some(Columns { schema, types });
     }
-    known[number].clone().ok_or_else(|| "a result without columns".to_owned())
+    known[number].clone().ok_or_else(|| "the result has no schema".to_owned())
 }
 
 /// The type of the values of a column, if tables have such: there each may be NULL.
@@ -328,8 +328,8 @@ fn plain(column: &Field) -> Option<DataType> {
 
 impl Columns {
     fn read(self, found: FoundRows) -> Result<RawResult, String> {
-        let header = found.header.ok_or("a result without a header")?.into();
-        let footer = found.footer.ok_or("a result without a footer")?;
+        let header = found.header.ok_or("the result has no header")?.into();
+        let footer = found.footer.ok_or("the result has no footer")?;
         let footer = ResultFooter::try_from(footer).map_err(|e| e.to_string())?;
         let cells = Cells::parse(found.values, &self.types, footer.rows).map_err(|e| e.to_string())?;
         Ok(RawResult { header, footer, schema: self.schema, rows: Rows::Cells(cells, self.types) })

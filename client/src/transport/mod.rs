@@ -16,6 +16,7 @@ mod query;
 mod raw_result;
 mod status;
 mod stub_server;
+mod wrong_port;
 
 pub(crate) use access::{Asked, certificate, token, token_request};
 pub(crate) use admin::{backup, change, init, status};
@@ -28,3 +29,4 @@ pub(crate) use publish::{PublishStream, register, release};
 pub(crate) use query::execute;
 pub(crate) use raw_result::{RawResult, Rows};
 pub use stub_server::serve_stub;
+pub(crate) use wrong_port::explain_wrong_port;

@@ -86,11 +86,13 @@ impl PublishStream {
     pub(crate) async fn push(&mut self, push: &Push) -> Result<PushOutcome, Attempt> {
         let addr = &self.addr;
         let sent = self.pushes.send(self.schemas.push(push)).await;
-        sent.map_err(|_| Attempt::Retry(format!("{addr}: the stream had ended before the push")))?;
+        sent.map_err(|_| Attempt::Retry(format!("{addr}: the stream closed before the push was sent")))?;
         let reply = self.replies.message().await.map_err(|status| to_attempt(addr, &status))?;
-        let reply = reply.ok_or_else(|| Attempt::Unknown(format!("{addr}: the stream broke off")))?;
+        let reply = reply
+            .ok_or_else(|| Attempt::Unknown(format!("{addr}: the stream closed before the push was acknowledged")))?;
         if reply.sequence != push.sequence {
-            let what = format!("{}: a reply to push {} instead of {}", self.addr, reply.sequence, push.sequence);
+            let what =
+                format!("{}: received a reply to push {}, expected {}", self.addr, reply.sequence, push.sequence);
             return Err(Attempt::Final(Error::Protocol(what)));
         }
         match reply.into_result().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))? {

@@ -135,7 +135,10 @@ impl Receiver<'_> {
                 Ok(Some(reply)) => reply,
                 // The stream broke off, as when a replica is killed.
                 Ok(None) => {
-                    return Some(Err(Attempt::Unknown(format!("{}: the result broke off", self.endpoint.addr))));
+                    return Some(Err(Attempt::Unknown(format!(
+                        "{}: the result stream was interrupted",
+                        self.endpoint.addr
+                    ))));
                 }
                 Err(status) => return Some(Err(to_attempt_at_statement(&self.endpoint.addr, &status))),
             };
@@ -182,11 +185,11 @@ impl Parts {
         };
         self.bytes += buffer.len();
         if self.bytes > RESULT_BYTES_MAX {
-            return Err(format!("the result has more than {RESULT_BYTES_MAX} bytes; narrow it"));
+            return Err(format!("the result exceeds {RESULT_BYTES_MAX} bytes; select fewer rows or columns"));
         }
         self.pieces.add(&buffer).map_err(|e| e.to_string())?;
         let Some(wire) = footer else { return Ok(None) };
-        let header = self.header.ok_or("a result without a header")?;
+        let header = self.header.ok_or("the result has no header")?;
         let footer = ResultFooter::try_from(wire).map_err(|e| e.to_string())?;
         let (schema, batches) = match whole {
             Some(stream) => arrow_result::decode(stream, schemas).map_err(|e| e.to_string())?,

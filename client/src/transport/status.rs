@@ -1,5 +1,6 @@
 //! gRPC statuses as attempts.
 
+use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};
 
 use super::channel::{OtherCluster, VoidToken};
@@ -18,7 +19,8 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
     match status.code() {
         // Nobody here ever says so: somebody else listens there, or only the other replicas are served.
         Code::Unimplemented if message.is_empty() => Attempt::Final(Error::Refused(format!(
-            "{addr} serves no clients; name the address of --listen (port 7400, if nothing else is said), not the one that replicas have for each other"
+            "{addr} does not serve clients and may be a peer port; use the replica's --listen address (port 7400 \
+             by default)"
         ))),
         Code::Unavailable if not_connected(status) => Attempt::NotReached(format!("{addr}: {}", innermost(status))),
         // A status that was made here is a connection that broke, whatever its code.
@@ -61,9 +63,62 @@ fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 's
 }
 
 fn innermost(status: &Status) -> String {
+    if let Some(why) = sources(status).find_map(certificate_failure) {
+        return why;
+    }
     let mut error: &dyn std::error::Error = status;
     while let Some(source) = error.source() {
         error = source;
     }
     error.to_string()
+}
+
+/// Describes the certificate failures that `Certificates::connect` does not already explain.
+fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    const REMEDY: &str = "check that --certs or --profile refers to certificates issued by this cluster's CA";
+    let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+    if let Some(rustls::Error::InvalidCertificate(invalid)) = inner.and_then(|e| e.downcast_ref::<rustls::Error>()) {
+        let why = match invalid {
+            CertificateError::BadSignature => {
+                format!("CA mismatch; {REMEDY}")
+            }
+            other => format!("{other}; check the system clock and the replica's certificate"),
+        };
+        return Some(format!("cannot verify the replica's certificate: {why}"));
+    }
+    // With TLS 1.3 the replica's alert arrives after the handshake, through h2, which keeps only its text.
+    let text = error.to_string();
+    match text.strip_prefix("received fatal alert: ")? {
+        "CertificateExpired" => Some(
+            "the client certificate has expired or is not valid yet; check the clock, or run `unum cert issue`"
+                .to_owned(),
+        ),
+        alert @ ("UnknownCA" | "DecryptError" | "BadCertificate" | "CertificateUnknown") => {
+            Some(format!("the replica rejected the client certificate ({alert}); {REMEDY}"))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use rustls::{AlertDescription, CertificateError, Error};
+
+    use super::certificate_failure;
+
+    #[test]
+    fn certificate_failures_give_cause_and_remedy() {
+        for (error, expected) in [
+            (Error::InvalidCertificate(CertificateError::BadSignature), "CA mismatch; check that --certs"),
+            (Error::InvalidCertificate(CertificateError::Expired), "check the system clock"),
+            (Error::AlertReceived(AlertDescription::UnknownCA), "rejected the client certificate"),
+            (Error::AlertReceived(AlertDescription::CertificateExpired), "has expired"),
+        ] {
+            let why = certificate_failure(&io::Error::other(error)).unwrap();
+            assert!(why.contains(expected), "{why}");
+        }
+        assert_eq!(certificate_failure(&io::Error::other("broken pipe")), None);
+    }
 }

@@ -23,7 +23,7 @@ use crate::Error;
 /// # Errors
 /// [`Error::Protocol`] when the rows do not encode or the listener fails.
 pub async fn serve_stub(listener: TcpListener, rows: Option<RecordBatch>) -> Result<(), Error> {
-    let protocol = |what: String| Error::Protocol(format!("a stand-in: {what}"));
+    let protocol = |what: String| Error::Protocol(format!("stub server: {what}"));
     let stream = rows.as_ref().map(encode).transpose().map_err(|e| protocol(e.to_string()))?;
     let rows = rows.map_or(0, |rows| rows.num_rows() as u64);
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
@@ -51,7 +51,7 @@ impl Query for StubServer {
     type LookUpStream = BoxStream<'static, Result<LookUpReply, Status>>;
 
     async fn look_up(&self, _: Request<Streaming<LookUpRequest>>) -> Result<Response<Self::LookUpStream>, Status> {
-        Err(Status::unimplemented("a stand-in has no lookups"))
+        Err(Status::unimplemented("the stub server does not support lookups"))
     }
 
     async fn execute(&self, _: Request<QueryRequest>) -> Result<Response<Self::ExecuteStream>, Status> {

@@ -11,57 +11,57 @@ use super::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
-    /// All replicas, and how far each is.
+    /// List the replicas with their roles and replication progress.
     List(Connection),
-    /// Add a replica as a learner; then start it with --join.
+    /// Add a replica as a learner. Start it with --join afterwards.
     Add {
-        /// Its id, which was never used before, and where the other replicas reach it (--peer-listen): ID=HOST:PORT.
+        /// ID and peer address (--peer-listen) of the new replica. The ID must never have been used in this cluster.
         #[arg(value_name = "ID=HOST:PORT")]
         member: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Give a learner a vote, once it has caught up.
+    /// Promote a learner that has caught up to a voter.
     Promote {
-        /// The learner.
+        /// ID of the learner.
         id: ReplicaId,
-        /// Even if those that answer would be no majority afterwards: the group may answer nobody any more.
+        /// Skip the quorum check. The cluster may become unavailable.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Say where a replica is reached from now on. One that is started with --advertise says so itself.
+    /// Change the peer address of a replica. A replica started with --advertise updates its own address.
     Update {
-        /// The replica.
+        /// ID of the replica.
         id: ReplicaId,
-        /// Where the other replicas reach it (--peer-listen).
+        /// New peer address (--peer-listen).
         #[arg(long, value_name = "HOST:PORT")]
         addr: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Let a new replica have the place of another one, which leaves. Start the new one with --join: this waits until it has caught up.
+    /// Replace a replica with a new one. Start the new replica with --join; this command waits for it to catch up.
     Replace {
-        /// Who leaves.
+        /// ID of the replica to remove.
         old: ReplicaId,
-        /// The new replica's id, which was never used before, and where the others reach it (--peer-listen): ID=HOST:PORT.
+        /// ID and peer address (--peer-listen) of the new replica. The ID must never have been used in this cluster.
         #[arg(value_name = "ID=HOST:PORT")]
         new: String,
-        /// How long that may take.
+        /// Maximum time to wait for the replacement.
         #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
         within: Duration,
-        /// Even if those that answer would be no majority afterwards: the group may answer nobody any more.
+        /// Skip the quorum check. The cluster may become unavailable.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Take a replica out of the group. Its id must not be used again.
+    /// Remove a replica from the cluster. Its ID must not be reused.
     Remove {
-        /// The replica.
+        /// ID of the replica.
         id: ReplicaId,
-        /// Even if those that answer would be no majority afterwards: the group may answer nobody any more.
+        /// Skip the quorum check. The cluster may become unavailable.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -71,20 +71,21 @@ pub enum MemberCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// All nodes, and whether they are up.
+    /// List the nodes and their status.
     List(Connection),
-    /// Remove a node's rows: only a restart of its agent brings it back. Or those of all nodes that are down for long.
+    /// Remove a node and its rows, or all nodes that have been down for a given time. To publish a removed node again,
+    /// restart its agent.
     Remove {
-        /// NODE_TYPE/ID, for example tikv/tikv_1.
+        /// Node to remove, as NODE_TYPE/ID, for example tikv/tikv_1.
         #[arg(required_unless_present = "status", conflicts_with = "status")]
         node: Option<String>,
-        /// Instead of one: all that are down.
+        /// Remove all nodes with this status.
         #[arg(long, value_enum, requires = "older_than")]
         status: Option<Gone>,
-        /// … since so long, for example 7d.
+        /// With --status: minimum time that a node has been down, for example 7d.
         #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, requires = "status")]
         older_than: Option<Duration>,
-        /// … and of this type.
+        /// With --status: remove only nodes of this type.
         #[arg(long = "type", value_name = "NODE_TYPE", requires = "status")]
         node_type: Option<NodeName>,
         #[command(flatten)]
@@ -95,15 +96,15 @@ pub enum NodeCommand {
 /// What nodes have to be for all of them to be removed at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Gone {
-    /// Silent for three times their TTL.
+    /// No push received for three times the node's TTL.
     Down,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum LeaderCommand {
-    /// Let another voter lead.
+    /// Transfer leadership to another voter.
     Transfer {
-        /// Which one; the one that is furthest if left out.
+        /// ID of the new leader. Default: the most up-to-date voter.
         #[arg(long)]
         to: Option<ReplicaId>,
         #[command(flatten)]
@@ -119,16 +120,17 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
     let client = connection.builder()?.build()?;
     // Each says what it knows of all.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
+    let (mut is_bootstrapped, mut has_leader) = (false, false);
     for (addr, status) in client.statuses().await {
         match status {
             Ok(status) => {
                 answered += 1;
+                is_bootstrapped |= status.cluster_id.is_some();
+                has_leader |= status.leader.is_some();
                 alarms.extend(status.alarms.iter().cloned());
                 let Some(cluster_id) = status.cluster_id else {
                     let (replica, version) = (status.replica, status.version);
-                    print(&format!(
-                        "{addr}: replica {replica} waits: no group is founded yet; run `unum init` once. Version {version}"
-                    ))?;
+                    print(&format!("{addr}: replica {replica}, version {version}, cluster not bootstrapped"))?;
                     continue;
                 };
                 let role = status.members.iter().find(|member| member.id == status.replica);
@@ -153,7 +155,14 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
         print(&format!("alarm {alarm}"))?;
     }
     match answered {
-        0 => Err(Error::Unreachable { endpoints: asked, last: "none of them answered".into() }),
+        0 => Err(Error::Unreachable {
+            endpoints: asked,
+            last: "all status requests failed; check --endpoints and that the replicas are running".into(),
+        }),
+        _ if !is_bootstrapped => Err(Error::Refused("the cluster is not bootstrapped; run `unum init` once".into())),
+        _ if !has_leader => Err(Error::Refused(
+            "no endpoint reports a leader; check that a quorum of replicas is running and connected".into(),
+        )),
         _ => Ok(()),
     }
 }
@@ -169,7 +178,7 @@ fn user() -> String {
 
 /// A new learner, written `ID=HOST:PORT`.
 fn added(member: &str) -> Result<(ReplicaId, Change), Error> {
-    let invalid = || Error::Refused(format!("{member:?} is not a member; write ID=HOST:PORT"));
+    let invalid = || Error::Refused(format!("invalid member {member:?}; use ID=HOST:PORT"));
     let (id, addr) = member.split_once('=').ok_or_else(invalid)?;
     let id = id.parse().map_err(|_| invalid())?;
     Ok((id, Change::add_member(id, addr)?))
@@ -212,7 +221,7 @@ pub async fn node(command: NodeCommand) -> Result<(), Error> {
         }
         NodeCommand::Remove { node: Some(node), connection, .. } => {
             let (node_type, id) = node.split_once('/').ok_or_else(|| {
-                Error::Refused(format!("{node:?} is not a node; write NODE_TYPE/ID, for example tikv/tikv_1"))
+                Error::Refused(format!("invalid node {node:?}; use NODE_TYPE/ID, for example tikv/tikv_1"))
             })?;
             change(connection, Change::RemoveNode { node: NodeKey::parse(node_type, id)? }).await
         }

@@ -12,19 +12,19 @@ use super::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Write the catalog of a replica that serves to a file, as of one revision. `unumd restore` makes a group of it.
+    /// Save a consistent snapshot of the catalog from a running replica. Restore it with `unumd restore`.
     Save {
-        /// The file, or - for standard output.
+        /// Output file, or - for standard output.
         file: PathBuf,
-        /// Take what the replica has, also without a majority: it may lack what was acknowledged last.
+        /// Back up the replica's local state, even without quorum. Recently acknowledged writes may be missing.
         #[arg(long)]
         stale: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Say what a backup is of, and read all of it: is it whole?
+    /// Verify the checksums of a backup and print its metadata.
     Inspect {
-        /// The file.
+        /// Backup file.
         file: PathBuf,
     },
 }
@@ -58,7 +58,9 @@ async fn save(path: &Path, stale: bool, connection: &Connection) -> Result<(), E
     if path == Path::new("-") {
         let out = std::io::stdout();
         if out.is_terminal() {
-            return Err(Error::Refused("a backup is not for a terminal; name a file, or send it on".into()));
+            return Err(Error::Refused(
+                "cannot write a backup to a terminal; specify a file or redirect standard output".into(),
+            ));
         }
         return client.backup(stale, BufWriter::new(out)).await.map(drop);
     }

@@ -27,40 +27,43 @@ const CLIENTS_KEY_FILE: &str = "clients-authority.key";
 
 #[derive(Debug, Subcommand)]
 pub enum CertCommand {
-    /// Make the authority of a new cluster: the keys that sign for its replicas, nodes and users. Keep it where no replica is.
+    /// Create the certificate authority (CA) for a new cluster. It signs replica, node and user certificates. Do not
+    /// store it on a replica's host.
     Init {
-        /// Its directory, which is made.
+        /// Directory to create for the CA.
         #[arg(long, default_value = "authority")]
         authority: PathBuf,
     },
-    /// Make a certificate and its key, with all that its owner needs beside it; or renew those of a directory.
+    /// Issue a certificate and write it to a directory with its key and the CA certificates, or renew the certificate
+    /// in that directory.
     Issue {
-        /// Whose: replica/ID, node/TYPE/ID or user/NAME. An agent speaks for its own node alone, a user may do what was granted to him, and user/root everything.
+        /// Identity: replica/ID, node/TYPE/ID or user/NAME. A node certificate can publish only that node. A user has
+        /// the privileges granted in SQL; user/root has all privileges.
         who: Who,
-        /// The directory for --certs, which is made.
+        /// Output directory, created if necessary. Pass it to other commands as --certs.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// A host that the replica runs on, by its name or its address, as clients call it that are not Unum's; several are named one by
-        /// one. Renewed certificates have those of the old ones if none is named.
+        /// DNS name or IP address of the replica, for host name verification by third-party clients. Can be repeated.
+        /// By default, a renewal keeps the existing hosts.
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
-        /// The authority that signs.
+        /// CA directory, as created by `unum cert init` or `unum setup` (cluster/authority).
         #[arg(long, default_value = "authority")]
         authority: PathBuf,
-        /// For how long it holds.
+        /// Certificate validity in days.
         #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
         days: u16,
     },
-    /// No certificate counts any more that was made for somebody until now: all its connections end.
+    /// Revoke all certificates issued so far for an identity, and close their connections.
     Revoke {
-        /// Whose: replica/ID, node/TYPE/ID or user/NAME.
+        /// Identity: replica/ID, node/TYPE/ID or user/NAME.
         who: Who,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Whose the certificate in a directory is, and until when.
+    /// Show the identity and expiry date of a certificate.
     Show {
-        /// The directory.
+        /// Certificate directory.
         dir: PathBuf,
     },
 }
@@ -73,7 +76,7 @@ pub async fn run(command: CertCommand) -> Result<(), Error> {
             // Certificates say when they were made in whole seconds: one that is made from here on is a later one.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             Ok(format!(
-                "the certificates of {who} are revoked; `unum cert issue {who} --out DIR --authority DIR` makes a new one"
+                "revoked the certificates of {who}; to issue a new one, run `unum cert issue {who} --out DIR --authority DIR`"
             ))
         }
         CertCommand::Init { authority } => init(&authority),
@@ -88,14 +91,14 @@ fn told(path: &Path) -> impl Fn(std::io::Error) -> String {
 }
 
 fn of_rcgen(error: rcgen::Error) -> String {
-    format!("the certificate cannot be made: {error}")
+    format!("cannot create the certificate: {error}")
 }
 
 /// Makes the authority of a new cluster.
 pub fn init(dir: &Path) -> Result<String, String> {
     let id_file = dir.join(ID_FILE);
     if id_file.exists() {
-        return Err(format!("{} is an authority already; name another directory", dir.display()));
+        return Err(format!("{} already contains a CA; choose a different directory with --authority", dir.display()));
     }
     make_dir(dir)?;
     let id = AuthorityId::from(rand::random::<u64>());
@@ -111,23 +114,30 @@ pub fn init(dir: &Path) -> Result<String, String> {
     // Last: without it there is none.
     files.push((ID_FILE, format!("{id}\n")));
     write(dir, &files)?;
-    Ok(format!("authority {id} is in {}; whoever has that directory can be anybody", dir.display()))
+    Ok(format!(
+        "created CA {id} in {}; keep this directory private: its keys can issue a certificate for any identity",
+        dir.display()
+    ))
 }
 
 /// Makes the certificates of somebody, or renews them.
 pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16) -> Result<String, String> {
+    check_authority(dir)?;
     let read = |name: &str| fs::read_to_string(dir.join(name)).map_err(told(&dir.join(name)));
     let id: AuthorityId = read(ID_FILE)?.trim().parse().map_err(|e: unum_client::Invalid| e.to_string())?;
     let is_replica = matches!(who, Who::Replica(_));
     if !is_replica && !hosts.is_empty() {
-        return Err(format!("{who} is called by nobody; leave --host out"));
+        return Err(format!("--host applies only to replica certificates; omit it for {who}"));
     }
     let identity = Identity { authority: id, who };
     let path = out.join(CERTIFICATE_FILE);
     if path.exists() {
         let owner = identity_of(&certificates_in(&path)?[0]).map_err(|e| format!("{}: {e}", path.display()))?;
         if owner != identity {
-            return Err(format!("{} has the certificate of {owner}; name another directory", out.display()));
+            return Err(format!(
+                "{} already contains the certificate of {owner}; choose a different directory with --out",
+                out.display()
+            ));
         }
         if hosts.is_empty() {
             hosts = hosts_of(&certificates_in(&path)?[0]).map_err(|e| format!("{}: {e}", path.display()))?;
@@ -161,13 +171,30 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     show(out)
 }
 
+/// Fails if `dir` is not a CA directory, and suggests the one from `unum setup` if it is nearby.
+fn check_authority(dir: &Path) -> Result<(), String> {
+    let id_file = dir.join(ID_FILE);
+    match fs::metadata(&id_file) {
+        Ok(metadata) if metadata.is_file() => return Ok(()),
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return Err(told(&id_file)(error)),
+        _ => {}
+    }
+    let nearby = [dir.join("authority"), PathBuf::from("cluster/authority")];
+    let remedy = match nearby.iter().find(|candidate| candidate.join(ID_FILE).is_file()) {
+        Some(found) => format!("did you mean --authority {}?", found.display()),
+        None => "pass --authority DIR with the CA directory created by `unum setup` or `unum cert init`".to_owned(),
+    };
+    Err(format!("no CA found in directory {}; {remedy}", dir.display()))
+}
+
 fn show(dir: &Path) -> Result<String, String> {
     let path = dir.join(CERTIFICATE_FILE);
     let certificate = &certificates_in(&path)?[0];
-    let identity = Certificates::read(dir).map_err(|e| e.to_string())?.own().ok_or("it is nobody's")?;
+    let identity =
+        Certificates::read(dir).map_err(|e| e.to_string())?.own().ok_or("the certificate contains no Unum identity")?;
     let read = x509_cert::Certificate::from_der(certificate).map_err(|e| format!("{}: {e}", path.display()))?;
     let until = read.tbs_certificate.validity.not_after.to_date_time();
     let hosts = hosts_of(certificate).map_err(|e| format!("{}: {e}", path.display()))?;
     let at = if hosts.is_empty() { String::new() } else { format!(" at {}", hosts.join(", ")) };
-    Ok(format!("{}: {}{at}, of authority {}, until {until}", dir.display(), identity.who, identity.authority))
+    Ok(format!("{}: {}{at}, issued by CA {}, valid until {until}", dir.display(), identity.who, identity.authority))
 }

@@ -31,19 +31,20 @@ pub struct Connection {
     pub user: Option<String>,
 }
 
-/// The same as it is named. An agent has no more than that: it does not come as whoever has started it.
+/// Connection flags. Agents use only these and ignore the profiles of the user who starts them.
 #[derive(Debug, Args)]
 pub struct Named {
-    /// Replicas to ask, any of them: host:port, separated by commas. Default: 127.0.0.1:7400.
+    /// Comma-separated client (gRPC) addresses of one or more replicas, as host:port. Default: 127.0.0.1:7400.
     #[arg(long, env = "UNUM_ENDPOINTS", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// How long one statement or push may take, failovers included.
+    /// Timeout for each statement or push, including failover.
     #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
     timeout: Duration,
-    /// The caller's certificates, as `unum cert issue` makes them, for a cluster that has some.
+    /// Certificate directory from `unum cert issue`. Required if the cluster uses TLS.
     #[arg(long, env = "UNUM_CERTS", value_name = "DIR")]
     certs: Option<PathBuf>,
-    /// Log in as this user, by the password in UNUM_PASSWORD, or one that is asked for. --certs needs no more than the authority of replicas.
+    /// Log in as this user. The password is read from UNUM_PASSWORD or prompted for. --certs then needs to contain only
+    /// replicas-authority.pem.
     #[arg(long, env = "UNUM_USER", value_name = "NAME")]
     user: Option<String>,
 }
@@ -52,7 +53,8 @@ pub struct Named {
 struct WithProfile {
     #[command(flatten)]
     named: Named,
-    /// Which cluster, of those in ~/.config/unum/profiles; `unum setup` writes one. Without --endpoints it is the one named default, if there is one.
+    /// Connection profile in ~/.config/unum/profiles, as written by `unum setup`. Without --endpoints, the profile
+    /// named default is used if it exists.
     #[arg(long, env = "UNUM_PROFILE", value_name = "NAME")]
     profile: Option<String>,
 }
@@ -71,12 +73,12 @@ pub struct Profile {
 /// Where a profile is.
 pub fn profile_directory(name: &str) -> Result<PathBuf, String> {
     if Path::new(name).file_name() != Some(OsStr::new(name)) {
-        return Err(format!("{name:?} is no name of a profile; use letters and digits"));
+        return Err(format!("invalid profile name {name:?}; use letters and digits"));
     }
     let profiles = user_path("XDG_CONFIG_HOME", ".config", "profiles");
     profiles
         .map(|profiles| profiles.join(name))
-        .ok_or_else(|| "profiles are kept in $HOME, which is not set".to_owned())
+        .ok_or_else(|| "cannot locate the profile directory; set HOME or XDG_CONFIG_HOME".to_owned())
 }
 
 impl Profile {
@@ -188,8 +190,10 @@ fn password_of(user: &str) -> Result<String, Error> {
     if let Ok(password) = std::env::var("UNUM_PASSWORD") {
         return Ok(password);
     }
-    let typed = rpassword::prompt_password(format!("password of {user}: "));
+    let typed = rpassword::prompt_password(format!("password for {user}: "));
     typed.map_err(|e| {
-        Error::Refused(format!("no password of {user}: set UNUM_PASSWORD, or type it at a terminal ({e})"))
+        Error::Refused(format!(
+            "cannot read the password for {user}: {e}; set UNUM_PASSWORD or run the command in a terminal"
+        ))
     })
 }

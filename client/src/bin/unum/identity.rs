@@ -15,26 +15,26 @@ pub const LIVE_TTL_MIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub struct Identity {
-    /// The kind of node, for example tikv.
+    /// Node type, for example tikv.
     #[arg(long)]
     node_type: Option<String>,
-    /// The node's id, unique within the type.
+    /// Node ID, unique within the node type.
     #[arg(long)]
     id: Option<String>,
-    /// The node's address as others know it; found out if left out.
+    /// IP address to publish for the node. Default: detected automatically.
     #[arg(long)]
     ip: Option<String>,
-    /// The version of what runs on the node.
+    /// Version of the software running on the node.
     #[arg(long, default_value = "")]
     version: String,
-    /// A label of the node; may be given several times.
+    /// Node label. Can be repeated.
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
-    /// Where the id is kept by which this publisher is known after a restart, so that it has its name back at once.
-    /// Default: unum in $XDG_STATE_HOME or in ~/.local/state; /var/lib/unum-agent for root.
+    /// Directory for the instance ID, which lets a restarted publisher reclaim its lease immediately. Default:
+    /// $XDG_STATE_HOME/unum or ~/.local/state/unum; /var/lib/unum-agent for root.
     #[arg(long, env = "UNUM_STATE_DIR", value_name = "DIRECTORY")]
     state_dir: Option<PathBuf>,
-    /// Take the name from another publisher of it that is live; that one ends.
+    /// Take over the node's lease from a running publisher, which then exits.
     #[arg(long)]
     take_over: bool,
 }
@@ -52,7 +52,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 fn parse_label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(format!("{text:?} is not a label; write NAME=VALUE, for example zone=eu-1")),
+        _ => Err(format!("invalid label {text:?}; use NAME=VALUE, for example zone=eu-1")),
     }
 }
 
@@ -70,7 +70,7 @@ impl Identity {
     /// The node.
     pub fn node(&self) -> Result<NodeKey, Error> {
         let (Some(node_type), Some(id)) = (&self.node_type, &self.id) else {
-            let why = "a node has --node-type and --id\n\nFor more information, try '--help'.\n";
+            let why = "--node-type and --id are required\n\nFor more information, try '--help'.\n";
             clap::Error::raw(ErrorKind::MissingRequiredArgument, why).exit();
         };
         Ok(NodeKey::parse(node_type, id)?)
@@ -99,7 +99,10 @@ impl Identity {
 pub async fn state_answers(program: &Program, state_dir: Option<&Path>) -> Result<(), Error> {
     let directory = state_dir.map_or_else(state_directory, Path::to_owned);
     match SharedFile::new(program, directory.join("instance"), 1).hangs().await {
-        true => Err(Error::Refused(format!("{} does not answer; name another --state-dir", directory.display()))),
+        true => Err(Error::Refused(format!(
+            "state directory {} is not responding; choose a different --state-dir",
+            directory.display()
+        ))),
         false => Ok(()),
     }
 }
@@ -126,7 +129,8 @@ pub fn publisher(
             Err(error) => {
                 tracing::warn!(
                     %error,
-                    "after a restart this publisher is another one, and waits until the node's TTL is over; name a --state-dir"
+                    "cannot store the instance ID, so a restarted publisher may have to wait for the node's TTL \
+                     to expire; pass a writable --state-dir"
                 );
                 OwnInstance::of_process()
             }
@@ -139,7 +143,7 @@ pub fn publisher(
 pub async fn release(publisher: &mut Publisher) {
     match tokio::time::timeout(RELEASE_TIMEOUT, publisher.release()).await {
         Ok(Ok(_)) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "the name is free when the node's TTL is over"),
-        Err(_) => tracing::warn!("no answer in time: the name is free when the node's TTL is over"),
+        Ok(Err(error)) => tracing::warn!(%error, "cannot release the lease; it will expire after the node's TTL"),
+        Err(_) => tracing::warn!("timed out releasing the lease; it will expire after the node's TTL"),
     }
 }

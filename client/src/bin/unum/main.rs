@@ -34,7 +34,7 @@ use self::connection::Connection;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Many nodes, one SQL table.
+/// Unum command-line client: query, publish to and administer a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "unum", version)]
 struct Cli {
@@ -44,34 +44,37 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run SQL: a prompt on a terminal, or what -e, -f or standard input give.
+    /// Run SQL interactively, or from -e, -f or standard input.
     Sql(sql::SqlArgs),
-    /// Make all that a new cluster needs: a folder for each of its replicas, and a profile for yourself.
+    /// Generate the CA, certificates, replica configuration and admin profile for a new cluster.
     Setup(setup::SetupArgs),
-    /// Found the group whose founders wait, once: the replicas that were started with the same --initial-cluster.
+    /// Bootstrap a new cluster. Run it once, after starting the replicas with the same --initial-cluster.
     Init(Connection),
-    /// How each endpoint sees the group. Needs no majority.
+    /// Show the cluster status as seen by each endpoint.
+    ///
+    /// Works without quorum. Exits with 0 if at least one endpoint reports a leader, 1 if none does, and 3 if no
+    /// endpoint responds.
     Status(Connection),
-    /// The replicas of the group.
+    /// Manage cluster membership.
     #[command(subcommand)]
     Member(admin::MemberCommand),
-    /// The nodes of the catalog.
+    /// List and remove nodes.
     #[command(subcommand)]
     Node(admin::NodeCommand),
-    /// The catalog as one file.
+    /// Save and verify backups.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// The certificates of a cluster: who is a replica, a node's agent or a user.
+    /// Manage the CA and the TLS certificates of replicas, nodes and users.
     #[command(subcommand)]
     Cert(cert::CertCommand),
-    /// Tokens by which agents get certificates.
+    /// Create enrollment tokens for agents and replicas.
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Who leads.
+    /// Manage cluster leadership.
     #[command(subcommand)]
     Leader(admin::LeaderCommand),
-    /// Publish this host's node_info, load, processes, hardware and systeminfo every interval, under a node's name; set
-    /// what SET CONFIG wants of it.
+    /// Run the agent: periodically publish this host's node_info, load, processes, hardware and systeminfo tables, and
+    /// apply SET CONFIG changes.
     Agent(agent::AgentArgs),
     Push(push::PushArgs),
     Bench(bench::BenchArgs),
@@ -128,7 +131,7 @@ async fn start(program: Program) -> ExitCode {
                 Some(log)
             }
             Err(error) => {
-                let _ = writeln!(std::io::stderr(), "error: there is no thread for the log: {error}");
+                let _ = writeln!(std::io::stderr(), "error: cannot start the logging thread: {error}");
                 return ExitCode::FAILURE;
             }
         },
@@ -143,7 +146,7 @@ async fn start(program: Program) -> ExitCode {
     #[cfg(unix)]
     if matches!(command, Command::Agent(_)) && first_process::is_first() {
         return first_process::run().await.unwrap_or_else(|error| {
-            let _ = writeln!(std::io::stderr(), "error: the agent does not start: {error}");
+            let _ = writeln!(std::io::stderr(), "error: cannot start the agent: {error}");
             ExitCode::FAILURE
         });
     }
@@ -182,5 +185,5 @@ async fn start(program: Program) -> ExitCode {
 /// Prints a line, in which there may be what others said.
 fn print(line: &str) -> Result<(), Error> {
     writeln!(std::io::stdout(), "{}", terminal::told(line))
-        .map_err(|e| Error::Refused(format!("standard output cannot be written: {e}")))
+        .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }

@@ -15,52 +15,54 @@ use super::identity::{Identity, Kind, LIVE_TTL_MIN, release};
 use super::push_log::{Log, LogArgs};
 use super::{Connection, print};
 
-/// Publish a table from a file, or from what a program prints, under a node's name.
+/// Publish a file or standard input as a table of a node.
 ///
-/// How the rows are written is told by how the text begins: CSV with , ; tabs or |, JSON in any layout, columns by blanks as
-/// ps, df and kubectl print them, Prometheus, slow query logs, logfmt. Names of columns are made legal, and that is told.
+/// The format is detected from the file extension or the start of the input: CSV (separated by commas, semicolons, tabs
+/// or |), JSON, whitespace-separated columns as printed by ps, df and kubectl, Prometheus metrics, slow query logs or
+/// logfmt. Invalid column names are normalized, and each renaming is logged.
 ///
-/// The file's rows replace all rows that the node had in the table, or are added to them with --append. A table that is larger
-/// than a push goes in several, and is visible whole. Without --schema the types are inferred: the
-/// narrowest of BOOL, BIGINT, BIGINT UNSIGNED, DOUBLE, TIMESTAMP and TEXT that fits every value. In the catalog a column
-/// becomes wider when a value needs it, and never narrower: `SELECT * FROM columns` shows since when.
+/// The input replaces the node's rows in the table, unless you pass --append. A large table is sent in several parts
+/// and becomes visible atomically. Without --schema, each column gets the narrowest of BOOL, BIGINT, BIGINT UNSIGNED,
+/// DOUBLE, TIMESTAMP and TEXT that fits all its values. A later push can widen a column but never narrows it; `SELECT *
+/// FROM columns` shows when a type changed.
 ///
-/// Nobody refreshes the node after a single push: it is called stale when its TTL has run out, after a day unless --ttl
-/// says otherwise. With --watch it stays up for as long as this command runs.
+/// After a single push, the node becomes stale when its TTL expires (one day by default). With --watch, it stays up
+/// while this command runs.
 ///
-/// One name has one publisher: under the name of a node whose agent runs, a push is refused, unless it takes the name over.
-/// Then the agent ends.
+/// A node has one publisher at a time. A push for a node whose agent is running is rejected, unless you pass
+/// --take-over, which makes the agent exit.
 #[derive(Debug, Args)]
 pub struct PushArgs {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     identity: Identity,
-    /// The table, which all nodes share: its rows are read as cluster_TABLE.
+    /// Table name, shared by all nodes. Query it as cluster_TABLE.
     #[arg(long)]
     table: TableName,
-    /// The file with the rows; - is standard input.
+    /// Input file, or - for standard input.
     #[arg(long)]
     file: PathBuf,
-    /// How the rows are written, if neither the file's name nor how it begins tells.
+    /// Input format. Default: detected from the file extension or the content.
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Of JSON: which objects are the rows, for example .items[] or .data.result[].
+    /// Path to the rows in JSON input, for example .items[] or .data.result[].
     #[arg(long)]
     path: Option<RowsPath>,
-    /// Of log lines: a regular expression whose named groups are the columns, as '(?<time>\S+) (?<level>\w+) (?<message>.*)'.
+    /// Regular expression for parsing log lines. Named groups become columns, for example '(?<time>\S+) (?<level>\w+)
+    /// (?<message>.*)'.
     #[arg(long, conflicts_with_all = ["format", "path"])]
     pattern: Option<LinePattern>,
-    /// Texts that are NULL, separated by commas, for example 'NULL,\N'.
+    /// Comma-separated strings to read as NULL, for example 'NULL,\N'.
     #[arg(long, value_name = "TEXTS", value_delimiter = ',')]
     null: Vec<String>,
-    /// The columns and their types, for example "a BIGINT, b DOUBLE, c TEXT NOT NULL, t TIMESTAMP".
+    /// Column names and types, for example "a BIGINT, b DOUBLE, c TEXT NOT NULL, t TIMESTAMP".
     #[arg(long)]
     schema: Option<Columns>,
-    /// How long the node may be silent before it is called stale. Default: a day, with --watch 10s.
+    /// Time without a push after which the node is marked stale. Default: one day, or 10s with --watch.
     #[arg(long, value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
-    /// Push again whenever the file changes, until a signal stops it.
+    /// Keep running and push again whenever the file changes.
     #[arg(long)]
     watch: bool,
     #[command(flatten)]
@@ -80,14 +82,16 @@ pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
     let PushArgs { connection, identity, table, file, format, path, pattern, null, schema, ttl, watch, log } = args;
     let is_stdin = file.as_os_str() == "-";
     if watch && is_stdin {
-        let why = "--watch looks at a file, and standard input is none; name the file, or leave --watch out\n";
+        let why = "--watch cannot be used with standard input; pass --file PATH or omit --watch\n";
         clap::Error::raw(ErrorKind::ArgumentConflict, why).exit();
     }
     let file = (!is_stdin).then(|| SharedFile::new(program, file, TEXT_BYTES_MAX as u64));
     let reading = Reading { format, path, pattern, nulls: null, columns: schema };
     let mut source = Source { table, file, reading, known: None, log: log.log() };
-    let rows =
-        source.load().await?.ok_or_else(|| Error::Refused("a file that nobody has read is said to be known".into()))?;
+    let rows = source
+        .load()
+        .await?
+        .ok_or_else(|| Error::Refused("internal error: the first read of the file returned no contents".into()))?;
     let client = connection.lasting()?;
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);
@@ -101,7 +105,7 @@ pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
     let ended = tokio::select! {
         result = keep_pushing(&mut source, rows, &mut publisher, heartbeat) => result,
         signal = signal::stop() => {
-            tracing::info!(signal, "push stops");
+            tracing::info!(signal, "stopped watching the file");
             Ok(())
         }
     };
@@ -153,7 +157,7 @@ async fn keep_pushing(
             Err(error) => {
                 let why = error.to_string();
                 if told.as_ref() != Some(&why) {
-                    tracing::warn!(%error, "the changed file is not pushed; the rows stay as they were");
+                    tracing::warn!(%error, "cannot load the changed file; keeping the previous rows");
                     told = Some(why);
                 }
             }
@@ -216,7 +220,7 @@ async fn stdin() -> std::io::Result<Vec<u8>> {
     let bytes: std::io::Result<Vec<u8>> = tokio::task::spawn_blocking(read).await?;
     let bytes = bytes?;
     if bytes.len() > TEXT_BYTES_MAX {
-        return Err(std::io::Error::other(format!("it has more than {TEXT_BYTES_MAX} bytes; push fewer rows")));
+        return Err(std::io::Error::other(format!("input exceeds {TEXT_BYTES_MAX} bytes; push fewer rows")));
     }
     Ok(bytes)
 }

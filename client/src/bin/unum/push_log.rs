@@ -9,12 +9,12 @@ use unum_client::{Kept, TableSnapshot};
 
 #[derive(Debug, Args)]
 pub struct LogArgs {
-    /// Add the rows to those that the node has in the table, instead of replacing them. With --watch, of a file that grows
-    /// only the rows behind those that were there.
+    /// Append to the node's rows instead of replacing them. With --watch, only the new rows of a growing file are
+    /// pushed.
     #[arg(long)]
     append: bool,
-    /// How much of the table is kept: a time, as 1h, or so many rows, as '10000 rows'. May be given twice; what came first
-    /// goes first. Default: as much as the replicas' limits allow.
+    /// Retention, as an age (1h) or a row count ('10000 rows'). Repeat the flag to set both. The oldest rows are
+    /// deleted first. Default: as much as the server's limits allow.
     #[arg(long, value_name = "TIME|ROWS", requires = "append")]
     keep: Vec<Keep>,
 }
@@ -35,9 +35,9 @@ impl FromStr for Keep {
         let age = || humantime::parse_duration(text).map(Self::Age);
         let kept = rows.map(Self::Rows).or_else(|_| age());
         match kept {
-            Ok(Self::Rows(0)) | Ok(Self::Age(Duration::ZERO)) => Err("nothing would be kept".into()),
+            Ok(Self::Rows(0)) | Ok(Self::Age(Duration::ZERO)) => Err("retention must be greater than zero".into()),
             Ok(kept) => Ok(kept),
-            Err(_) => Err("write a time, as 1h, or rows, as '10000 rows'".into()),
+            Err(_) => Err("expected a duration such as 1h or a row count such as '10000 rows'".into()),
         }
     }
 }

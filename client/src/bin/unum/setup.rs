@@ -30,7 +30,7 @@ const AUTHORITY: &str = "authority";
 
 const UNIT: &str = "\
 [Unit]
-Description=Unum, a replica of the cluster's catalog
+Description=Unum catalog replica
 Wants=network-online.target
 After=network-online.target
 StartLimitIntervalSec=0
@@ -52,17 +52,18 @@ WantedBy=multi-user.target
 
 #[derive(Debug, Args)]
 pub struct SetupArgs {
-    /// The hosts of the replicas, separated by commas: three outlive the loss of one, five that of two. A port, if one is named, is that of
-    /// clients; the next two are for HTTP and the other replicas. A host that has IPv6 alone is named by its address.
+    /// Comma-separated replica hosts. Three replicas tolerate one failure, and five tolerate two. PORT is the client
+    /// port (default 7400); HTTP uses PORT+1, peer traffic PORT+2 and MySQL PORT+6. Specify an IPv6-only host by its
+    /// address.
     #[arg(long, required = true, value_delimiter = ',', value_name = "HOST[:PORT]", value_parser = replica)]
     replicas: Vec<Address>,
-    /// The directory for all of it, which is made.
+    /// Output directory. It must not exist yet.
     #[arg(long, default_value = "cluster", value_name = "DIR")]
     out: PathBuf,
-    /// The name of your profile, by which `unum` finds the cluster.
+    /// Name of the connection profile to create.
     #[arg(long, default_value = DEFAULT_PROFILE, value_name = "NAME")]
     profile: String,
-    /// For how long the certificates hold.
+    /// Certificate validity in days.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
     days: u16,
 }
@@ -85,7 +86,7 @@ impl Place {
         let split = text.rsplit_once(':').and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
         match split {
             Some((host, port)) if port <= u16::MAX - PORTS[PORTS.len() - 1] => Ok(Self { host, port }),
-            _ => Err(format!("{address} leaves no port for clients of MySQL, which is six after it")),
+            _ => Err(format!("the port of {address} is too high: the MySQL port (port + 6) must not exceed 65535")),
         }
     }
 
@@ -112,7 +113,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     for (taken, flag) in [(&args.out, "--out"), (&profile, "--profile")] {
         if taken.exists() {
             return Err(format!(
-                "{} is there already, and may be a cluster's; name another one with {flag}",
+                "{} already exists and may belong to another cluster; choose a different {flag}",
                 taken.display()
             ));
         }
@@ -124,7 +125,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     })?;
     let named = if args.profile == DEFAULT_PROFILE { String::new() } else { format!(" --profile {}", args.profile) };
     told.push(format!(
-        "then `unum init{named}` founds the group; you are its root by the profile in {}",
+        "then run `unum init{named}` to bootstrap the cluster; the profile in {} authenticates you as root",
         profile.display()
     ));
     Ok(told)
@@ -133,14 +134,17 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
 /// Whether all of them can run, and be one group.
 fn go_together(places: &[Place]) -> Result<(), String> {
     if places.len() > MEMBERS_MAX {
-        return Err(format!("a group has up to {MEMBERS_MAX} replicas, and these are {}", places.len()));
+        return Err(format!(
+            "a cluster can have at most {MEMBERS_MAX} replicas, but --replicas lists {}",
+            places.len()
+        ));
     }
     for (number, place) in places.iter().enumerate() {
         let takes = |port: u16| PORTS.iter().any(|offset| place.port + offset == port);
         let meets = |other: &&Place| other.host == place.host && PORTS.iter().any(|offset| takes(other.port + offset));
         if let Some(other) = places[..number].iter().find(meets) {
             return Err(format!(
-                "{} and {} take the same ports: each replica has three in a row, and the sixth after the first",
+                "{} and {} have overlapping ports; each replica needs PORT, PORT+1, PORT+2 and PORT+6",
                 other.reached_at(0),
                 place.reached_at(0)
             ));
@@ -160,7 +164,7 @@ fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
         cert::issue(who, &folder.join("certs"), hosts, &authority, args.days)?;
         write(&folder, &[("unumd.toml", settings(id, place, &members.join(","))), ("unumd.service", UNIT.to_owned())])?;
         told.push(format!(
-            "{}: bring {} there as {FOLDER}, and run `systemctl enable --now {FOLDER}/unumd.service`",
+            "{}: copy {} to {FOLDER} on this host, and run `systemctl enable --now {FOLDER}/unumd.service`",
             place.host,
             folder.display()
         ));
@@ -182,7 +186,7 @@ fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String>
 fn settings(id: u64, place: &Place, members: &str) -> String {
     let mut replica = Table::new();
     replica.decor_mut().set_prefix(
-        "# Flags of `unumd serve`, for where they are not named. Sections beside this one: docs/CONFIG.md\n",
+        "# Defaults for `unumd serve`; command-line flags override them. For other sections, see docs/SETTINGS.md\n",
     );
     for (key, value) in [
         ("id", value(i64::try_from(id).unwrap_or(i64::MAX))),

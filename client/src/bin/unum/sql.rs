@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::error::ErrorKind;
 use unum_client::repl::{self, Format, Script, Verdict};
 use unum_client::{Consistency, Error, Invalid};
 
@@ -14,30 +15,33 @@ use super::Connection;
 pub struct SqlArgs {
     #[command(flatten)]
     connection: Connection,
-    /// Run this SQL and exit; may be given several times.
+    /// Run this SQL and exit. Can be repeated.
     #[arg(short = 'e', long = "execute", value_name = "SQL")]
     execute: Vec<String>,
     /// Run the SQL in this file and exit.
     #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with = "execute")]
     file: Option<PathBuf>,
-    /// How results are shown.
+    /// Output format.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    /// As --format csv, for a spreadsheet: a text that it would take for a formula begins with a '.
+    /// Like --format csv, but prefix ' to strings that a spreadsheet would evaluate as formulas.
     #[arg(long, conflicts_with = "format")]
     csv_safe: bool,
-    /// Stop at the first error. Otherwise the next statement runs, and the exit code is the first error's.
+    /// Stop at the first error. By default, execution continues and the exit code is that of the first error.
     #[arg(long)]
     bail: bool,
-    /// Where results go instead of standard output.
+    /// Write results to this file instead of standard output.
     #[arg(short = 'o', long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Do not run ~/.config/unum/sqlrc at the start of the prompt.
+    /// Do not run ~/.config/unum/sqlrc when the interactive shell starts.
     #[arg(long)]
     no_rc: bool,
-    /// How fresh an answer has to be: linearizable, bounded:DURATION (as bounded:5s), or stale.
+    /// Read consistency: linearizable, bounded:DURATION (for example bounded:5s) or stale.
     #[arg(long, default_value = "linearizable", value_parser = parse_consistency)]
     consistency: Consistency,
+    /// Accepted only so that the error can point to -e and -f.
+    #[arg(hide = true)]
+    positional: Vec<String>,
 }
 
 pub fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
@@ -45,6 +49,12 @@ pub fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
 }
 
 pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
+    if !args.positional.is_empty() {
+        // The argument is not echoed: a statement can contain a password.
+        let why = "unexpected positional argument; use -e 'SQL' (in quotes) to run a statement, -f FILE to run a \
+                   script, or --endpoints HOST:PORT to choose a server\n";
+        clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
+    }
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
     let format = if args.csv_safe { Format::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);

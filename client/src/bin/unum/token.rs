@@ -10,22 +10,23 @@ use super::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Make a token, by which an agent (`unum agent --enroll`) or a replica (`unumd serve --join … --token`) gets its certificates from the cluster.
+    /// Create an enrollment token, which an agent (`unum agent --enroll`) or a replica (`unumd serve --join … --token`)
+    /// exchanges for a certificate.
     #[command(group = ArgGroup::new("whom").required(true))]
     Create {
-        /// For the agent of a node: TYPE/ID.
+        /// Allow the agent of this node (TYPE/ID) to enroll.
         #[arg(long, value_parser = node, group = "whom")]
         node: Option<NodeKey>,
-        /// For the agents of all nodes of a type, or of all nodes: *.
+        /// Allow the agent of any node of this type to enroll. * allows all types.
         #[arg(long = "type", value_name = "TYPE", value_parser = of_type, group = "whom")]
         node_type: Option<Newcomers>,
-        /// For a replica that joins the group, by its id.
+        /// Allow the replica with this ID to enroll.
         #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..), group = "whom")]
         replica: Option<u64>,
-        /// How long it is good.
+        /// Time until the token expires.
         #[arg(long, default_value = "1h", value_parser = humantime::parse_duration)]
         ttl: Duration,
-        /// How often.
+        /// Maximum number of enrollments.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
         uses: u32,
         #[command(flatten)]
@@ -42,7 +43,7 @@ fn of_type(text: &str) -> Result<Newcomers, Invalid> {
 }
 
 fn node(text: &str) -> Result<NodeKey, String> {
-    let (node_type, id) = text.split_once('/').ok_or("a node is TYPE/ID, as tikv/tikv_1")?;
+    let (node_type, id) = text.split_once('/').ok_or("expected TYPE/ID, for example tikv/tikv_1")?;
     NodeKey::parse(node_type, id).map_err(|e| e.to_string())
 }
 
@@ -50,6 +51,6 @@ pub async fn run(command: TokenCommand) -> Result<(), Error> {
     let TokenCommand::Create { node, node_type, replica, ttl, uses, connection } = command;
     let replica = replica.map(|id| Newcomers::Replica(ReplicaId::from(id)));
     let whom = node.map(Newcomers::Node).or(node_type).or(replica);
-    let whom = whom.ok_or_else(|| Error::Refused("name --node, --type or --replica".into()))?;
+    let whom = whom.ok_or_else(|| Error::Refused("one of --node, --type and --replica is required".into()))?;
     print(&connection.open().await?.create_enrolment_token(&whom, ttl, uses).await?)
 }

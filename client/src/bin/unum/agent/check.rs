@@ -38,7 +38,7 @@ pub async fn run(path: &Path, program: &Program) -> Result<(), Error> {
     }
     match failing {
         0 => Ok(()),
-        failing => Err(Error::Refused(format!("{failing} sources do not answer"))),
+        failing => Err(Error::Refused(format!("{failing} of the configured sources failed the check"))),
     }
 }
 

@@ -48,7 +48,7 @@ pub async fn publish(
             match Cluster::begin(&key, source, &common) {
                 Ok(cluster) => drop(running.insert(number, cluster)),
                 Err(error) => {
-                    tracing::info!(node = %key, %error, "the cluster's tables are not published yet");
+                    tracing::info!(node = %key, %error, "cannot publish the source's cluster-wide tables yet");
                     continue;
                 }
             }
@@ -93,7 +93,7 @@ impl Cluster {
         let ended = end.clone();
         let task = common.clusters.spawn(async move {
             if let Err(error) = node.run(ended.cancelled()).await {
-                tracing::warn!(%error, "the cluster's tables are not published any more");
+                tracing::warn!(%error, "stopped publishing the source's cluster-wide tables");
             }
         });
         Ok(Self { key: key.clone(), shared, feeder, task, _end: end.drop_guard() })

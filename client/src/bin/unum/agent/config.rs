@@ -22,25 +22,27 @@ use super::node::Node;
 
 #[derive(Debug, Args)]
 pub struct ConfigArgs {
-    /// A file whose settings are the node's configuration. SET CONFIG rewrites it in place.
+    /// Configuration file of the node. The agent publishes its settings, and SET CONFIG edits it in place.
     #[arg(long, value_name = "PATH", conflicts_with = "config_from")]
     config_file: Option<PathBuf>,
-    /// How the file is written, if its name does not tell: toml, yaml, ini, mysql, postgresql, systemd, redis, ssh or nginx.
+    /// Format of --config-file: toml, yaml, ini, mysql, postgresql, systemd, redis, ssh or nginx. Default: detected
+    /// from the file name.
     #[arg(long, requires = "config_file")]
     config_format: Option<Format>,
-    /// A command that prints the node's configuration, run every interval: key=value lines, or NDJSON objects with key,
-    /// value, type, default_value, dynamic, secret, description.
+    /// Command that prints the node's configuration, run at every interval. It must print key=value lines, or NDJSON
+    /// objects with the fields key, value, type, default_value, dynamic, secret and description.
     #[arg(long, value_name = "COMMAND")]
     config_from: Option<String>,
-    /// A command that sets a key, or makes the changed file take effect. Key and value are in UNUM_CONFIG_KEY and
-    /// UNUM_CONFIG_VALUE, and as JSON on its standard input. Exit code 0: applied, 2: rejected, 3: needs a restart, any
-    /// other: failed.
+    /// Command that applies a setting or reloads the edited file. It receives the key and value in UNUM_CONFIG_KEY and
+    /// UNUM_CONFIG_VALUE, and as JSON on standard input. Exit codes: 0 applied, 2 rejected, 3 restart required, any
+    /// other failed.
     #[arg(long, value_name = "COMMAND")]
     on_config: Option<String>,
-    /// How long such a command may take.
+    /// Timeout for the --config-from and --on-config commands.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     config_timeout: Duration,
-    /// The only keys that SQL may set here, whoever asks: names, in which * stands for anything, separated by commas.
+    /// Comma-separated allowlist of keys that SET CONFIG may change on this node, regardless of the user's privileges.
+    /// * is a wildcard.
     #[arg(long, value_name = "KEYS")]
     config_keys: Option<SettableKeys>,
 }
@@ -87,7 +89,7 @@ impl AgentConfig {
             }
             (None, Some(command)) => Source::Command(command),
             (None, None) if on_config.is_some() => {
-                let why = "--on-config sets keys, and no key is known; name --config-file or --config-from";
+                let why = "--on-config requires --config-file or --config-from";
                 return Err(Error::Refused(why.into()));
             }
             (None, None) => return Ok(None),
@@ -216,7 +218,7 @@ impl Setter {
             (Some(hook), _) => hook::run(&self.commands, hook, &open, &old, self.timeout).await,
             (None, Some(_)) => vec![ConfigOutcome::Applied; open.len()],
             (None, None) => {
-                let why = "the agent has no --on-config to set it with";
+                let why = "the agent cannot apply settings; start it with --on-config";
                 vec![ConfigOutcome::Rejected(why.into()); open.len()]
             }
         };
@@ -224,7 +226,7 @@ impl Setter {
         if let Some((file, changed)) = changed {
             take_back(file, changed, &open, &mut outcomes).await;
         }
-        let nothing = || ConfigOutcome::Failed("nobody said what came of it".into());
+        let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into());
         requests.iter().map(|request| outcomes.get(&request.key).cloned().unwrap_or_else(nothing)).collect()
     }
 }
@@ -244,7 +246,7 @@ async fn take_back(
     if let Err(error) = file.lock().await.take_back(changed, &back).await {
         for key in back {
             if let Some(ConfigOutcome::Failed(why) | ConfigOutcome::Rejected(why)) = outcomes.get_mut(key) {
-                *why = format!("{why}; and the file has the new value: {error}");
+                *why = format!("{why}; the file still contains the new value because the rollback failed: {error}");
             }
         }
     }
@@ -259,9 +261,9 @@ async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<V
     let ended = commands.run(command, &[], Vec::new(), LISTED_BYTES_MAX, timeout).await.map_err(told)?;
     let output = ended.output_of_success().map_err(told)?;
     if output.len() > LISTED_BYTES_MAX {
-        return Err(told(format!("it printed more than {LISTED_BYTES_MAX} bytes; list fewer keys")));
+        return Err(told(format!("output exceeds {LISTED_BYTES_MAX} bytes; list fewer keys")));
     }
-    let text = String::from_utf8(output).map_err(|e| told(format!("it printed what is not UTF-8: {e}")))?;
+    let text = String::from_utf8(output).map_err(|e| told(format!("output is not UTF-8: {e}")))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     // The line itself may be a secret.
     lines.map(|(at, line)| parse(line.trim()).map_err(|e| told(format!("line {}: {e}", at + 1)))).collect()
@@ -285,7 +287,7 @@ struct Listed {
 
 fn parse(line: &str) -> Result<ConfigEntry, String> {
     if !line.starts_with('{') {
-        let (key, value) = line.split_once('=').ok_or("it is neither key=value nor a JSON object")?;
+        let (key, value) = line.split_once('=').ok_or("expected key=value or a JSON object")?;
         return Ok(ConfigEntry::new(key.trim(), value.trim(), ConfigType::Text));
     }
     let Listed { key, value, data_type, default_value, dynamic, secret, description } =

@@ -69,19 +69,19 @@ fn ttl<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D
 
 impl File {
     pub fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(text).map_err(|e| format!("it is not UTF-8: {e}"))?;
+        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}"))?;
         let file: Self = toml::from_str(text).map_err(|e| mistake(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {
             let key = node.key()?;
             if keys.contains(&key) {
-                return Err(format!("the node {key} is there twice; give one of them another id"));
+                return Err(format!("duplicate node {key}; give each node a unique id"));
             }
             node.numbered(None)?;
             keys.push(key);
         }
         match file.nodes.is_empty() {
-            true => Err("it names no node; write [[node]] with type and id".into()),
+            true => Err("no nodes are defined; add a [[node]] section with type and id".into()),
             false => Ok(file),
         }
     }
@@ -93,8 +93,18 @@ fn mistake(text: &str, error: &toml::de::Error) -> String {
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();
     let key = line.split('=').next().unwrap_or_default().trim();
-    match is_secret(key) || is_secret_value(line) || line.contains("://") {
-        true => format!("line {number}: the value of {key} is not as it has to be written"),
+    // On a line without `=`, `key` includes the value.
+    let name = key.trim_start_matches(['"', '\'']);
+    let name = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+    match is_secret(key) || is_secret(name) || is_secret_value(line) || line.contains("://") {
+        true if name == "password" => format!(
+            "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
+             {{ credential = \"NAME\" }}, set once in a [[node.source]] section"
+        ),
+        true => format!(
+            "line {number}: invalid entry for {name}; check the key name and the quoting \
+             (the value is hidden because it may contain a secret)"
+        ),
         false => format!("line {number}: {}", error.message().trim_end().replace('\n', ", ")),
     }
 }
@@ -122,15 +132,17 @@ impl NodeSpec {
             // Settings of several sources are one table; any other is one source's.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
-                return Err(told("the table config has settings of databases; give its table another name".into()));
+                return Err(told(
+                    "the table name config is reserved for database settings; choose a different table name".into(),
+                ));
             }
             for table in own.filter(|table| table != "config") {
                 if let Some(other) = filled.insert(table.clone(), name.clone()) {
                     let remedy = match spec.table {
-                        Some(_) => "give its table another name",
-                        None => "name the tables that each is to give: tables = [\"…\"]",
+                        Some(_) => "choose a different table name",
+                        None => "select the tables of each source with tables = [\"…\"]",
                     };
-                    let why = format!("{other} fills the table {table}, too; {remedy}");
+                    let why = format!("{other} already publishes the table {table}; {remedy}");
                     return Err(told(why));
                 }
             }
@@ -159,8 +171,10 @@ mod tests {
             format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
         };
         for (line, told) in [
-            ("url = \"mysql://root:hush@127.0.0.1", "line 6: the value of url is not as it has to be written"),
-            ("password = \"hush\"", "line 6: the value of password is not as it has to be written"),
+            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; check"),
+            ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
+            ("password: \"hush\"", "line 6: password must be"),
+            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; check"),
             ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
         ] {
             let why = File::parse(file(line).as_bytes()).unwrap_err();

@@ -49,7 +49,8 @@ pub async fn run(path: PathBuf, connection: Connection, program: &Program) -> Re
     let mut shared = SharedFile::new(program, &path, FILE_BYTES_MAX);
     let told = |why: String| Error::Refused(format!("{}: {why}", path.display()));
     let contents = shared.read(None).await.map_err(Error::Refused)?;
-    let contents = contents.ok_or_else(|| told("nobody has read it, and it is said to be known".into()))?;
+    let contents =
+        contents.ok_or_else(|| told("internal error: the first read of the file returned no contents".into()))?;
     let mut known: Stamp = contents.stamp;
     let file = File::parse(&contents.bytes).map_err(told)?;
     warn_of_readers(&path, &contents.bytes);
@@ -92,7 +93,7 @@ pub async fn run(path: PathBuf, connection: Connection, program: &Program) -> Re
                             || changed.config_keys != file.config_keys =>
                     {
                         tracing::warn!(
-                            "endpoints, state_dir and config_keys are taken when the agent starts; its nodes are as the file says"
+                            "changes to endpoints, state_dir and config_keys require a restart; reloading only the nodes"
                         );
                         tell(apply(&changed, &common, &mut nodes).await, &path);
                     }
@@ -101,15 +102,17 @@ pub async fn run(path: PathBuf, connection: Connection, program: &Program) -> Re
                 }
             }
             Ok(None) => {}
-            Err(why) if is_asked => tracing::warn!(why, "the file is not read; the nodes stay as they are"),
-            Err(why) => tracing::debug!(why, "the file is not read"),
+            Err(why) if is_asked => {
+                tracing::warn!(why, "cannot read the configuration file; keeping the current configuration")
+            }
+            Err(why) => tracing::debug!(why, "cannot read the configuration file"),
         }
         if is_asked {
-            tracing::info!("SIGHUP: everything is read again");
+            tracing::info!("received SIGHUP; reloading");
             nodes.values().for_each(|node: &Running| node.again.ask());
         }
     }
-    tracing::info!("agent stops");
+    tracing::info!("agent stopping");
     nodes.values().for_each(|node| node.end.cancel());
     for (_, node) in nodes {
         // One that panicked was told of by itself.
@@ -123,7 +126,7 @@ pub async fn run(path: PathBuf, connection: Connection, program: &Program) -> Re
 
 fn tell(applied: Result<(), String>, path: &Path) {
     if let Err(why) = applied {
-        tracing::error!(file = %path.display(), why, "the file has a mistake; the nodes stay as they are");
+        tracing::error!(file = %path.display(), why, "invalid configuration file; keeping the current configuration");
     }
 }
 
@@ -137,7 +140,11 @@ fn warn_of_readers(path: &Path, text: &[u8]) {
     });
     let mode = std::fs::metadata(path).map(|metadata| metadata.permissions().mode()).unwrap_or(0);
     if has_password && mode & 0o077 != 0 {
-        tracing::warn!(file = %path.display(), "others may read a password in it; chmod 600, or name a password = {{ file = … }}");
+        tracing::warn!(
+            file = %path.display(),
+            "the configuration file contains a password and is accessible to other users; run chmod 600 on it, or \
+             use password = {{ file = … }}"
+        );
     }
 }
 
@@ -157,7 +164,7 @@ async fn apply(file: &File, common: &Common, nodes: &mut BTreeMap<NodeKey, Runni
         nodes.keys().filter(|key| wanted.get(*key).is_none_or(|(_, new)| new.is_some())).cloned().collect();
     for key in gone {
         if let Some(running) = nodes.remove(&key) {
-            tracing::info!(node = %key, "it is not published as before any more");
+            tracing::info!(node = %key, "node changed or removed in the configuration; stopping its publisher");
             running.end.cancel();
             let _ = running.task.await;
         }
@@ -181,7 +188,7 @@ async fn keep_running(spec: NodeSpec, sources: Vec<Numbered>, common: Common, ag
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
-            tracing::error!(node = %format!("{}/{}", spec.node_type, spec.id), %error, again_in = ?RESTART_PAUSE, "it is not published");
+            tracing::error!(node = %format!("{}/{}", spec.node_type, spec.id), %error, again_in = ?RESTART_PAUSE, "cannot publish node; retrying");
             tokio::select! {
                 () = end.cancelled() => {}
                 () = tokio::time::sleep(RESTART_PAUSE) => {}

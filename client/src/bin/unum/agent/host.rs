@@ -29,7 +29,7 @@ pub async fn feed(
                     tables.acknowledged();
                 }
             }
-            Err(error) => tracing::error!(%error, "what was read of the host is within no limits"),
+            Err(error) => tracing::error!(%error, "collected host data is invalid or exceeds a limit"),
         }
     }
 }

@@ -28,7 +28,7 @@ pub fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output
             ticks.tick().await;
             match tables.collect_info(&node).await {
                 Ok((info, _)) => drop(sender.send_replace(Some(info))),
-                Err(error) => tracing::error!(%error, "what was read of the host is within no limits"),
+                Err(error) => tracing::error!(%error, "collected host data is invalid or exceeds a limit"),
             }
         }
     };
@@ -58,7 +58,9 @@ pub async fn feed(
         let host = host.as_ref().and_then(|host| host.borrow().clone());
         match info_of_program(&node, host.as_ref(), &facts, cpu) {
             Ok(info) => drop(feeder.push(News { tables: vec![info], ..News::default() }).await),
-            Err(error) => tracing::error!(node = %node.key, %error, "what its sources say of it is within no limits"),
+            Err(error) => {
+                tracing::error!(node = %node.key, %error, "node_info reported by the sources is invalid or exceeds a limit")
+            }
         }
     }
 }

@@ -40,31 +40,32 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub struct AgentArgs {
     #[command(flatten)]
     connection: Named,
-    /// A file that names the nodes that run on this host, and the databases to read for them (docs/SOURCES.md). It is read
-    /// again when it changes, and at SIGHUP.
+    /// Agent configuration file that defines this host's nodes and their database sources (see docs/SOURCES.md). It is
+    /// reloaded when it changes and on SIGHUP.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["node_type", "id", "config_file", "config_from", "on_config", "tables"])]
     config: Option<PathBuf>,
-    /// Ask every source of that file once, say what would be published and what is missing, and end.
+    /// Read every source in --config once, print what would be published and what is missing, and exit.
     #[arg(long, requires = "config")]
     check: bool,
     #[command(flatten)]
     identity: Identity,
-    /// Between two pushes.
+    /// Time between pushes.
     #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
     interval: Duration,
-    /// How long the node may be silent before it is called stale. Default: ten intervals, at least 10s.
+    /// Time without a push after which the node is marked stale. Default: ten intervals, at least 10s.
     #[arg(long, value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
-    /// How many of the busiest processes are published. 0: none.
+    /// Number of processes to publish, busiest first. 0 publishes none.
     #[arg(long, default_value_t = PROCESSES_DEFAULT, value_parser = parse_processes)]
     processes: usize,
-    /// Publish the command lines of these processes, too. What looks like a secret is masked, but a secret may look like anything.
+    /// Also publish process command lines. Recognized secrets are masked, but others may be exposed.
     #[arg(long)]
     command_lines: bool,
-    /// node_info is that of the whole host, also where a control group bounds what this process may use of it.
+    /// Report the whole host in node_info, ignoring the agent's cgroup limits.
     #[arg(long)]
     whole_host: bool,
-    /// A token of `unum token create`: the agent gets its certificates by it, and keeps them in --certs. Once it has some, it needs none.
+    /// Enrollment token from `unum token create`. The agent exchanges it for a certificate, which it stores in --certs.
+    /// Not needed once the agent has a valid certificate.
     #[arg(long, env = "UNUM_ENROLL", hide_env_values = true, value_name = "TOKEN", conflicts_with = "config")]
     enroll: Option<String>,
     #[command(flatten)]
@@ -75,19 +76,19 @@ pub struct AgentArgs {
 
 fn parse_processes(text: &str) -> Result<usize, String> {
     let within = |count: &usize| *count <= PROCESSES_MAX;
-    text.parse().ok().filter(within).ok_or_else(|| format!("{text:?} is not a count; use 0 to {PROCESSES_MAX}"))
+    text.parse().ok().filter(within).ok_or_else(|| format!("invalid process count {text:?}; use 0 to {PROCESSES_MAX}"))
 }
 
 /// Has certificates made by a token for an agent that has none, or none that count any more. It waits until a replica answers.
 async fn enroll(token: &EnrolmentToken, connection: &Connection, node: NodeKey) -> Result<(), Error> {
-    let why = "the certificates that --enroll gets are kept: name a directory for them with --certs";
+    let why = "--enroll needs a directory to store the certificates in; pass --certs DIR";
     let dir = connection.certs.clone().ok_or_else(|| Error::Refused(why.into()))?;
     let (endpoints, timeout) = (connection.endpoints.clone(), connection.timeout);
     let newcomer = Newcomer { who: Who::Node(node), hosts: Vec::new(), dir, endpoints, timeout };
     loop {
         match newcomer.enroll(token).await {
             Err(error @ (Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })) => {
-                tracing::warn!(%error, "there are no certificates yet");
+                tracing::warn!(%error, "enrollment failed; retrying");
                 tokio::time::sleep(PAUSE).await;
             }
             done => return done,
@@ -139,13 +140,13 @@ pub async fn run(args: AgentArgs, program: &Program) -> Result<(), Error> {
             tokio::select! {
                 _ = &mut end => break,
                 () = hangups.next() => {
-                    tracing::info!("SIGHUP: everything is read again");
+                    tracing::info!("received SIGHUP; reloading");
                     again.ask();
                 }
             }
         }
     };
     node.run(end).await?;
-    tracing::info!("agent stops");
+    tracing::info!("agent stopping");
     Ok(())
 }

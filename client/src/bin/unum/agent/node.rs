@@ -89,7 +89,7 @@ impl Node {
             if self.follows_route
                 && let Some(now) = new_ip(&self.publisher.node().ip)
             {
-                tracing::info!(before = self.publisher.node().ip, now, "the host has another address");
+                tracing::info!(before = self.publisher.node().ip, now, "host IP address changed");
                 self.publisher.set_ip(now);
             }
             let is_ours = self.name.is_ours(&mut self.publisher).await?;
@@ -123,7 +123,7 @@ impl Node {
                 Ok(true)
             }
             Err(error) if may_be_better_later(&error) => {
-                tracing::warn!(%error, "push failed; the next interval tries again");
+                tracing::warn!(%error, "push failed; retrying at the next interval");
                 Ok(false)
             }
             Err(error) => Err(error),
@@ -168,16 +168,16 @@ impl Name {
         self.tried_at = Some(Instant::now());
         match publisher.register().await {
             Ok(epoch) => {
-                tracing::info!(epoch, "the name is this agent's");
+                tracing::info!(epoch, "registered as publisher");
                 self.is_ours = true;
             }
             Err(Error::NameHeld(message)) if message != self.told => {
-                tracing::warn!(message, "the agent waits for the name");
+                tracing::warn!(message, "another publisher holds the node's lease; waiting");
                 self.told = message;
             }
             Err(Error::NameHeld(_)) => {}
             Err(error) if may_be_better_later(&error) => {
-                tracing::warn!(%error, "no name yet; the next interval tries again");
+                tracing::warn!(%error, "registration failed; retrying at the next interval");
             }
             Err(error) => return Err(error),
         }
@@ -196,14 +196,14 @@ struct Refused {
 impl Refused {
     fn add(&mut self, table: &str, why: &str) {
         if self.tables.get(table).map(String::as_str) != Some(why) {
-            tracing::warn!(table, why, "a table is not published");
+            tracing::warn!(table, why, "cannot publish table");
             self.tables.insert(table.to_owned(), why.to_owned());
         }
     }
 
     fn remove(&mut self, table: &str) {
         if self.tables.remove(table).is_some() {
-            tracing::info!(table, "the table is published again");
+            tracing::info!(table, "resumed publishing table");
         }
     }
 
@@ -225,10 +225,10 @@ impl Refused {
             unread.push(format!("and {more} more"));
         }
         for news in unread.iter().filter(|what| !self.unread.contains(what)) {
-            tracing::warn!(what = news, "not read");
+            tracing::warn!(what = news, "cannot collect some host data");
         }
         for over in self.unread.iter().filter(|what| !unread.contains(what)) {
-            tracing::info!(what = over, "no more");
+            tracing::info!(what = over, "collection problem resolved");
         }
         self.unread = unread;
     }

@@ -11,25 +11,25 @@ use super::node::Node;
 
 #[derive(Debug, Args)]
 pub struct TablesArgs {
-    /// A table, and the command that prints it: CSV, JSON, columns by blanks … as `unum push` reads them. Its rows replace those
-    /// of the time before. May be given several times.
+    /// Publish the output of COMMAND as table NAME, in any format that `unum push` detects. Each run replaces the
+    /// previous rows. Can be repeated.
     #[arg(long = "table", value_name = "NAME=COMMAND", value_parser = parse_table)]
     tables: Vec<(TableName, String)>,
-    /// Between two runs of such a command.
+    /// Time between runs of each --table command.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     every: Duration,
-    /// How long one run may take.
+    /// Timeout for each run of a --table command.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     table_timeout: Duration,
 }
 
 fn parse_table(text: &str) -> Result<(TableName, String), String> {
-    let (name, command) = text
-        .split_once('=')
-        .ok_or_else(|| format!("{text:?} is no table; write NAME='command', as disks='lsblk -J'"))?;
+    let (name, command) = text.split_once('=').ok_or_else(|| {
+        format!("invalid table definition {text:?}; use NAME='command', for example disks='lsblk -J'")
+    })?;
     let name = name.trim().parse::<TableName>().map_err(|e| e.to_string())?;
     if command.trim().is_empty() {
-        Err(format!("the table {name} has no command"))
+        Err(format!("the table {name} has no command; use {name}='command'"))
     } else {
         Ok((name, command.to_owned()))
     }
@@ -54,7 +54,7 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
                 let news = match source.read(&Wanted::default()).await {
                     Ok(reading) => News { tables: reading.tables, ..News::default() },
                     Err(why) => {
-                        News { failed: vec![(name.to_string(), format!("its command: {why}"))], ..News::default() }
+                        News { failed: vec![(name.to_string(), format!("--table command: {why}"))], ..News::default() }
                     }
                 };
                 feeder.push(news).await;

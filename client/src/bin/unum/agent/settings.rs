@@ -84,7 +84,7 @@ impl Setter {
                 None => {
                     let outcome = match &silent {
                         Some(why) => ConfigOutcome::Failed(why.clone()),
-                        None => ConfigOutcome::Rejected(format!("no source of the node has {key}")),
+                        None => ConfigOutcome::Rejected(format!("no source of the node has the setting {key}")),
                     };
                     outcomes.insert(key, outcome);
                 }
@@ -101,7 +101,7 @@ impl Setter {
             let keys = requests.iter().filter(|request| wanted.iter().any(|of| of.key == request.key));
             outcomes.extend(keys.map(|request| request.key.as_str()).zip(set));
             if let Err(why) = self.publish(source).await {
-                tracing::warn!(node = %source.node, source = source.name, why, "its new settings are published with its next reading");
+                tracing::warn!(node = %source.node, source = source.name, why, "cannot read back the changed settings; they will be published after the next collection");
             }
         }
         let secrets: Vec<&str> = requests
@@ -109,7 +109,7 @@ impl Setter {
             .filter(|request| is_secret(&request.key) || is_secret_value(&request.value))
             .map(|request| request.value.as_str())
             .collect();
-        let nothing = || ConfigOutcome::Failed("nobody said what came of it".into());
+        let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into());
         let outcome = |request: &ConfigRequest| outcomes.remove(request.key.as_str()).unwrap_or_else(nothing);
         let outcomes: Vec<_> = requests.iter().map(outcome).collect();
         outcomes.into_iter().map(|outcome| outcome.map_why(|why| redacted(&why, secrets.iter().copied()))).collect()
@@ -146,7 +146,10 @@ impl Setter {
             }
         }
         let keys = lost.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        let note = format!("{keys} is lost when it restarts: name its config_file, or write it there");
+        let note = format!(
+            "changes to {keys} will be lost when the database restarts; set config_file for this source, or edit the \
+         database's configuration file"
+        );
         self.of.shared.note(source.number, (!lost.is_empty()).then_some(note)).await;
         settled.into_iter().map(|settled| settled.outcome).collect()
     }

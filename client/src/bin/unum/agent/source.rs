@@ -184,14 +184,14 @@ pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cl
                 };
                 read_at.extend(wanted.names().iter().filter(is_read).map(|table| (*table, began)));
                 if state.failures > 0 {
-                    tracing::info!(node = %source.node, source = source.name, "it answers again");
+                    tracing::info!(node = %source.node, source = source.name, "source recovered");
                 }
                 news.tables = take((&source, &wanted), &shared, &mut state, reading, &clusters).await;
                 None
             }
             Err(why) => {
                 if state.failures == 0 {
-                    tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "a source does not answer");
+                    tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
                 }
                 state.failures += 1;
                 state.message = Some(why);

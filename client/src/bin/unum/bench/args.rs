@@ -6,58 +6,59 @@ use unum_client::Consistency;
 use super::protocol::Protocol;
 use crate::Connection;
 
-/// Load a running cluster, and print throughput, latency and what it cost.
+/// Benchmark a running cluster and print throughput, latency and resource usage.
 ///
-/// It pushes node_info (and, for join, processlist) of --nodes made-up nodes first, of the types bench_pd, bench_tidb,
-/// bench_tiflash and bench_tikv, and leaves them in the catalog: use a cluster of its own.
+/// The benchmark first pushes node_info (and processlist, for join) for --nodes synthetic nodes of the types bench_pd,
+/// bench_tidb, bench_tiflash and bench_tikv. These nodes remain in the catalog, so use a dedicated cluster.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
-    /// What to do.
+    /// Workload to run.
     #[arg(value_enum)]
     pub(super) work: Work,
     #[command(flatten)]
     pub(super) connection: Connection,
-    /// Nodes in the catalog, or endpoints of the fan-out.
+    /// Number of synthetic nodes, or of endpoints for fanout.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(super) nodes: u32,
-    /// Bytes of the values of one row of node_info. A row without padding has about 230.
+    /// Size of one node_info row in bytes. An unpadded row is about 230 bytes.
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub(super) row_bytes: u32,
-    /// Calls in flight.
+    /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub(super) clients: u32,
-    /// Tables that each node has: node_info, processlist, bench_labels. For key-value, bench_values besides.
+    /// Number of tables per node, in the order node_info, processlist, bench_labels. The key-value workload adds
+    /// bench_values.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
     pub(super) tables: u8,
-    /// How long to measure.
+    /// Duration of the measurement in seconds.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(super) seconds: u64,
-    /// Which replica to ask, of those in --endpoints.
+    /// Which of the replicas in --endpoints to send requests to.
     #[arg(long, value_enum, default_value_t = Which::Any)]
     pub(super) replica: Which,
-    /// How fresh an answer has to be: linearizable, bounded:DURATION (as bounded:5s), or stale.
+    /// Read consistency: linearizable, bounded:DURATION (for example bounded:5s) or stale.
     #[arg(long, default_value = "linearizable", value_parser = crate::sql::parse_consistency)]
     pub(super) consistency: Consistency,
-    /// What the replicas are asked in; what is pushed comes over gRPC. Others than that: without certificates and users.
+    /// Protocol for queries. Pushes always use gRPC. Only grpc supports authentication in the benchmark.
     #[arg(long, value_enum, default_value_t)]
     pub(super) protocol: Protocol,
-    /// Pushes a second over all nodes, each at its time whether or not others are answered (push, mixed). Without it a push
-    /// follows the answer of the one before; mixed pushes each node every 5 seconds.
+    /// Total pushes per second, on a fixed schedule (push, mixed). By default, push sends each request when the
+    /// previous one completes, and mixed pushes each node every 5 seconds.
     #[arg(long)]
     pub(super) rate: Option<f64>,
-    /// Push the same rows again and again, as agents do whose tables do not change (push, mixed).
+    /// Push identical rows every time, to simulate agents whose tables do not change (push, mixed).
     #[arg(long)]
     pub(super) unchanged: bool,
-    /// Selects a second (mixed), each at its time.
+    /// Queries per second, on a fixed schedule (mixed).
     #[arg(long, default_value_t = 100.0)]
     pub(super) select_rate: f64,
-    /// Endpoints of the fan-out that take the call and never answer.
+    /// Number of endpoints that accept requests but never respond (fanout).
     #[arg(long, default_value_t = 0)]
     pub(super) hanging: u32,
-    /// HTTP addresses of all replicas, to say what an operation cost them: host:port, separated by commas.
+    /// Comma-separated HTTP addresses (host:port) of all replicas, used to report server resource usage per operation.
     #[arg(long, value_delimiter = ',')]
     pub(super) metrics: Vec<String>,
-    /// How the result is shown; json is one object a line.
+    /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(super) format: ReportFormat,
 }
@@ -65,31 +66,31 @@ pub struct BenchArgs {
 /// What `unum bench` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Work {
-    /// One node's row by id, a different id each time: all of its columns.
+    /// Select all columns of one node by ID, with a different ID each time.
     PointSelect,
-    /// One value by its key, of a table of two columns.
+    /// Select one value by key from a two-column table.
     KeyValue,
-    /// All rows of cluster_node_infos.
+    /// Select all rows of cluster_node_infos.
     Scan,
-    /// Count, average and maximum over all nodes by type.
+    /// Compute count, average and maximum by node type.
     GroupBy,
-    /// All nodes' node_info with their processlist, counted by type.
+    /// Join node_info with processlist for all nodes, grouped by node type.
     Join,
-    /// A row of node_info, a different node each time.
+    /// Push one node_info row, for a different node each time.
     Push,
-    /// Pushes at --rate under point selects at --select-rate.
+    /// Run pushes at --rate and point selects at --select-rate concurrently.
     Mixed,
-    /// What Unum replaces: --nodes gRPC endpoints in this process, all asked at once for their row.
+    /// Baseline without Unum: query --nodes in-process gRPC endpoints in parallel for one row each.
     Fanout,
 }
 
 /// How results are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum ReportFormat {
-    /// For people.
+    /// Human-readable table.
     #[default]
     Table,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -98,9 +99,9 @@ pub enum ReportFormat {
 pub enum Which {
     /// The leader.
     Leader,
-    /// The first that does not lead.
+    /// The first follower.
     Follower,
-    /// All in turn, a connection each.
+    /// All replicas, with connections assigned round-robin.
     Any,
 }
 

@@ -30,7 +30,8 @@ pub async fn run(
     clients: u32,
     time: Duration,
 ) -> Result<Measured, Error> {
-    let local = |e: std::io::Error| Error::Refused(format!("{nodes} endpoints on loopback: {e}; try fewer --nodes"));
+    let local =
+        |e: std::io::Error| Error::Refused(format!("cannot open {nodes} loopback endpoints: {e}; reduce --nodes"));
     check_descriptors(nodes)?;
     let rows = to_batch(row);
     let mut endpoints = JoinSet::new();
@@ -90,7 +91,7 @@ fn check_descriptors(nodes: u32) -> Result<(), Error> {
         limit.lines().find_map(|line| line.strip_prefix("Max open files")?.split_whitespace().next()?.parse().ok());
     match open_files {
         Some(limit) if limit < needed => Err(Error::Refused(format!(
-            "{nodes} endpoints need {needed} open files and the limit is {limit}; raise it (ulimit -n), or name fewer --nodes"
+            "{nodes} endpoints need {needed} open files and the limit is {limit}; raise it (ulimit -n) or reduce --nodes"
         ))),
         _ => Ok(()),
     }

@@ -34,10 +34,13 @@ const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
         if matches!(args.work, Work::Push | Work::Fanout) {
-            return Err(Error::Refused("--protocol says how a replica is asked, and this work asks none".to_owned()));
+            return Err(Error::Refused(
+                "--protocol does not apply to the push and fanout workloads; omit it".to_owned(),
+            ));
         }
         if args.connection.certs.is_some() || args.connection.user.is_some() {
-            let why = "only --protocol grpc can show who asks; name --endpoints of a cluster without certificates";
+            let why =
+                "only --protocol grpc supports authentication; use it, or benchmark a cluster without certificates";
             return Err(Error::Refused(why.to_owned()));
         }
     }
@@ -82,7 +85,7 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     super::print(&args.format.render(&reports))?;
     match reports.iter().find_map(|report| report.first_error.clone()) {
         None => Ok(()),
-        Some(error) => Err(Error::Refused(format!("some operations failed; the first: {error}"))),
+        Some(error) => Err(Error::Refused(format!("some operations failed; first error: {error}"))),
     }
 }
 
@@ -99,7 +102,7 @@ async fn chosen(args: &BenchArgs) -> Result<Vec<String>, Error> {
     let statuses = client.statuses().await;
     let found = statuses.iter().find(|(_, status)| status.as_ref().is_ok_and(wanted));
     found.map(|(addr, _)| vec![addr.clone()]).ok_or_else(|| {
-        let role = if args.replica == Which::Leader { "leads" } else { "follows a leader" };
-        Error::Refused(format!("none of {} {role}; name all replicas in --endpoints", all.join(", ")))
+        let role = if args.replica == Which::Leader { "the leader" } else { "a follower" };
+        Error::Refused(format!("none of {} is {role}; list all replicas in --endpoints", all.join(", ")))
     })
 }

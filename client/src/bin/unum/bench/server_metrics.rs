@@ -28,10 +28,11 @@ impl Usage {
     pub async fn of_all(addresses: &[String]) -> Result<Option<Self>, Error> {
         let mut sum = Self::default();
         for addr in addresses {
-            let refused = |why: String| Error::Refused(format!("{addr}: {why}; --metrics takes the HTTP addresses"));
+            let refused =
+                |why: String| Error::Refused(format!("{addr}: {why}; pass the replicas' HTTP addresses in --metrics"));
             let text = tokio::time::timeout(TIMEOUT, get(addr)).await;
-            let text = text.map_err(|_| refused("no answer".into()))?.map_err(|e| refused(e.to_string()))?;
-            let value = |name: &str| metric(&text, name).ok_or_else(|| refused(format!("no metric {name}")));
+            let text = text.map_err(|_| refused("request timed out".into()))?.map_err(|e| refused(e.to_string()))?;
+            let value = |name: &str| metric(&text, name).ok_or_else(|| refused(format!("metric {name} not found")));
             sum.cpu_s += value("process_cpu_seconds_total")?;
             sum.written_bytes += value("unum_disk_written_bytes_total")?;
             sum.resident_bytes_max = sum.resident_bytes_max.max(value("process_resident_memory_bytes")?);

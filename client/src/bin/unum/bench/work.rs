@@ -68,7 +68,7 @@ impl Selected {
         let (rows, min) = (client.ask(sql, bound.as_ref(), within).await?, rows_min(work, nodes));
         match rows >= min {
             true => Ok(()),
-            false => Err(Error::Protocol(format!("{sql} has {rows} rows instead of {min} or more"))),
+            false => Err(Error::Protocol(format!("{sql} returned {rows} rows, expected at least {min}"))),
         }
     }
 

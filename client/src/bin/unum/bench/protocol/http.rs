@@ -23,7 +23,8 @@ pub struct Asking {
 
 impl Asking {
     pub(super) async fn connect((host, port): (&str, u16), consistency: Consistency) -> Result<Self, Error> {
-        let refused = |why: &dyn std::fmt::Display| Error::Refused(format!("{host}:{port}, over HTTP: {why}"));
+        let refused =
+            |why: &dyn std::fmt::Display| Error::Refused(format!("cannot connect to {host}:{port} over HTTP: {why}"));
         let stream = TcpStream::connect((host, port)).await.map_err(|why| refused(&why))?;
         stream.set_nodelay(true).map_err(|why| refused(&why))?;
         let connected = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
@@ -45,6 +46,8 @@ impl Asking {
         let body = answer.into_body().collect().await.map_err(failed)?.to_bytes();
         let read: Value = serde_json::from_slice(&body).map_err(failed)?;
         let rows = read["rows"].as_array().map(Vec::len);
-        rows.ok_or_else(|| Error::Refused(read["detail"].as_str().unwrap_or("an answer without rows").to_owned()))
+        rows.ok_or_else(|| {
+            Error::Refused(read["detail"].as_str().unwrap_or("the response has no rows field").to_owned())
+        })
     }
 }

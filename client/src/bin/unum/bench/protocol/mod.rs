@@ -20,14 +20,14 @@ const MYSQL_PORT: u16 = 6;
 /// What is spoken with the replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum Protocol {
-    /// Our own, as the SDK speaks it.
+    /// Unum's native gRPC protocol, as used by the SDK.
     #[default]
     Grpc,
-    /// MySQL's, six ports after --endpoints: prepared statements, their rows in binary.
+    /// MySQL binary protocol with prepared statements, on the endpoint's port + 6.
     Mysql,
-    /// Arrow Flight SQL, at the same port.
+    /// Arrow Flight SQL, on the endpoint's port.
     Flight,
-    /// HTTP, one port after --endpoints: JSON.
+    /// JSON over HTTP, on the endpoint's port + 1.
     Http,
 }
 
@@ -115,7 +115,7 @@ impl Asking {
 /// The host and the port that is so far after an endpoint's.
 fn beside(endpoint: &str, by: u16) -> Result<(&str, u16), Error> {
     let split = endpoint.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
-    split
-        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.checked_add(by)?)))
-        .ok_or_else(|| Error::Refused(format!("no port is {by} after that of {endpoint}; name host:port")))
+    split.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.checked_add(by)?))).ok_or_else(|| {
+        Error::Refused(format!("cannot add {by} to the port of {endpoint}; use host:port with a lower port"))
+    })
 }

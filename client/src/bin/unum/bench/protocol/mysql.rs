@@ -13,7 +13,9 @@ impl Asking {
         let opts = OptsBuilder::default().ip_or_hostname(host).tcp_port(port).user(Some("bench"));
         let opts = opts.setup(vec![format!("SET consistency = '{consistency}'")]);
         let connected = Conn::new(opts).await;
-        Ok(Self(connected.map_err(|why| Error::Refused(format!("{host}:{port}, as a client of MySQL: {why}")))?))
+        Ok(Self(connected.map_err(|why| {
+            Error::Refused(format!("cannot connect to {host}:{port} over the MySQL protocol: {why}"))
+        })?))
     }
 
     pub(super) async fn ask(&mut self, sql: &str, value: Option<&str>) -> Result<usize, Error> {
