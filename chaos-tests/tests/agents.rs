@@ -72,9 +72,9 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let agent = running.insert(spawn()?).id();
 
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '1' AND problem = 'not read' \
-                AND message LIKE 'disk hung on %/hung (fuse): no answer since %'";
+                AND message LIKE 'disk hung on %/hung (fuse): no response since %'";
     until("the mount is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
-    let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'config' AND message LIKE '%a.toml: no answer since %'";
+    let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'config' AND message LIKE '%a.toml: no response since %'";
     until("the file is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
     let known = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1' AND memory > 0 AND disk > 0";
     until("the rest of the host is known", async || count(&client, known).await.filter(|rows| *rows == 1)).await?;
@@ -91,7 +91,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let listing = Process::spawn(Path::new(&listing[0]), &listing[1..], &dir.path().join("listing.log"))?;
     lists = Some(listing);
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '2' AND table_name = 'config' \
-                AND message LIKE '%has not ended; it is not run again before'";
+                AND message LIKE '%has not exited; it will not run again until it exits'";
     until("the command is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
 
     let sequence = "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'";
@@ -211,7 +211,7 @@ async fn commands_print_tables_of_the_agents_own_node() -> anyhow::Result<()> {
     until("df is a table", async || count(&client, mounts).await.filter(|rows| *rows == 1)).await?;
     let pods = "SELECT COUNT(*) AS n FROM cluster_pods WHERE name IN ('a', 'b')";
     until("the list in an object is a table", async || count(&client, pods).await.filter(|rows| *rows == 2)).await?;
-    for (table, why) in [("odd", "%it ended with exit status: 3: broken"), ("hangs", "%did not end within 500ms%")] {
+    for (table, why) in [("odd", "%command failed with exit status: 3: broken"), ("hangs", "%timed out after 500ms%")] {
         let told = format!(
             "SELECT COUNT(*) AS n FROM cluster_agents WHERE problem = 'table refused' AND table_name = '{table}' AND message LIKE '{why}'"
         );

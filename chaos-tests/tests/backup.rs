@@ -63,7 +63,10 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     let new = cluster.dir().join("new").display().to_string();
     let restore = |to: &str| unumd(&["restore", &file, "--id", "1", "--data-dir", to, "--initial-cluster", &members]);
     let refused = restore(&old)?;
-    assert!(refused.code == Some(78) && refused.stderr.contains("is not empty; name a new --data-dir"), "{refused:?}");
+    assert!(
+        refused.code == Some(78) && refused.stderr.contains("is not empty; specify a new data directory"),
+        "{refused:?}"
+    );
     let restored = restore(&format!("{new}/"))?;
     assert_eq!(restored.code, Some(0), "{restored:?}");
     let checked = unumd(&["check", "--data-dir", &new])?;
@@ -113,7 +116,7 @@ async fn a_damaged_backup_is_told_and_restores_nothing() -> anyhow::Result<()> {
     let mut flipped = whole.clone();
     // Of the header's own bytes.
     flipped[20] ^= 1;
-    let damages = [(&whole[..whole.len() - 8], "it ends within block"), (&flipped, "is damaged"), (b"", "too short")];
+    let damages = [(&whole[..whole.len() - 8], "truncated in block"), (&flipped, "is damaged"), (b"", "too short")];
     for (damaged, told) in damages {
         std::fs::write(&file, damaged)?;
         let inspected = run(&binary("unum")?, &["backup", "inspect", &name], "")?;
@@ -146,7 +149,7 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
     let found = ["--new-cluster", "--to", &to, "--id", "1", "--initial-cluster", &members];
     let recovered = unumd(&[&["recover", "--data-dir", &dirs[1], "--data-dir", &dirs[0]][..], &found].concat())?;
     assert_eq!(recovered.code, Some(0), "{recovered:?}");
-    assert!(recovered.stdout.contains(&format!("most is in {}", dirs[0])), "{recovered:?}");
+    assert!(recovered.stdout.contains(&format!("most up-to-date directory: {}", dirs[0])), "{recovered:?}");
     let replica = serve(&cluster, 1, "1", &to, ["--initial-cluster", &members])?;
     until_counts(&cluster, 1, 21).await?;
     publisher(&cluster.client(1)?, "a").push(counter(22)).await?;
@@ -157,6 +160,10 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
     let again = cluster.dir().join("again").display().to_string();
     let found = ["--new-cluster", "--to", &again, "--id", "1", "--initial-cluster", &members];
     let refused = unumd(&[&["recover", "--data-dir", &dirs[0], "--data-dir", &to][..], &found].concat())?;
-    assert!(refused.code == Some(1) && refused.stderr.contains("are of different ones"), "{refused:?}");
+    assert!(
+        refused.code == Some(1)
+            && refused.stderr.contains("cannot create a new cluster: the directories belong to different clusters"),
+        "{refused:?}"
+    );
     Ok(())
 }

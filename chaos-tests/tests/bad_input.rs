@@ -65,11 +65,11 @@ async fn a_replica_that_cannot_start_says_why_and_how_to_mend_it() -> anyhow::Re
     refused(
         &new("1", &["--initial-cluster", "1=x"])?,
         CONFIGURATION,
-        &["--initial-cluster \"1=x\": \"x\" is no address of a replica: it has no port"],
+        &["--initial-cluster \"1=x\": \"x\" is not a valid replica address: the port is missing"],
     );
     let twice = "1=127.0.0.1:1,2=127.0.0.1:1";
-    refused(&new("1", &["--initial-cluster", twice])?, CONFIGURATION, &["is the address of replica 1 already"]);
-    refused(&new("1", &[])?, CONFIGURATION, &["holds no replica", "name --initial-cluster for the first voters"]);
+    refused(&new("1", &["--initial-cluster", twice])?, CONFIGURATION, &["is already the address of replica 1"]);
+    refused(&new("1", &[])?, CONFIGURATION, &["is not initialized", "pass --initial-cluster to bootstrap a cluster"]);
     refused(&new("1", &["--single", "--join", "127.0.0.1:1"])?, USAGE, &["cannot be used with"]);
     refused(&unumd(&[other.as_slice(), &["--frob".to_owned()]].concat())?, USAGE, &["unexpected argument '--frob'"]);
     Ok(())
@@ -80,7 +80,7 @@ async fn a_directory_of_another_replica_is_refused() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let args = cluster.serve_args(1);
     assert_eq!(cluster.stop(1)?, Some(0));
-    let told = ["it belongs to replica 1 and was started with --id 2", "choose another --data-dir"];
+    let told = ["it belongs to replica 1, but --id is 2", "choose another --data-dir"];
     refused(&unumd(&with(&args, "--id", "2"))?, CONFIGURATION, &told);
     // Nothing was lost by the attempt.
     cluster.spawn(1)?;
@@ -99,19 +99,19 @@ async fn sql_from_outside_gets_its_exit_code_and_its_rows() -> anyhow::Result<()
         unum(&["sql", "--endpoints", &endpoint, "--format", "csv", "-e", "SELECT 1 AS a", "-e", "SELECT 2 AS b;"], "")?;
     assert_eq!((several.code, several.stdout.as_str()), (Some(0), "a\n1\nb\n2\n"), "{}", several.stderr);
 
-    refused(&sql("SELECT id\nFROM nodes WHERE (")?, 1, &["does not parse", "Line: 2"]);
-    refused(&sql("SELECT * FROM nodess")?, 1, &["there is no table unum.nodess; did you mean nodes?"]);
-    refused(&sql("DESC nodess")?, 1, &["there is no table unum.nodess; did you mean nodes?"]);
+    refused(&sql("SELECT id\nFROM nodes WHERE (")?, 1, &["syntax error", "Line: 2"]);
+    refused(&sql("SELECT * FROM nodess")?, 1, &["unknown table unum.nodess; did you mean nodes?"]);
+    refused(&sql("DESC nodess")?, 1, &["unknown table unum.nodess; did you mean nodes?"]);
     refused(&sql("SELECT cpuu FROM nodes")?, 1, &["cpuu"]);
-    refused(&sql("DELETE FROM nodes")?, 1, &["DELETE FROM is refused; nodes change their rows by pushing them"]);
-    refused(&sql("INSERT INTO nodes SELECT 1")?, 1, &["INSERT INTO is refused"]);
-    refused(&sql("COPY nodes TO '/tmp/x'")?, 1, &["COPY nodes is refused"]);
+    refused(&sql("DELETE FROM nodes")?, 1, &["DELETE FROM is not supported; rows change only when nodes push them"]);
+    refused(&sql("INSERT INTO nodes SELECT 1")?, 1, &["INSERT INTO is not supported"]);
+    refused(&sql("COPY nodes TO '/tmp/x'")?, 1, &["COPY nodes is not supported"]);
     let many = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 500) SELECT i FROM n";
     refused(&sql(many)?, 1, &["more than 100 rows", "sql.result_rows_max"]);
     refused(
         &unum(&["sql", "--endpoints", "nowhere", "-e", "SELECT 1"], "")?,
         1,
-        &["\"nowhere\" is no address of a replica"],
+        &["\"nowhere\" is not a valid replica address"],
     );
     refused(&unum(&["sql", "--format", "xml"], "")?, 2, &["xml"]);
     refused(
@@ -224,7 +224,7 @@ async fn the_longest_chains_that_are_legal_are_answered_and_longer_ones_refused(
         client.query(&chain(900)).await?;
         for count in [17_000, 20_000] {
             let error = client.query(&chain(count)).await.expect_err("too long");
-            assert!(error.to_string().contains("operators, and 1000 is the most"), "{error}");
+            assert!(error.to_string().contains("operators, but the limit is 1000"), "{error}");
         }
     }
     Ok(())

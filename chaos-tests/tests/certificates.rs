@@ -65,7 +65,7 @@ async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Resu
     authority.issue_for(&format!("replica/{other}"), 9)?;
     cluster.signal(other, "HUP")?;
     let message = until("it is told that it ends", told).await?;
-    assert!(message.contains("ends in 215 hours") && message.contains("unum cert issue"), "{message}");
+    assert!(message.contains("expires in 215 hours") && message.contains("unum cert issue"), "{message}");
     Ok(())
 }
 
@@ -117,7 +117,7 @@ async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Resu
     let at = args.iter().position(|arg| arg == "--certs").expect("it has some");
     let open = [&args[..at], &args[at + 2..]].concat();
     for (args, why) in [
-        (open, "start it with --certs as before"),
+        (open, "start the replica with --certs as before"),
         (
             [&args[..=at], &[authority.issue("replica/2")?.display().to_string()], &args[at + 2..]].concat(),
             "this is replica 1",

@@ -118,12 +118,12 @@ async fn without_a_majority_there_is_an_error_at_the_deadline_and_no_stale_row()
     let client = cluster.client(3)?.with_timeout(Duration::from_millis(1200));
     let asked = Instant::now();
     let why = told_of_no_majority(&client, "SELECT value FROM cluster_counter").await?;
-    assert!(why.contains("replica 3 could not confirm the read with a majority"), "{why}");
+    assert!(why.contains("replica 3 could not confirm the read with a quorum"), "{why}");
     let waited = asked.elapsed();
     assert!((Duration::from_millis(1100)..PATIENCE).contains(&waited), "{waited:?}");
     // Of a change, too: it would be made in the caller's own time, however long its nodes may take.
     let why = told_of_no_majority(&client, "SET CONFIG unum sql.queries_max = 9 WAIT 1h").await?;
-    assert!(why.contains("could not confirm the read with a majority"), "{why}");
+    assert!(why.contains("could not confirm the read with a quorum"), "{why}");
     let args = ["sql", "--timeout", "1s", "--endpoints", &cluster.member(3).addr, "-e", "SELECT 1"];
     let command = run(&binary("unum")?, &args, "")?;
     assert_eq!((command.code, command.stdout.as_str()), (Some(5), ""), "{}", command.stderr);

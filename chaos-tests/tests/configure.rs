@@ -146,7 +146,7 @@ async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_
     assert_eq!(agents.text("pd_1")?, "8\n");
     let failed = "SELECT error, attempts FROM config_change_nodes WHERE node_id = 'pd_2' AND change_id =";
     let failed = client.query(&format!("{failed} {limit}")).await?;
-    assert!(column::<String>(&failed, "error")?[0].contains("ended with 1: the disk is full"), "{failed:?}");
+    assert!(column::<String>(&failed, "error")?[0].contains("exited with status 1: the disk is full"), "{failed:?}");
 
     // Who was away gets what it missed.
     let _tikv_2 = agents.tikv("tikv_2")?;
@@ -224,22 +224,22 @@ async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyh
     for (sql, part) in [
         (
             "SET CONFIG tikv log.levl = 'info'",
-            "there is no config key log.levl of nodes of type tikv; did you mean log.level?",
+            "unknown config key log.levl for nodes of type tikv; did you mean log.level?",
         ),
-        ("SET CONFIG tkv log.level = 'info'", "there is no node of type tkv; did you mean tikv?"),
-        ("SET CONFIG 'tikv_9' log.level = 'info'", "there is no node tikv_9; did you mean tikv_"),
+        ("SET CONFIG tkv log.level = 'info'", "unknown node type tkv; did you mean tikv?"),
+        ("SET CONFIG 'tikv_9' log.level = 'info'", "unknown node tikv_9; did you mean tikv_"),
         (
             "SET CONFIG tikv raftstore.store-pool-size = 'many'",
-            "is of type integer, and \"many\" is not; write a whole number",
+            "\"many\" is not a valid integer value for raftstore.store-pool-size of node tikv/tikv_1; write a whole number",
         ),
         ("UPDATE cluster_config SET value = 'x' WHERE node_type = 'nobody'", "no node matches"),
         (
             "UPDATE cluster_config SET value = 'x' WHERE nod_type = 'tikv'",
-            "there is no column nod_type at line 1, column 45; did you mean node_type?",
+            "unknown column nod_type at line 1, column 45; did you mean node_type?",
         ),
-        ("SET CONFIG tikv log.level = 'info' WAIT 2h", "WAIT 2h is longer than 1h"),
-        ("RESUME CHANGE 77", "there is no change 77"),
-        ("ROLLBACK CHANGE 77", "there is no change 77"),
+        ("SET CONFIG tikv log.level = 'info' WAIT 2h", "WAIT 2h exceeds the maximum of 1h"),
+        ("RESUME CHANGE 77", "unknown change 77"),
+        ("ROLLBACK CHANGE 77", "unknown change 77"),
     ] {
         let why = refusal(&client, sql).await;
         assert!(why.contains(part), "{sql}: {why}");
@@ -315,7 +315,7 @@ async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
         assert!(!shown.contains("hush") && !shown.contains("new-secret"), "{table}: {shown}");
     }
     let why = refusal(&client, &format!("ROLLBACK CHANGE {}", change_of(&set)?)).await;
-    assert!(why.contains("is not known"), "{why}");
+    assert!(why.contains("is unknown"), "{why}");
     Ok(())
 }
 
@@ -347,9 +347,9 @@ async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
         .await?;
     }
     let why = refusal(&client, "SET CONFIG unum sql.queries_max = 'many'").await;
-    assert!(why.contains("is of type integer"), "{why}");
+    assert!(why.contains("is not a valid integer value"), "{why}");
     let why = refusal(&client, "SET CONFIG unum sql.queries_max = 1").await;
-    assert!(why.contains("unum_1 would not take it") && why.contains("SQL sets 8 to"), "{why}");
+    assert!(why.contains("invalid setting for unum/unum_1") && why.contains("SET CONFIG accepts 8 to"), "{why}");
     // Legal by itself, and not beside the others.
     let why = refusal(&client, "SET CONFIG unum raft.heartbeat_interval_ms = 2000").await;
     assert!(why.contains("are not ascending"), "{why}");
@@ -357,7 +357,7 @@ async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
     let slow =
         "raft.heartbeat_interval_ms = 500, raft.election_timeout_min_ms = 900, raft.election_timeout_max_ms = 2000";
     let why = refusal(&client, &format!("SET CONFIG 'unum_2' {slow}")).await;
-    assert!(why.contains("500 at unum/unum_2") && why.contains("do not go together"), "{why}");
+    assert!(why.contains("500 at unum/unum_2") && why.contains("must be less than"), "{why}");
 
     // What needs a restart says so until there was one.
     let set = client.query("SET CONFIG unum raft.heartbeat_interval_ms = 50 WAIT 30s").await?;
@@ -458,7 +458,7 @@ async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
         let row = result.rows().next().expect("a row");
         let error: Option<String> = row.get("error")?;
         let error = error.unwrap_or_default();
-        assert!(error.contains("--on-config ended with 1") && error.contains("******"), "{statement}: {error}");
+        assert!(error.contains("--on-config exited with status 1") && error.contains("******"), "{statement}: {error}");
     }
     let shown =
         texts(&client, "SELECT value FROM cluster_config WHERE node_id = 'tikv_1' AND `key` = 'db.level'").await?;

@@ -243,7 +243,7 @@ async fn an_encrypted_directory_says_nothing_and_its_key_can_be_replaced() -> an
     let former = std::fs::read_to_string(&key_file)?;
     write_key_file(&key_file, "")?;
     let refused = check(&cluster.member(1).data_dir, Some(&key_file))?;
-    assert!(refused.code == Some(78) && refused.stderr.contains("no key of"), "{refused:?}");
+    assert!(refused.code == Some(78) && refused.stderr.contains("no key in"), "{refused:?}");
     // A new key, and the former one for one more start.
     write_key_file(&key_file, &former)?;
     let new = std::fs::read_to_string(&key_file)?;

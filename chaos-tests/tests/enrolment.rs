@@ -43,7 +43,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     let ann = authority.issue("user/ann")?.display().to_string();
     let endpoints = cluster.endpoints().join(",");
     let of_ann = token(&["--replica", "4", "--endpoints", &endpoints, "--certs", &ann]).unwrap_err().to_string();
-    assert!(of_ann.contains("it needs the role admin"), "{of_ann}");
+    assert!(of_ann.contains("requires the admin role"), "{of_ann}");
 
     let leader = cluster.leader(1).await?;
     let signer = 1 + leader % 3;
@@ -58,7 +58,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     until("the new replica answers", reads).await?;
 
     // The same token lets in neither another replica nor this one elsewhere.
-    for (id, why) in [("5", "the token is not for replica/5"), ("4", "used up")] {
+    for (id, why) in [("5", ", not for replica/5"), ("4", "used up")] {
         let other = dir.join(format!("other-{id}"));
         std::fs::create_dir(&other)?;
         let args = newcomer(&other, id, &free_address()?, &at, &token)?;
@@ -133,7 +133,7 @@ async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()
     drop(first);
     let _again = Process::spawn(&binary("unum")?, &args("a"), &dir.join("a2.log"))?;
     let log =
-        async || std::fs::read_to_string(dir.join("a2.log")).ok()?.contains("the name is this agent's").then_some(());
+        async || std::fs::read_to_string(dir.join("a2.log")).ok()?.contains("registered as publisher").then_some(());
     until("the first agent is there again", log).await?;
 
     // Another node is another use, also with the key of one that has one.

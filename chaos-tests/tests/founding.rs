@@ -27,7 +27,7 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
     until_waits(&cluster, 1).await?;
     assert!(cluster.http_get(1, "/livez")?.starts_with("HTTP/1.1 200"));
     let alone = unum(&cluster, &["init", "--timeout", "3s"])?;
-    assert!(alone.code == Some(5) && alone.stderr.contains("only replica 1 can found the group"), "{alone:?}");
+    assert!(alone.code == Some(5) && alone.stderr.contains("but reached only replica 1 ("), "{alone:?}");
     let asked = unum(&cluster, &["sql", "--timeout", "3s", "-e", "SELECT 1"])?;
     assert!(asked.code == Some(5) && asked.stderr.contains("run `unum init` once"), "{asked:?}");
     let mut of_mysql = Vec::new();
@@ -36,9 +36,9 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
 
     cluster.spawn(2)?;
     let founded = unum(&cluster, &["init"])?;
-    assert!(founded.code == Some(0) && founded.stdout.contains("is founded by replicas 1, 2, 3"), "{founded:?}");
+    assert!(founded.code == Some(0) && founded.stdout.contains("bootstrapped with replicas 1, 2, 3"), "{founded:?}");
     let again = unum(&cluster, &["init"])?;
-    assert!(again.code == Some(1) && again.stderr.contains("is founded already"), "{again:?}");
+    assert!(again.code == Some(1) && again.stderr.contains("is already bootstrapped"), "{again:?}");
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
 
     cluster.spawn(3)?;
@@ -148,11 +148,11 @@ async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await?;
     let asked = client.query("SELECT 1").await;
-    assert!(matches!(&asked, Err(Error::OtherCluster(why)) if why.contains("start it again")), "{asked:?}");
+    assert!(matches!(&asked, Err(Error::OtherCluster(why)) if why.contains("restart the client")), "{asked:?}");
     let pushed = pushing.push(counter(8)).await;
     assert!(matches!(pushed, Err(Error::OtherCluster(_))), "{pushed:?}");
     let (code, log) = until("the agent ends", async || agent.ended().ok().flatten()).await?;
-    assert!(code == Some(1) && log.contains("this client speaks with cluster"), "{log}");
+    assert!(code == Some(1) && log.contains("this client first connected to cluster"), "{log}");
     // Nothing of it was done.
     let nodes =
         cluster.client(1)?.with_timeout(Duration::from_secs(10)).query("SELECT 1 FROM nodes WHERE id = 'a'").await?;

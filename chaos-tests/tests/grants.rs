@@ -127,7 +127,7 @@ async fn of_others_statements_nobody_sees_or_ends_any() -> anyhow::Result<()> {
     let query = until("it runs", async || bob.query(list).await.ok()?.rows().next()?.get::<u64>("id").ok()).await?;
     assert_eq!(ann.query(list).await?.row_count(), 0);
     let none = ann.query(&format!("KILL {query}")).await.unwrap_err().to_string();
-    assert!(none.contains("there is no running query"), "{none}");
+    assert!(none.contains("no running query has ID"), "{none}");
     assert!(!sleeps.is_finished());
     bob.query(&format!("KILL {query}")).await?;
     assert!(sleeps.await?.unwrap_err().to_string().contains("killed"));
@@ -159,7 +159,8 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
     is_denied("no password", nobody.query("SELECT 1").await);
     is_denied("no password", nobody.status().await);
 
-    all(&root, &["ALTER USER carl IDENTIFIED BY 'another-1'"]).await?;
+    let altered = root.query("ALTER USER carl IDENTIFIED BY 'another-1'").await?;
+    assert!(altered.warnings.is_empty(), "{:?}", altered.warnings);
     let is_over = async || matches!(carl.query("SELECT 1").await, Err(Error::NotPermitted(_))).then_some(());
     until("the token of the password before is over", is_over).await?;
     // Typed without quotes it does not parse, and is told of without it.

@@ -49,7 +49,7 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
     assert_eq!(removed.code, Some(0), "{removed:?}");
     let (code, log) = cluster.wait_until_ended(leader).await?;
     assert_eq!(code, Some(78), "{log}");
-    assert!(log.contains(&format!("replica {leader} was removed from the group")), "{log}");
+    assert!(log.contains(&format!("replica {leader} was removed from the cluster")), "{log}");
     let others: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
     for id in &others {
         assert_eq!(read_counter(&cluster.client(*id)?, "a").await?, 8);
@@ -63,7 +63,7 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
 
     // The id that was removed is not given out again.
     let again = client.change(Change::add_member(leader.into(), "127.0.0.1:1")?).await.unwrap_err();
-    assert!(again.to_string().contains(&format!("the id {leader} was used before")), "{again}");
+    assert!(again.to_string().contains(&format!("replica id {leader} was used before")), "{again}");
     Ok(())
 }
 
@@ -77,8 +77,8 @@ async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Resu
     cluster.spawn(wiped)?;
     let (code, log) = cluster.wait_until_ended(wiped).await?;
     assert_eq!(code, Some(78), "{log}");
-    assert!(log.contains(&format!("replica {wiped} is known to the group with another data directory")), "{log}");
-    assert!(log.contains("under an id that was never used"), "{log}");
+    assert!(log.contains(&format!("replica {wiped} is registered with another data directory")), "{log}");
+    assert!(log.contains("with --join and an unused id"), "{log}");
 
     // What the message says is what helps.
     let removed = unum(&cluster, &["member", "remove", &wiped.to_string()])?;
@@ -96,11 +96,15 @@ async fn the_lead_moves_where_it_is_told() -> anyhow::Result<()> {
     let leader = cluster.leader(1).await?;
     let to = 1 + leader % 3;
     let moved = unum(&cluster, &["leader", "transfer", "--to", &to.to_string()])?;
-    assert_eq!((moved.code, moved.stdout.as_str()), (Some(0), format!("replica {to} leads\n").as_str()), "{moved:?}");
+    assert_eq!(
+        (moved.code, moved.stdout.as_str()),
+        (Some(0), format!("replica {to} is the leader\n").as_str()),
+        "{moved:?}"
+    );
     assert_eq!(cluster.leader(leader).await?, to);
     let wrong = unum(&cluster, &["leader", "transfer", "--to", "9"])?;
     assert_eq!(wrong.code, Some(1));
-    assert!(wrong.stderr.contains("replica 9 is no voter of the group"), "{wrong:?}");
+    assert!(wrong.stderr.contains("replica 9 is not a voter"), "{wrong:?}");
 
     let status = unum(&cluster, &["status"])?;
     assert_eq!(
@@ -122,7 +126,7 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
         assert!(finished.stderr.contains(part), "{finished:?}");
     };
     for healthy in [alive, leader] {
-        let why = format!("and replica {dead} is not heard");
+        let why = format!("and the leader cannot reach replica {dead}");
         refused(unum(&cluster, &["member", "remove", &healthy.to_string()])?, &why);
     }
     // All of it goes on: nothing was begun.
@@ -132,7 +136,7 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
     cluster.join(4)?;
     cluster.wait_until_answers(4).await?;
     cluster.kill(4)?;
-    refused(unum(&cluster, &["member", "promote", "4"])?, "replica 4 is not heard");
+    refused(unum(&cluster, &["member", "promote", "4"])?, "the leader cannot reach replica 4");
     cluster.spawn(4)?;
     cluster.wait_until_answers(4).await?;
     until("the learner may vote", async || {
@@ -193,19 +197,19 @@ async fn what_cannot_be_done_to_the_group_is_refused() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     for (args, expected) in [
         (&["member", "remove", "1"][..], "replica 1 is the last voter"),
-        (&["member", "remove", "9"], "replica 9 is not in the group"),
-        (&["member", "promote", "9"], "replica 9 is not in the group"),
-        (&["member", "add", "1=127.0.0.1:1"], "`unum member update 1 --addr 127.0.0.1:1` changes that"),
-        (&["member", "update", "1", "--addr", "0.0.0.0:1"], "the address of no machine"),
-        (&["member", "update", "9", "--addr", "127.0.0.1:1"], "replica 9 is not in the group"),
-        (&["member", "replace", "9", "2=127.0.0.1:1"], "replica 9 is not in the group"),
-        (&["member", "add", "2"], "write ID=HOST:PORT"),
-        (&["member", "add", "2=x"], "write HOST:PORT"),
-        (&["member", "add", "2=::1:7400"], "an IPv6 address stands in brackets"),
-        (&["member", "add", "2=0.0.0.0:7400"], "the address of no machine"),
-        (&["leader", "transfer"], "there is no other voter to lead"),
-        (&["node", "remove", "tikv"], "write NODE_TYPE/ID"),
-        (&["node", "remove", "tikv/nobody"], "there is no node tikv/nobody"),
+        (&["member", "remove", "9"], "replica 9 is not a cluster member"),
+        (&["member", "promote", "9"], "replica 9 is not a cluster member"),
+        (&["member", "add", "1=127.0.0.1:1"], "`unum member update 1 --addr 127.0.0.1:1` changes its address"),
+        (&["member", "update", "1", "--addr", "0.0.0.0:1"], "does not identify a single host"),
+        (&["member", "update", "9", "--addr", "127.0.0.1:1"], "replica 9 is not a cluster member"),
+        (&["member", "replace", "9", "2=127.0.0.1:1"], "replica 9 is not a cluster member"),
+        (&["member", "add", "2"], "use ID=HOST:PORT"),
+        (&["member", "add", "2=x"], "use HOST:PORT"),
+        (&["member", "add", "2=::1:7400"], "enclose an IPv6 address in brackets"),
+        (&["member", "add", "2=0.0.0.0:7400"], "does not identify a single host"),
+        (&["leader", "transfer"], "no other voter can take over leadership"),
+        (&["node", "remove", "tikv"], "use NODE_TYPE/ID"),
+        (&["node", "remove", "tikv/nobody"], "unknown node tikv/nobody"),
     ] {
         let finished = unum(&cluster, args)?;
         assert_eq!(finished.code, Some(1), "{args:?}: {finished:?}");
@@ -269,7 +273,7 @@ async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Res
     let new = format!("4={}", cluster.member(4).peer_addr);
     let replaced = unum(&cluster, &["member", "replace", &dead.to_string(), &new])?;
     assert_eq!(replaced.code, Some(0), "{replaced:?}");
-    assert!(replaced.stdout.contains(&format!("replica 4 votes in the place of replica {dead}")), "{replaced:?}");
+    assert!(replaced.stdout.contains(&format!("replica 4 replaced replica {dead} as a voter")), "{replaced:?}");
     assert_eq!(role(&cluster, dead).await, None);
     assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));
     // With three voters one may fail.

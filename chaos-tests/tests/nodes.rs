@@ -152,7 +152,9 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
     let row = told.rows().next().expect("a row");
     assert_eq!(row.get::<String>("problem")?, "two publishers");
     assert!(row.get::<String>("message")?.contains("ip 10.0.0.1"), "{told:?}");
-    let log = until("it is told", async || Some(newer.log()).filter(|log| log.contains("waits for the name"))).await?;
+    let log =
+        until("it is told", async || Some(newer.log()).filter(|log| log.contains("holds the node's lease; waiting")))
+            .await?;
     assert!(log.contains("--take-over") && log.contains("unum node remove tikv/one"), "{log}");
     assert!(older.ended()?.is_none() && newer.ended()?.is_none(), "both live");
     assert_eq!(agents.pushed().await?, ("10.0.0.1".into(), first), "the older one has the name");
@@ -197,7 +199,7 @@ async fn an_agent_that_was_killed_has_its_name_back_when_it_is_started_again() -
     let mut copy = agents.start("10.0.0.2", "agent", &[])?;
     let (code, log) = until("the copy is refused", async || copy.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
-    assert!(log.contains("another process publishes with it"), "{log}");
+    assert!(log.contains("locked by another process"), "{log}");
     assert_eq!(agent.terminate(PATIENCE)?, Some(0));
     Ok(())
 }
@@ -317,7 +319,10 @@ async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
     let all = "SELECT GROUP_CONCAT(CONCAT(a, ' ', b) ORDER BY node_id) AS types FROM cluster_metrics";
     assert_eq!(shown(client.query(all).await?)?, "x 9007199254740993,1 1");
     let refused = client.query("ALTER TABLE cluster_metrics MODIFY a BIGINT").await.unwrap_err().to_string();
-    assert!(refused.contains("Text(\"x\") of node db/1 in cluster_metrics.a is no BIGINT"), "{refused}");
+    assert!(
+        refused.contains("Text(\"x\") of node db/1 in cluster_metrics.a cannot be converted to BIGINT"),
+        "{refused}"
+    );
     publisher.push_whole(vec![table("a,b,c\n7,8,\n")?]).await?;
     client.query("ALTER TABLE cluster_metrics MODIFY a BIGINT").await?;
     client.query("ALTER TABLE cluster_metrics DROP COLUMN b").await?;
@@ -395,9 +400,9 @@ async fn nodes_that_are_down_for_long_are_removed_at_once_and_come_back_by_a_pus
         run(&binary("unum")?, &[&words[..], args].concat(), "")
     };
     for (args, said) in [
-        (&["--older-than", "1h"][..], "0 nodes are removed\n"),
-        (&["--older-than", "0s", "--type", "tidb"], "0 nodes are removed\n"),
-        (&["--older-than", "0s", "--type", "tikv"], "1 nodes are removed\n"),
+        (&["--older-than", "1h"][..], "removed 0 nodes\n"),
+        (&["--older-than", "0s", "--type", "tidb"], "removed 0 nodes\n"),
+        (&["--older-than", "0s", "--type", "tikv"], "removed 1 nodes\n"),
     ] {
         let removed = remove(args)?;
         assert_eq!((removed.code, removed.stdout.as_str()), (Some(0), said), "{removed:?}");

@@ -126,7 +126,7 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     // Whom no rule of the replicas names is nobody to them, whoever has signed for him, and whatever he says himself.
     let web = cluster.dir().join("web");
     let nobody = company.issue("/O=Corp", "DNS:www.corp.example", &web).unwrap_err().to_string();
-    assert!(nobody.contains("is nobody's; it has dns:"), "{nobody}");
+    assert!(nobody.contains("no rule in identities.toml matches the certificate's names: dns:"), "{nobody}");
     std::fs::write(web.join("identities.toml"), IDENTITIES.to_owned() + "\"user/eve\" = \"dns:www.corp.example\"")?;
     let eve = client(Certificates::read(&web)?)?.with_timeout(Duration::from_secs(2));
     let refused = eve.query("SELECT 1").await;
@@ -136,7 +136,7 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     // Who is called root is not root by that.
     let root_by_name = company.issue("/O=Corp", "email:root@corp.example", &cluster.dir().join("called-root"));
     let error = root_by_name.unwrap_err().to_string();
-    assert!(error.contains("makes somebody root"), "{error}");
+    assert!(error.contains("cannot map to user root"), "{error}");
 
     root.query("REVOKE CERTIFICATES OF 'node/test/a'").await?;
     let mut revoked = publisher(&agent, "a");

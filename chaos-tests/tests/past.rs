@@ -73,8 +73,11 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
     cluster.wait_until_answers(past).await?;
     assert_eq!(read_counter(&cluster.client(past)?, "a").await?, 22);
     let log = cluster.log(past);
-    assert!(log.contains("this directory is from the past"), "{log}");
-    until("it has all again", async || cluster.log(past).contains("has all again").then_some(())).await?;
+    assert!(log.contains("the data directory was rolled back: this replica"), "{log}");
+    until("it has all again", async || {
+        cluster.log(past).contains("caught up to its last known log position").then_some(())
+    })
+    .await?;
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
     // It counts again.
@@ -110,7 +113,7 @@ async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Res
     copy_back(&cluster, past, &saved)?;
     cluster.spawn(past)?;
     cluster.spawn(away)?;
-    let waits = async || cluster.log(past).contains("this directory was copied").then_some(());
+    let waits = async || cluster.log(past).contains("the data directory was copied: this replica").then_some(());
     until("it says that it waits", waits).await?;
     let began = Instant::now();
     while began.elapsed() < WATCHED {

@@ -65,10 +65,10 @@ async fn the_prompt_does_what_is_typed() -> anyhow::Result<()> {
         ("SELECT queue FROM cluster_backlog WHERE depth = 3;", "Enter", "unum>"),
         ("\\o", "Enter", "unum>"),
         ("SELECT queue FROM cluster_backlog WHERE depth = 3;", "Enter", "mail"),
-        ("\\x", "Enter", "one value a line is on"),
+        ("\\x", "Enter", "expanded display is on"),
         ("USE information_schema;", "Enter", "ok in"),
         ("\\s", "Enter", "schema       information_schema"),
-        ("\\frob", "Enter", "there is no command \\frob"),
+        ("\\frob", "Enter", "unknown command \\frob"),
     ] {
         terminal.type_in(text, key, shown).await?;
     }

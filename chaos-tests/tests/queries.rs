@@ -39,7 +39,7 @@ async fn a_query_is_killed_from_any_replica_and_when_its_caller_goes() -> anyhow
     assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("was killed")), "{error:?}");
     until("the killed query has ended", async || hostile_id(&at_1).await.is_none().then_some(())).await?;
     let error = at_2.query(&format!("KILL QUERY {id}")).await.err();
-    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("there is no running query")), "{error:?}");
+    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("no running query has ID")), "{error:?}");
 
     let hostile = run(&at_1);
     until("the query runs", async || hostile_id(&at_1).await).await?;
@@ -58,7 +58,7 @@ async fn the_first_word_between_two_replicas_may_be_a_kill() -> anyhow::Result<(
     for number in [1, 2] {
         let error =
             at.query(&format!("KILL {}", (followers[1] << 32) + 999_000 + number)).await.expect_err("none runs");
-        assert!(error.to_string().contains("there is no running query"), "{error}");
+        assert!(error.to_string().contains("no running query has ID"), "{error}");
     }
     Ok(())
 }

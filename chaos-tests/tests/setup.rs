@@ -35,7 +35,7 @@ async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
     }
     let founded =
         until("the group is founded", async || unum(&home, &["init"]).ok().filter(|done| done.code == Some(0)));
-    assert!(founded.await?.stdout.contains("founded by replicas 1, 2, 3"));
+    assert!(founded.await?.stdout.contains("bootstrapped with replicas 1, 2, 3"));
     let asked = |user: &str| unum(&home, &["sql", "--format", "csv", "--user", user, "-e", "SELECT current_user()"]);
     let made =
         unum(&home, &["sql", "--bail", "-e", "CREATE USER bob IDENTIFIED BY 'a b'", "-e", "GRANT reader TO bob"])?;

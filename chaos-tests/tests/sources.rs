@@ -268,11 +268,14 @@ async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
     };
     done(&set("SET CONFIG mariadb max_connections = 123").await, "applied");
     assert_eq!(site.maria.ask("SELECT @@GLOBAL.max_connections")?, "123");
-    let note = "SELECT message LIKE '%max_connections is lost when it restarts%' AS n FROM cluster_sources WHERE node_id = 'maria'";
+    let note = "SELECT message LIKE '%max_connections will be lost when the database restarts%' AS n FROM cluster_sources WHERE node_id = 'maria'";
     site.until_rows("it is told that a restart forgets it", note, &["1"]).await?;
     done(&set("SET CONFIG mariadb innodb_page_size = 8192").await, "rejected");
     // What the server makes of it is no success, and does not stay.
-    done(&set("SET CONFIG mariadb max_connections = 1").await, "the server would make 10 of it");
+    done(
+        &set("SET CONFIG mariadb max_connections = 1").await,
+        "adjusted the value to 10, so the previous value was restored",
+    );
     assert_eq!(site.maria.ask("SELECT @@GLOBAL.max_connections")?, "123");
 
     // Without the right the grant is told, and with it the value is the server's.

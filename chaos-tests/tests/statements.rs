@@ -67,6 +67,22 @@ async fn proxy(to: String, replies: watch::Receiver<Replies>) -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn setting_a_password_warns_while_authentication_is_disabled() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    for (sql, expected) in [
+        ("CREATE USER ann IDENTIFIED BY 'first-password'", 1),
+        ("ALTER USER ann IDENTIFIED BY 'second-password'", 1),
+        ("CREATE USER bob", 0),
+    ] {
+        let result = client.query(sql).await?;
+        assert_eq!(result.warnings.len(), expected, "{sql}");
+        assert!(result.warnings.iter().all(|warning| warning.starts_with("authentication is disabled")), "{sql}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_whose_answer_is_lost_is_made_once_whatever_stands_before_it() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
@@ -168,11 +184,11 @@ async fn a_table_is_dropped_once_and_stays_dropped() -> anyhow::Result<()> {
     assert_eq!(asked.await??.row_count(), 0);
     assert_eq!(number(&direct, count).await, Some(1), "it was dropped twice");
     let refused = direct.query("DROP TABLE cluster_nothing").await.expect_err("there is none").to_string();
-    assert!(refused.contains("there is no table cluster_nothing; SHOW TABLES lists what there is"), "{refused}");
+    assert!(refused.contains("unknown table cluster_nothing; see SHOW TABLES"), "{refused}");
     direct.query("DROP TABLE IF EXISTS cluster_nothing").await?;
     direct.query("DROP TABLE `cluster_METRICS`").await?;
     let error = direct.query(count).await.expect_err("it is gone").to_string();
-    assert!(error.contains("there is no table unum.cluster_metrics"), "{error}");
+    assert!(error.contains("unknown table unum.cluster_metrics"), "{error}");
     // What was dropped, and which changes were made, is on disk: the replica holds it against the state hash.
     cluster.stop(1)?;
     cluster.spawn(1)?;

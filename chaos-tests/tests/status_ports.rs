@@ -218,7 +218,7 @@ async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyho
 
     // Without a leader a member's own part goes on, and the cluster's rows stay as they were.
     pds.lock().expect("nobody panics").leader = None;
-    let told = "SELECT node_id, state, message LIKE '%it comes back with a leader%' AS why FROM cluster_sources ORDER BY node_id";
+    let told = "SELECT node_id, state, message LIKE '%available again once PD has a leader%' AS why FROM cluster_sources ORDER BY node_id";
     agent.until(told, &["pd_1 partial 1", "pd_2 partial 1"]).await?;
     assert_eq!(agent.rows(stores).await, [row("pd_1")]);
     agent.until("SELECT id, status FROM nodes WHERE id LIKE 'pd%' ORDER BY id", &["pd_1 up", "pd_2 up"]).await?;
@@ -280,8 +280,8 @@ async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself(
     until("each is told", async || {
         let rows = agent.rows(states).await;
         let expected = [
-            "hangs failing GET /status: no answer within 333ms",
-            "odd failing what it answers is no JSON",
+            "hangs failing GET /status: no response within 333ms",
+            "odd failing response is not the expected JSON",
             "tidb_1 ok",
             "tikv_1 ok",
         ];

@@ -59,7 +59,7 @@ async fn a_host_that_nobody_can_read_is_a_row_without_zeros() {
     let value = |column: &str| &table.rows[0][table.schema.position(column).unwrap()];
     assert_eq!((value("id"), value("cpu"), value("disk_used")), (&"tikv_1".into(), &Value::Null, &Value::Null));
     assert_eq!(collected.unread.len(), 2, "{:?}", collected.unread);
-    assert!(collected.unread[0].contains("host: no answer: /no/such/program does not start"), "{:?}", collected.unread);
+    assert!(collected.unread[0].contains("host: no response: cannot start /no/such/program"), "{:?}", collected.unread);
 }
 
 #[tokio::test]

@@ -126,7 +126,7 @@ async fn ask(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()
     let done = until(what, async || match client.change(change.clone()).await {
         Ok(_) => Some(()),
         // An earlier attempt has done it.
-        Err(error) if error.to_string().contains("is not in the group") => Some(()),
+        Err(error) if error.to_string().contains("is not a cluster member") => Some(()),
         Err(error) => {
             last = Some(error);
             None

@@ -31,7 +31,7 @@ async fn a_sync_that_fails_ends_the_process_and_loses_nothing(_: u64) -> anyhow:
     let load = Load::start(&cluster.client_of_all()?, 4, 2).await?;
     let (code, log) = cluster.wait_until_ended(victim).await?;
     assert_eq!(code, Some(1), "{log}");
-    assert!(log.contains("storage has failed; no further write is tried"), "{log}");
+    assert!(log.contains("storage has failed; rejecting all further writes"), "{log}");
     assert!(log.contains("error: raft has stopped"), "{log}");
 
     let acked = load.acked();
@@ -76,7 +76,7 @@ async fn a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_r
     std::fs::write(&ballast, vec![1; 44 * 1024 * 1024])?;
     let refused = until("a push is refused", async || pushing.push(counter(2)).await.err()).await?;
     assert_eq!(refused.exit_code(), 5);
-    assert!(refused.to_string().contains("less than the reserve of 20971520 bytes; make room"), "{refused}");
+    assert!(refused.to_string().contains("less than the reserve of 20971520 bytes; free disk space"), "{refused}");
     let before = read_counter(&client, "a").await?;
     assert!(before <= 2);
     let alarm = client.query("SELECT alarm, value FROM alarms WHERE alarm = 'disk_full'").await?;

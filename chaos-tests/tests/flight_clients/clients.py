@@ -128,7 +128,7 @@ def changes():
             cursor.executemany("SET CONFIG unum sql.queries_max = ? WAIT 30s", [(1003,), (1004,)])
         assert ask(connection, "SELECT count(*) FROM config_changes") == [(4,)]
         refused("row 2 of 2", lambda: connection.cursor().executemany("SET CONFIG unum sql.queries_max = ? WAIT 30s", [(1005,), (-1,)]))
-        refused("no session", lambda: ask(connection, "SET time_zone = '+02:00'"))
+        refused("SET does not persist", lambda: ask(connection, "SET time_zone = '+02:00'"))
 
 
 def wishes():

@@ -46,7 +46,7 @@ async fn times_that_are_none_are_null_and_told() -> anyhow::Result<()> {
     let columns = [("at", DataType::Timestamp, "")];
     let rows = vec![vec![never], vec![Value::Timestamp(i64::MAX)], vec![Value::Timestamp(1)]];
     let ack = publisher(&client, "a").push(vec![table("t", &columns, rows)?]).await?;
-    assert!(ack.notes[0].starts_with("2 values are no time"), "{:?}", ack.notes);
+    assert!(ack.notes[0].starts_with("2 values are outside the years 1970 to 9999"), "{:?}", ack.notes);
     assert_eq!(texts(&client, "SELECT COUNT(at) || ' of ' || COUNT(*) FROM cluster_t").await?, ["1 of 3"]);
     Ok(())
 }
@@ -110,7 +110,7 @@ async fn what_was_put_in_can_be_taken_out_and_is_written_down() -> anyhow::Resul
     let client = cluster.client_of_all()?.with_user("alice");
     publisher(&client, "a").push(vec![table("t", &[("a", DataType::Int64, "")], vec![vec![1i64.into()]])?]).await?;
     let refused = client.query("DROP NODE 'test/b'").await.expect_err("there is none");
-    assert!(matches!(&refused, Error::Refused(why) if why.contains("there is no node test/b")), "{refused}");
+    assert!(matches!(&refused, Error::Refused(why) if why.contains("unknown node test/b")), "{refused}");
     client.query("DROP NODE IF EXISTS 'b'").await?;
     client.query("DROP NODE a").await?;
     assert_eq!(texts(&client, "SELECT status FROM nodes WHERE id = 'a'").await?, ["removed"]);
@@ -124,7 +124,7 @@ async fn what_was_put_in_can_be_taken_out_and_is_written_down() -> anyhow::Resul
     client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
     client.query("RESET CONFIG unum sql.queries_max").await?;
     let again = client.query("RESET CONFIG unum sql.queries_max").await.expect_err("nothing is wanted of it");
-    assert!(again.to_string().contains("nobody has set"), "{again}");
+    assert!(again.to_string().contains("has no value set through SQL"), "{again}");
 
     client.query("DROP REPLICA 3").await?;
     assert_eq!(texts(&client, "SELECT CAST(id AS CHAR) FROM replicas ORDER BY id").await?, ["1", "2"]);

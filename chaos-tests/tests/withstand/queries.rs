@@ -81,7 +81,7 @@ async fn statements_that_wait_for_what_never_comes_take_nobodys_place() -> anyho
         assert!(cluster.http_get(1, "/readyz")?.starts_with("HTTP/1.1 200"));
     }
     for status in waiting.await? {
-        assert!(status.message().contains("founded anew"), "{status}");
+        assert!(status.message().contains("was recreated"), "{status}");
     }
     Ok(())
 }
@@ -116,7 +116,9 @@ async fn a_statement_that_kills_is_not_carried_to_all() -> anyhow::Result<()> {
         alive.retain(|other| *other != id);
     }
     match asked.await? {
-        Err(Error::OutcomeUnknown { last, .. }) => assert!(last.contains("two replicas died under it"), "{last}"),
+        Err(Error::OutcomeUnknown { last, .. }) => {
+            assert!(last.contains("two replicas went down while running"), "{last}")
+        }
         other => panic!("{other:?}"),
     }
     Ok(())

@@ -148,7 +148,7 @@ mod tests {
         assert_ne!(other.instance.id(), id);
         drop(other);
         for (text, part) in
-            [(&b"a b\n"[..], "is no id of an instance"), (b"\xff\n", "not valid UTF-8; remove the file")]
+            [(&b"a b\n"[..], "is not a valid instance id"), (b"\xff\n", "not valid UTF-8; remove the file")]
         {
             std::fs::write(&path, text).unwrap();
             let error = OwnInstance::kept_in(&path).unwrap_err().to_string();

@@ -507,9 +507,9 @@ mod tests {
     fn wrong_options_are_refused_with_the_value_and_the_remedy() {
         for (id, cluster, expected) in [
             (1, "1=a:1,1=b:2", "\"1=b:2\" has a duplicate id"),
-            (1, "1=a", "\"a\" is no address of a replica: it has no port; write HOST:PORT"),
+            (1, "1=a", "\"a\" is not a valid replica address: the port is missing; use HOST:PORT"),
             (1, "1=a:1,2=A:1", "a:1 is already the address of replica 1"),
-            (1, "1=0.0.0.0:1", "0.0.0.0:1 is the address of no machine"),
+            (1, "1=0.0.0.0:1", "0.0.0.0:1 does not identify a single host"),
             (1, "0=a:1,1=b:1", "\"0=a:1\" needs a positive integer id"),
             (0, "1=a:1", "--id 0 is not valid"),
             (1, "x=a:1", "\"x=a:1\" needs a positive integer id before '='"),

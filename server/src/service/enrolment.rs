@@ -108,7 +108,9 @@ impl EnrolmentService {
             Who::Node(node) => CatalogChange::UseToken { hash, node, by },
             Who::Replica(replica) => CatalogChange::UseTokenOfReplica { hash, replica, by },
             Who::User(_) => {
-                return Err(ProposeError::Refused("users cannot enroll with a token; use `unum cert issue`".to_owned()));
+                return Err(ProposeError::Refused(
+                    "users cannot enroll with a token; use `unum cert issue`".to_owned(),
+                ));
             }
         };
         let proposal = Proposal::change(clock::now_us(), format!("enroll {:032x}", rand::random::<u128>()), change);

@@ -96,6 +96,9 @@ fn mistake(text: &str, error: &toml::de::Error) -> String {
     // On a line without `=`, `key` includes the value.
     let name = key.trim_start_matches(['"', '\'']);
     let name = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+    // In an inline table, `password` need not be the first key of the line.
+    let assigned = text.get(..at).and_then(|before| before.trim_end().strip_suffix('='));
+    let name = if assigned.is_some_and(|before| before.trim_end().ends_with("password")) { "password" } else { name };
     match is_secret(key) || is_secret(name) || is_secret_value(line) || line.contains("://") {
         true if name == "password" => format!(
             "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
@@ -164,6 +167,26 @@ impl NodeSpec {
 #[cfg(test)]
 mod tests {
     use super::File;
+
+    #[test]
+    fn an_invalid_password_lists_the_valid_forms_without_the_secret() {
+        let parse = |rest: &str| File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{rest}\n").as_bytes());
+        let source = |line: &str| format!("[[node.source]]\nkind = 'mysql'\n{line}");
+        for rest in [
+            source("password=\"hush\""),
+            source("password = hush"),
+            source("password: hush"),
+            source("password = { hush = 'hush' }"),
+            "source = [{ kind = 'mysql', password = 'hush' }]".to_owned(),
+        ] {
+            let why = parse(&rest).unwrap_err();
+            assert!(["{ file = ", "{ env = ", "{ credential = "].iter().all(|form| why.contains(form)), "{why}");
+            assert!(!why.contains("hush"), "{why}");
+        }
+        for form in ["file", "env", "credential"] {
+            parse(&source(&format!("password = {{ {form} = 'x' }}"))).unwrap();
+        }
+    }
 
     #[test]
     fn a_mistake_is_told_without_what_is_secret() {
