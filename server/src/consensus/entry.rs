@@ -54,7 +54,9 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, Error> {
     let payload = match *kind {
         BLANK => EntryPayload::Blank,
         COMMAND => EntryPayload::Normal(CommandBytes(bytes::Bytes::copy_from_slice(body))),
-        MEMBERSHIP => EntryPayload::Membership(from_bytes::<MembershipRecord>("membership", body)?.try_into()?),
+        MEMBERSHIP => EntryPayload::Membership(
+            from_bytes::<MembershipRecord>("membership", body)?.validated().map_err(Error::Corrupt)?,
+        ),
         other => return Err(corrupt(&format!("log entry {index:?} has the unknown kind {other}"))),
     };
     Ok(Entry::new(log_id, payload))
@@ -76,7 +78,7 @@ fn to_bytes<T: Serialize>(record: &T) -> Vec<u8> {
     [&[VERSION][..], &body].concat()
 }
 
-fn from_bytes<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, Error> {
+pub fn from_bytes<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, Error> {
     match bytes {
         [VERSION, body @ ..] => {
             postcard::from_bytes(body).map_err(|e| corrupt(&format!("cannot decode a {what}: {e}")))
@@ -96,8 +98,9 @@ fn unknown_version(what: &str, version: u8) -> Error {
     ))
 }
 
+/// A membership on disk and in the peer protocol.
 #[derive(Serialize, Deserialize)]
-struct MembershipRecord {
+pub struct MembershipRecord {
     configs: Vec<BTreeSet<ReplicaId>>,
     addresses: BTreeMap<ReplicaId, String>,
 }
@@ -111,16 +114,15 @@ impl From<&Membership> for MembershipRecord {
     }
 }
 
-impl TryFrom<MembershipRecord> for Membership {
-    type Error = Error;
-
-    fn try_from(record: MembershipRecord) -> Result<Self, Error> {
-        if record.configs.is_empty() {
-            return Ok(Self::default());
+impl MembershipRecord {
+    /// The membership, or why it is invalid.
+    pub fn validated(self) -> Result<Membership, String> {
+        if self.configs.is_empty() {
+            return Ok(Membership::default());
         }
         let nodes: BTreeMap<ReplicaId, BasicNode> =
-            record.addresses.into_iter().map(|(id, addr)| (id, BasicNode { addr })).collect();
-        Self::new(record.configs, nodes).map_err(|e| corrupt(&format!("a membership is not valid: {e}")))
+            self.addresses.into_iter().map(|(id, addr)| (id, BasicNode { addr })).collect();
+        Membership::new(self.configs, nodes).map_err(|e| format!("invalid membership: {e}"))
     }
 }
 
@@ -158,9 +160,14 @@ pub struct Saved {
     pub bytes: u64,
 }
 
-type Ids = Option<(u64, u64)>;
+/// Term and index of an optional log id.
+pub type Ids = Option<(u64, u64)>;
 
-fn ids(log_id: Option<LogId>) -> Ids {
+pub fn from_ids(ids: Ids) -> Option<LogId> {
+    ids.map(|(term, index)| log_id(term, index))
+}
+
+pub fn ids(log_id: Option<LogId>) -> Ids {
     log_id.map(|log_id| (term(&log_id), log_id.index))
 }
 
@@ -178,9 +185,9 @@ pub fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
     if slot > 1 {
         return Err(corrupt(&format!("invalid raft snapshot slot {slot}")));
     }
-    let ids = |ids: Ids| ids.map(|(term, index)| log_id(term, index));
-    let last_membership = StoredMembership::new(ids(membership_at), membership.try_into()?);
-    Ok(Saved { meta: SnapshotMeta { last_log_id: ids(last), last_membership }, slot, bytes })
+    let last_membership =
+        StoredMembership::new(from_ids(membership_at), membership.validated().map_err(Error::Corrupt)?);
+    Ok(Saved { meta: SnapshotMeta { last_log_id: from_ids(last), last_membership }, slot, bytes })
 }
 
 /// What was wanted of a replica's own settings at a revision.
@@ -237,7 +244,7 @@ pub fn decode_high_water(bytes: &[u8]) -> Result<HighWater, Error> {
     let vote = vote
         .map(|(term, voted_for, committed)| Vote { leader_id: leader_id_std::LeaderId { term, voted_for }, committed });
     let last = last.map(|(term, index, chain)| (log_id(term, index), chain));
-    Ok(HighWater { last, vote, committed: committed.map(|(term, index)| log_id(term, index)) })
+    Ok(HighWater { last, vote, committed: from_ids(committed) })
 }
 
 #[cfg(test)]

@@ -8,14 +8,12 @@ use std::time::{Duration, Instant};
 use futures::{Stream, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use unum_proto::model::{ClusterId, ReplicaId};
 use unum_proto::wire::{RaftMessage, SnapshotPart, SnapshotPiece};
 
 use super::channels::To;
-use super::codec;
+use super::codec::{self, Message};
 use super::error::InboundError;
 use super::lead::{self, Transfers};
 use super::legal::{self, Untrue};
@@ -123,7 +121,7 @@ impl Inbound {
     }
 
     /// Reads a message of Raft, if its sender is a member and means this very replica.
-    async fn open<T: DeserializeOwned>(&self, message: &RaftMessage) -> Result<(ReplicaId, T), InboundError> {
+    async fn open<T: Message>(&self, message: &RaftMessage) -> Result<(ReplicaId, T), InboundError> {
         self.check_cluster(message.cluster_id)?;
         self.check_me(message.to.into())?;
         let from = ReplicaId::from(message.from);
@@ -233,7 +231,7 @@ impl Inbound {
         self.raft.metrics().borrow_watched().local_committed
     }
 
-    fn reply<T: Serialize, E: std::fmt::Display>(&self, result: Result<T, E>) -> Result<RaftMessage, InboundError> {
+    fn reply<T: Message, E: std::fmt::Display>(&self, result: Result<T, E>) -> Result<RaftMessage, InboundError> {
         let body = codec::encode(&result.map_err(|e| InboundError::Raft(e.to_string()))?);
         let (from, from_store) = (self.known.me, self.known.peers.own_store().get());
         Ok(RaftMessage {

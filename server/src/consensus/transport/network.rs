@@ -13,15 +13,15 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
-use serde::{Serialize, de::DeserializeOwned};
 use tonic::transport::Channel;
 use unum_proto::model::{ClusterId, ReplicaId};
 use unum_proto::wire::{RaftMessage, ReceivedRequest, SnapshotPart, SnapshotPiece, replica_client::ReplicaClient};
 
 use super::channels::{Channels, Purpose, To};
+use super::codec::{self, Message};
 use super::lead::Transfers;
 use super::peers::Peers;
-use super::{codec, legal, stop};
+use super::{legal, stop};
 use crate::base::seldom::Seldom;
 use crate::consensus::raft_snapshot::{Content, RaftSnapshot, Shipped};
 use crate::consensus::sending::Sending;
@@ -98,7 +98,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    fn message<T: Serialize>(&self, body: &T) -> RaftMessage {
+    fn message<T: Message>(&self, body: &T) -> RaftMessage {
         RaftMessage {
             cluster_id: self.network.cluster_id.get(),
             to: self.target.into(),
@@ -116,7 +116,7 @@ impl Peer {
     }
 
     /// Sends one message within `timeout` and reads the answer.
-    async fn call<Q: Serialize, A: DeserializeOwned, F>(
+    async fn call<Q: Message, A: Message, F>(
         &self,
         action: RPCTypes,
         timeout: Duration,
@@ -135,7 +135,7 @@ impl Peer {
         self.decode(reply.into_inner()).await
     }
 
-    async fn decode<A: DeserializeOwned>(&self, reply: RaftMessage) -> Result<A, RpcError> {
+    async fn decode<A: Message>(&self, reply: RaftMessage) -> Result<A, RpcError> {
         // An answer of a wiped replica counts for nothing.
         if let Some(from_store) = StoreId::from_u64(reply.from_store) {
             self.network.peers.admit(self.target, from_store).await.map_err(Unreachable::from_string)?;
