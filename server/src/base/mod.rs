@@ -8,6 +8,8 @@ pub mod clock;
 pub mod crew;
 pub mod disk;
 pub mod fair;
+#[cfg(test)]
+pub mod fixtures;
 pub mod journal;
 pub mod looks;
 pub mod memory;

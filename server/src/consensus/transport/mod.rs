@@ -13,6 +13,8 @@
 
 mod channels;
 mod codec;
+#[cfg(test)]
+mod compatibility;
 mod dialer;
 pub mod error;
 mod founder_client;
