@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "unum/v1/access.proto",
     "unum/v1/admin.proto",
     "unum/v1/config.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 8] = [
     "unum/v1/ingest.proto",
     "unum/v1/query.proto",
     "unum/v1/replica.proto",
+    "unum/v1/upgrade.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -27,5 +28,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".unum.v1.QueryReply.arrow_stream")
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;
+    tonic_prost_build::configure().compile_fds(protox::compile(["unum/storage/catalog.proto"], ["proto"])?)?;
     Ok(())
 }

@@ -298,7 +298,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
 /// As in a container whose first process is the agent: nobody else waits for what a hook leaves behind.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_that_is_the_first_process_reaps_what_it_inherits() -> anyhow::Result<()> {
-    if unavailable(missing(true, &["unshare"])) {
+    if unavailable(missing(true, &["unshare", "ps"])) {
         return Ok(());
     }
     let stage = Stage::new().await?;

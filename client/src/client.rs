@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use unum_proto::model::{
-    Change, ChangeRequest, Consistency, NodeDescription, Principal, Query, ReplicaStatus, SqlSession, Value,
+    Change, ChangeRequest, Consistency, FeatureLevel, NodeDescription, Principal, Query, ReplicaStatus, SqlSession,
+    UpgradeStatus, Value,
 };
 
 use crate::backup::{Header, Writer};
@@ -192,6 +193,27 @@ impl Client {
             transport::init(&endpoint, time.rest).await
         };
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Once, attempt).await
+    }
+
+    /// Returns the cluster's feature level and the version that each member runs.
+    ///
+    /// # Errors
+    /// [`Error::Deadline`] without a quorum, and [`Error::Refused`] if every endpoint runs version 0.1.0.
+    pub async fn upgrade_status(&self) -> Result<UpgradeStatus, Error> {
+        let attempt =
+            |endpoint: Endpoint, time: Time| async move { transport::upgrade_status(&endpoint, time.share).await };
+        retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await
+    }
+
+    /// Completes a rolling upgrade and returns the new feature level. Replicas cannot be rolled back afterwards.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if a member is unreachable or not upgraded. After [`Error::OutcomeUnknown`], call it again.
+    pub async fn finalize_upgrade(&self) -> Result<FeatureLevel, Error> {
+        let attempt = |endpoint: Endpoint, time: Time| async move {
+            transport::finalize_upgrade(&endpoint, self.user.clone(), time.share).await
+        };
+        retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await
     }
 
     /// Writes a backup of the catalog, as of one revision; says what it is of, and gives back where. With `stale` it is what the replica that

@@ -73,9 +73,9 @@ pub use this_program::this_program;
 pub use transport::{FlightClient, serve_stub};
 pub use unum_proto::enrolment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
 pub use unum_proto::model::{
-    Address, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, Invalid, Kept, MemberStatus,
-    NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName, TableRefusal, TableSchema,
-    TableSnapshot, Value, ValueRef,
+    Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, FeatureLevel, Invalid,
+    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
 };
 pub use unum_proto::tls::Certificates;
 pub use user_path::user_path;

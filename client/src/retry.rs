@@ -40,6 +40,8 @@ pub(crate) enum Attempt {
     Retry(String),
     /// A replica of another cluster was reached, and did nothing.
     OtherCluster(String),
+    /// The replica runs a version without this request, and did nothing.
+    Unsupported(String),
     /// The replica was reached and did nothing; it says when the same may be asked again.
     Busy { why: String, retry_after: Duration },
     /// Whatever came of earlier attempts, they have changed nothing either.
@@ -61,6 +63,7 @@ impl Attempt {
             Self::NotReached(why)
             | Self::Retry(why)
             | Self::OtherCluster(why)
+            | Self::Unsupported(why)
             | Self::Busy { why, .. }
             | Self::Unknown(why)
             | Self::Ended(why)
@@ -126,7 +129,7 @@ where
     let mut pause = PAUSE_MIN;
     let mut so_far = SoFar { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
-        let (mut busy_for, mut other_cluster) = (Duration::ZERO, None);
+        let (mut busy_for, mut unsuitable) = (Duration::ZERO, None);
         let reached_before = so_far.reached;
         for _ in 0..endpoints.len() {
             let rest = deadline.saturating_duration_since(Instant::now());
@@ -163,8 +166,9 @@ where
                 }
                 Err(Attempt::OtherCluster(why)) => {
                     so_far.last.clone_from(&why);
-                    other_cluster = Some(why);
+                    unsuitable = Some(Error::OtherCluster(why));
                 }
+                Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
                 Err(Attempt::Busy { why, retry_after }) => {
                     so_far.reached += 1;
                     so_far.last = why;
@@ -182,9 +186,9 @@ where
             }
             endpoints.advance_from(&endpoint);
         }
-        // Where nobody of its own cluster is there any more, none will come.
-        if let Some(why) = other_cluster.filter(|_| so_far.reached == reached_before) {
-            return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { Error::OtherCluster(why) });
+        // Retrying cannot help when only replicas of another cluster or version respond.
+        if let Some(error) = unsuitable.filter(|_| so_far.reached == reached_before) {
+            return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { error });
         }
         let jitter = rand::rng().random_range(0.5..1.0);
         tokio::time::sleep_until(deadline.min(Instant::now() + busy_for.max(pause.mul_f64(jitter)))).await;

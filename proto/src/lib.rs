@@ -15,6 +15,8 @@ pub mod model;
 pub mod names;
 pub mod sealing;
 pub mod socket;
+#[doc(hidden)]
+pub mod stored;
 pub mod tls;
 pub mod token;
 pub mod wire;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use tokio::runtime::Handle;
 use unum_client::Invalid;
-use unum_proto::model::ReplicaId;
+use unum_proto::model::{FeatureLevel, ReplicaId};
 
 use crate::base::tasks::TaskGroup;
 use crate::base::telemetry::Telemetry;
@@ -61,11 +61,11 @@ pub async fn admit(
     }
     match &options.entry {
         Entry::Founds { cluster_id, founders } => {
-            Ok((data_dir.claim(*cluster_id, options.id, founders).await?, Vec::new()))
+            Ok((data_dir.claim(*cluster_id, options.id, founders, Some(FeatureLevel::NEWEST)).await?, Vec::new()))
         }
         Entry::Joiner { endpoint, .. } => {
             let (cluster_id, members) = join::group_at(Door::new(endpoint, options)).await?;
-            Ok((data_dir.claim(cluster_id, options.id, &nobody).await?, members))
+            Ok((data_dir.claim(cluster_id, options.id, &nobody, None).await?, members))
         }
         Entry::Founder { founders } => founded(options, founders, data_dir, waiting).await,
         Entry::Returns => Err(Invalid::new(
@@ -103,6 +103,13 @@ async fn founded(
         )
         .into());
     }
+    if let Some(peer_address) = options.corrected_peer_address(&founders[&id]) {
+        return Err(Invalid::new(
+            format!("--initial-cluster specifies the client port of replica {id} ({})", founders[&id]),
+            format!("use its peer port, {id}={peer_address}, and likewise for the other replicas"),
+        )
+        .into());
+    }
     let founder = founder(options, founders);
     let tasks = TaskGroup::default();
     for (name, listener, asks) in [("gRPC", clients, Asks::Clients), ("peers", peers, Asks::Peers)] {
@@ -127,7 +134,7 @@ async fn founded(
         why = tasks.died() => bail!(why),
     };
     // From here on it is in that group, whatever comes.
-    let identity = data_dir.claim(group.cluster_id, id, &group.founders).await?;
+    let identity = data_dir.claim(group.cluster_id, id, &group.founders, group.initial_level).await?;
     founder.kept(&group).await;
     tasks.stop().await;
     tracing::info!(cluster = %group.cluster_id, "cluster bootstrapped");

@@ -5,10 +5,7 @@
 
 use std::path::Path;
 
-use anyhow::Context;
-
-use crate::consensus::Contents;
-use crate::storage::DataDir;
+use crate::restore::{Inspected, inspect};
 
 /// What is in the directory, one fact a line.
 pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
@@ -17,9 +14,6 @@ pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String>
         "{} is not a directory; set --data-dir to a replica's data directory",
         path.display()
     );
-    let dir = DataDir::open_to_read(path, key_file).await?;
-    let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
-    let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
-    dir.close().await?;
-    Ok(format!("cluster {}\nreplica {}\n{contents}", identity.cluster_id, identity.replica))
+    let Inspected { identity, report, .. } = inspect(path, key_file).await?;
+    Ok(format!("cluster {}\nreplica {}\n{report}", identity.cluster_id, identity.replica))
 }

@@ -89,7 +89,7 @@ struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT|none")]
     mysql_listen: Option<Served>,
     /// Listen address for HTTP: SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The default does not
-    /// depend on --listen.
+    /// depend on --listen. SQL from other hosts requires --certs or --insecure.
     #[arg(long, default_value = "127.0.0.1:7401")]
     http_listen: SocketAddr,
     /// IDs and peer addresses of a new cluster's initial members: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. Pass the same

@@ -31,6 +31,7 @@ use crate::service::ingest::IngestService;
 use crate::service::log_in::LogInService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_log::QueryLog;
+use crate::service::upgrade::UpgradeService;
 use crate::service::{disk_use, health, liveness};
 use crate::service::{reaper, sweep, unfinished};
 use crate::storage::{Batch, DataDir, Tree};
@@ -196,6 +197,8 @@ impl Replica {
         tasks.spawn("queries", query.oversee());
 
         let admin = AdminService::new(group.clone(), audit.clone());
+        let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
+        tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
         let backups = BackupService::new(group.clone(), options.data_dir.clone());
         let log_ins = LogInService::new(group.clone(), audit.clone(), options.certificates.clone());
@@ -219,6 +222,7 @@ impl Replica {
             ingest,
             query: query.clone(),
             admin,
+            upgrades,
             backups,
             config,
             log_ins,

@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use unum_client::backup::Reader;
-use unum_proto::model::{ClusterId, Invalid, ReplicaId};
+use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
 
 use crate::base::clock;
 use crate::catalog::State;
-use crate::config::{PEER_PORT, parse_members};
-use crate::consensus::{Content, Contents, seed};
-use crate::storage::{self, DataDir};
+use crate::config::{Flags, PEER_PORT, parse_members};
+use crate::consensus::{Content, Contents, format_1, seed};
+use crate::storage::{self, DataDir, Identity};
 
 /// Revisions of a new group go on from the wall clock, so many microseconds each. So they are later than any of the group before, and of one
 /// that was restored before: no group applies ten thousand entries a second for long.
@@ -54,7 +54,69 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     };
     let read = tokio::task::spawn_blocking(read).await?;
     let (state, was_secured) = read.with_context(|| format!("cannot restore {}", file.display()))?;
-    replica.begin_with(state, was_secured).await
+    replica.begin_with(state, was_secured, None).await
+}
+
+/// The verified contents of a stopped replica's directory.
+#[derive(Debug)]
+pub(crate) struct Inspected {
+    pub identity: Identity,
+    /// A summary for the operator.
+    pub report: String,
+    /// Term and index of the last entry.
+    last: Option<(u64, u64)>,
+    state: State,
+    is_secured: bool,
+    /// For data format 1, the members' client addresses.
+    format_1_addresses: Option<BTreeSet<String>>,
+}
+
+/// Reads a directory of any released format.
+pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Result<Inspected> {
+    anyhow::ensure!(path.is_dir(), "no such directory");
+    let copy = format_1::is_directory(path).then(tempfile::tempdir).transpose()?;
+    let dir = match &copy {
+        Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
+        None => DataDir::open_to_read(path, key_file).await?,
+    };
+    let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
+    let is_secured = dir.is_secured()?;
+    let inspected = if copy.is_some() {
+        let format_1::Imported { state, last, addresses, report } = format_1::read(dir.store.clone()).await?;
+        Inspected { identity, report, last, state, is_secured, format_1_addresses: Some(addresses) }
+    } else {
+        let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
+        let (report, last) =
+            (format!("{contents}\ndata format {}", dir.format()?.unwrap_or_default()), contents.last());
+        Inspected { identity, report, last, state: contents.into_state(), is_secured, format_1_addresses: None }
+    };
+    dir.close().await?;
+    Ok(inspected)
+}
+
+/// Refuses to serve a directory of format 1, with the command that imports it.
+pub(crate) fn reject_format_1(flags: &Flags) -> Result<(), Invalid> {
+    if !format_1::is_directory(&flags.data_dir) {
+        return Ok(());
+    }
+    let (id, dir) = (flags.id, flags.data_dir.components().as_path().display());
+    let listed = flags.initial_cluster.as_deref().and_then(|members| parse_members(members).ok()?.remove(&id));
+    let own = listed.or_else(|| flags.advertise.clone()).unwrap_or_else(|| flags.listen.to_string());
+    let own = if own.ends_with(&format!(":{}", flags.listen.port())) { peer_address(&own) } else { own };
+    Err(Invalid::new(
+        format!("{dir} has data format 1 and must be imported (docs/UPGRADES.md)"),
+        format!(
+            "stop all replicas, then run on one of them: unumd recover --data-dir {dir} --new-cluster --to {dir}.new \
+             --id {id} --initial-cluster {id}={own}"
+        ),
+    ))
+}
+
+/// The default peer address of a replica that serves clients at `address`.
+fn peer_address(address: &str) -> String {
+    let moved =
+        |(host, port): (&str, &str)| Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(PEER_PORT)?));
+    address.rsplit_once(':').and_then(moved).unwrap_or_else(|| "HOST:PEER_PORT".to_owned())
 }
 
 /// What is left of a group: what each of these directories has. The best one comes first.
@@ -64,21 +126,12 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
 pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow::Result<Survey> {
     let (mut found, mut told, mut was_secured) = (Vec::new(), String::new(), false);
     for path in directories {
-        let contents = async {
-            anyhow::ensure!(path.is_dir(), "no such directory");
-            let dir = DataDir::open_to_read(path, key_file).await?;
-            let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
-            let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
-            let is_secured = dir.is_secured()?;
-            dir.close().await?;
-            anyhow::Ok((identity, contents, is_secured))
-        };
-        match contents.await {
-            Ok((identity, contents, is_secured)) => {
-                was_secured |= is_secured;
-                let (cluster, replica) = (identity.cluster_id, identity.replica);
-                writeln!(told, "{}: replica {replica} of cluster {cluster}\n{contents}", path.display())?;
-                found.push((path.clone(), cluster, contents));
+        match inspect(path, key_file).await {
+            Ok(directory) => {
+                was_secured |= directory.is_secured;
+                let Identity { cluster_id: cluster, replica, .. } = directory.identity;
+                writeln!(told, "{}: replica {replica} of cluster {cluster}\n{}", path.display(), directory.report)?;
+                found.push((path.clone(), cluster, directory));
             }
             Err(error) => writeln!(told, "{}: {error:#}", path.display())?,
         }
@@ -90,12 +143,12 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
             told,
             "the directories belong to different clusters; specify directories from one cluster to recover it"
         )?;
-        return Ok(Survey { told, state: None, was_secured });
+        return Ok(Survey { told, best: None, was_secured });
     }
-    let best = found.into_iter().max_by_key(|(_, _, contents)| contents.last());
-    let (best, _, contents) = best.with_context(|| format!("nothing can be recovered:\n{}", told.trim_end()))?;
+    let best = found.into_iter().max_by_key(|(_, _, directory)| directory.last);
+    let (best, _, directory) = best.with_context(|| format!("nothing can be recovered:\n{}", told.trim_end()))?;
     write!(told, "most up-to-date directory: {}", best.display())?;
-    Ok(Survey { told, state: Some(contents.into_state()), was_secured })
+    Ok(Survey { told, best: Some(directory), was_secured })
 }
 
 /// What was found.
@@ -104,7 +157,7 @@ pub struct Survey {
     /// What each directory has, for people.
     pub told: String,
     /// The state of the best, with its whole log: what was acknowledged is in it, if it is in any of them. None where there is no best.
-    state: Option<State>,
+    best: Option<Inspected>,
     /// Whether one of them served only those who showed who they are.
     was_secured: bool,
 }
@@ -115,9 +168,17 @@ impl Survey {
     /// # Errors
     /// When there is no best, or the directory is not new.
     pub async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
-        replica.addr()?;
-        let state = self.state.context("cannot create a new cluster: the directories belong to different clusters")?;
-        replica.begin_with(state, self.was_secured).await
+        let addr = replica.addr()?;
+        let best = self.best.context("cannot create a new cluster: the directories belong to different clusters")?;
+        if best.format_1_addresses.as_ref().is_some_and(|addresses| addresses.contains(&addr)) {
+            let wrong = format!("--initial-cluster specifies {addr}, a client port of the old cluster");
+            return Err(
+                Invalid::new(wrong, format!("use the peer port, {}={}", replica.id, peer_address(&addr))).into()
+            );
+        }
+        // An import has no version to roll back to.
+        let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
+        replica.begin_with(best.state, self.was_secured, initial_level).await
     }
 }
 
@@ -133,7 +194,12 @@ impl NewReplica {
         }
     }
 
-    async fn begin_with(&self, state: State, was_secured: bool) -> anyhow::Result<String> {
+    async fn begin_with(
+        &self,
+        state: State,
+        was_secured: bool,
+        initial_level: Option<FeatureLevel>,
+    ) -> anyhow::Result<String> {
         let addr = self.addr()?;
         // Nobody of another group has it, nor of another one that began with the same state.
         let cluster = ClusterId::from(rand::random::<NonZeroU64>());
@@ -158,7 +224,7 @@ impl NewReplica {
         // Whoever has users knows who asks.
         let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
         seed(self.id, addr.clone(), dir.store.clone(), state, revision, &unfinished).await?;
-        dir.claim(cluster, self.id, &BTreeMap::new()).await?;
+        dir.claim(cluster, self.id, &BTreeMap::new(), initial_level).await?;
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
         std::fs::rename(&unfinished, &path).with_context(|| {

@@ -32,6 +32,7 @@ const END_TIMEOUT: Duration = Duration::from_millis(200);
 /// # Errors
 /// Why it did not start, or did not go on.
 pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
+    crate::restore::reject_format_1(&flags)?;
     let (enrolment, file) = (config::enrolment(&flags)?, read(config.as_deref())?);
     // From here on: before, a signal ends the process by itself.
     let (mut end, mut hangups, mut questions) = (pin!(signal::end()), signal::hangups(), signal::questions());

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use tonic::Streaming;
+use tonic::{Code, Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{ChangeRequest, ReplicaStatus};
+use unum_proto::model::{ChangeRequest, FeatureLevel, ReplicaStatus, UpgradeStatus};
 use unum_proto::wire;
 use unum_proto::wire::admin_client::AdminClient;
 use unum_proto::wire::founding_client::FoundingClient;
+use unum_proto::wire::upgrade_client::UpgradeClient;
 
 use super::Endpoint;
 use super::channel::Channel;
@@ -48,6 +49,41 @@ pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, 
     Ok(reply.into_inner().done)
 }
 
+/// The cluster's feature level and the versions of its members.
+pub(crate) async fn upgrade_status(endpoint: &Endpoint, time: Duration) -> Result<UpgradeStatus, Attempt> {
+    let mut client = UpgradeClient::new(endpoint.channel.clone());
+    let reply = tokio::time::timeout(time, client.status(wire::UpgradeStatusRequest {})).await;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    Ok(reply.into_inner().into())
+}
+
+/// Raises the cluster's feature level and returns it.
+pub(crate) async fn finalize_upgrade(
+    endpoint: &Endpoint,
+    user: String,
+    time: Duration,
+) -> Result<FeatureLevel, Attempt> {
+    let mut client = UpgradeClient::new(endpoint.channel.clone());
+    let reply = tokio::time::timeout(time, client.finalize(wire::FinalizeRequest { user })).await;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    Ok(FeatureLevel::new(reply.into_inner().feature_level))
+}
+
+/// Version 0.1.0 has no upgrade service, but another endpoint may have been upgraded already.
+fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
+    // With authentication, that version denies methods that it does not know.
+    let is_denied = status.code() == Code::PermissionDenied
+        && status.message().contains("user/")
+        && status.message().contains(" may not call unum.v1.Upgrade/");
+    if status.code() != Code::Unimplemented && !is_denied {
+        return to_attempt(&endpoint.addr, status);
+    }
+    Attempt::Unsupported(format!(
+        "{} does not serve the upgrade commands; they require the client port of a replica with version 0.2.0 or later",
+        endpoint.addr,
+    ))
+}
+
 /// A backup that comes.
 #[derive(Debug)]
 pub(crate) struct BackupStream {
@@ -66,7 +102,7 @@ pub(crate) async fn backup(endpoint: &Endpoint, stale: bool, time: Duration) -> 
         Ok((first.map(|first| first.header).unwrap_or_default(), pieces))
     };
     let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(endpoint, time))?;
-    let (header, pieces) = begun.map_err(|status: tonic::Status| to_attempt(&endpoint.addr, &status))?;
+    let (header, pieces) = begun.map_err(|status: Status| to_attempt(&endpoint.addr, &status))?;
     let header = serde_json::from_str(&header)
         .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: invalid backup header: {e}", endpoint.addr))))?;
     Ok(BackupStream { header, addr: endpoint.addr.clone(), pieces })

@@ -25,6 +25,7 @@ mod schema;
 mod schemas;
 pub mod secrets;
 pub mod typed;
+mod upgrade;
 mod value;
 mod widen;
 
@@ -52,4 +53,5 @@ pub use push::{
 pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession};
 pub use schema::{Column, TableSchema};
 pub use schemas::{SchemasSeen, SchemasSent};
+pub use upgrade::{Build, FeatureLevel, MemberVersion, UpgradeStatus};
 pub use value::{Row, Value};

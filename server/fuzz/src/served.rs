@@ -27,6 +27,7 @@ use unum_server::service::ingest::IngestService;
 use unum_server::service::log_in::LogInService;
 use unum_server::service::query::{QueryService, Threads};
 use unum_server::service::query_log::QueryLog;
+use unum_server::service::upgrade::UpgradeService;
 use unum_server::storage::{Identity, MemoryEngine, Store, StoreId};
 
 pub const CLUSTER: u64 = 7;
@@ -76,6 +77,7 @@ impl Served {
             Doorkeeper { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };
         let services = Services {
+            upgrades: UpgradeService::new(group.clone(), audit.clone(), None),
             group: group.clone(),
             ingest,
             query,

@@ -38,6 +38,10 @@ pub enum Bug {
     Diverge,
     /// A change of configuration does not look at what it builds on.
     IgnoreRevision,
+    /// A refusal that feature level 1 stores as text is reworded.
+    RewordRefusal,
+    /// A command of the newest feature level is written before the upgrade is finalized.
+    UngatedCommand,
 }
 
 /// The variable that names the bug.
@@ -46,7 +50,7 @@ pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
-    const ALL: [(&'static str, Self); 16] = [
+    const ALL: [(&'static str, Self); 18] = [
         ("skip-barrier", Self::SkipBarrier),
         ("reuse-round", Self::ReuseRound),
         ("trust-own-lead", Self::TrustOwnLead),
@@ -63,6 +67,8 @@ impl Bug {
         ("resurrect", Self::Resurrect),
         ("diverge", Self::Diverge),
         ("ignore-revision", Self::IgnoreRevision),
+        ("reword-refusal", Self::RewordRefusal),
+        ("ungated-command", Self::UngatedCommand),
     ];
 }
 

@@ -1,12 +1,15 @@
 //! What a Raft log entry carries, and its bytes.
 //!
-//! The encoding is a disk format: one byte of version, one of compression, then postcard. A replica refuses a
-//! version it does not know rather than guess.
+//! The encoding is a disk format: one byte of version, one of compression, then the body. Versions 1 to 6 are
+//! postcard and frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
 
+use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{
-    ChangeId, ConfigReport, Invalid, NodeKey, Push, PushOutcome, Registered, Registration, UserName, limits,
+    ChangeId, ConfigReport, FeatureLevel, Invalid, NodeKey, Push, PushOutcome, Registered, Registration, UserName,
+    limits,
 };
+use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::access::ActiveRoles;
@@ -32,6 +35,14 @@ const VERSION_UNCHANGED: u8 = 5;
 
 /// On whose behalf, if it is known, and then a command as it is; also what changes users and roles.
 const VERSION_BY: u8 = 6;
+/// A protobuf command's version is this plus its feature level, so an older binary rejects it before it enters the log.
+const LEVEL_OFFSET: u8 = 5;
+const VERSION_PROTOBUF: u8 = version_of(FeatureLevel::V2);
+const VERSION_MAX: u8 = version_of(FeatureLevel::NEWEST);
+
+const fn version_of(level: FeatureLevel) -> u8 {
+    LEVEL_OFFSET + level.get() as u8
+}
 
 const PLAIN: u8 = 0;
 const ZSTD: u8 = 1;
@@ -156,6 +167,14 @@ pub enum Command {
         /// What.
         command: Box<Command>,
     },
+    /// Raises the feature level.
+    #[serde(skip)]
+    SetLevel {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The new level.
+        level: FeatureLevel,
+    },
 }
 
 impl Command {
@@ -173,6 +192,7 @@ impl Command {
             | Self::Sweep { at_us, .. }
             | Self::Reap { at_us, .. }
             | Self::Abandon { at_us, .. }
+            | Self::SetLevel { at_us, .. }
             | Self::Release { at_us, .. } => *at_us,
             Self::By { command, .. } => command.at_us(),
         }
@@ -246,10 +266,10 @@ pub struct TooLarge(usize);
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     /// Written by a newer version.
-    #[error("the command has format version {0}, this build knows up to {VERSION_BY}: upgrade it")]
+    #[error("the command has format version {0}, but this unumd supports versions up to {VERSION_MAX}; upgrade it")]
     UnknownVersion(u8),
     /// Not what was written.
-    #[error("the command does not decode: {0}")]
+    #[error("malformed command: {0}")]
     Malformed(String),
 }
 
@@ -273,6 +293,7 @@ impl Command {
             | Self::Sweep { at_us: at, .. }
             | Self::Reap { at_us: at, .. }
             | Self::Abandon { at_us: at, .. }
+            | Self::SetLevel { at_us: at, .. }
             | Self::Release { at_us: at, .. } => *at = now_us,
             Self::By { command, .. } => command.stamp(now_us),
         }
@@ -280,6 +301,33 @@ impl Command {
 }
 
 impl Command {
+    /// Checks that a cluster at feature level `current` can apply this command.
+    ///
+    /// # Errors
+    /// Names the command and the level that it requires.
+    pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
+        match self {
+            Self::By { command, .. } => command.check_level(current),
+            // Levels are raised one at a time.
+            Self::SetLevel { level, .. } => {
+                current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
+            }
+            // Level 1. Do not extend this list.
+            Self::Pushes { .. }
+            | Self::Silences { .. }
+            | Self::RemoveNode { .. }
+            | Self::ProposeConfig { .. }
+            | Self::StepConfig { .. }
+            | Self::ReportConfig { .. }
+            | Self::Change { .. }
+            | Self::Register { .. }
+            | Self::Release { .. }
+            | Self::Sweep { .. }
+            | Self::Abandon { .. }
+            | Self::Reap { .. } => Ok(()),
+        }
+    }
+
     /// Whether it is within the limits that its types do not hold; a push is held to its own when it is applied.
     pub(super) fn check(&self) -> Result<(), Invalid> {
         let change_key = match self {
@@ -289,7 +337,7 @@ impl Command {
             _ => return Ok(()),
         };
         if change_key.is_empty() || change_key.chars().count() > limits::CHANGE_KEY_CHARS_MAX {
-            let what = format!("a change key of {} characters", change_key.chars().count());
+            let what = format!("the change key has {} characters", change_key.chars().count());
             return Err(Invalid::new(what, format!("use 1 to {}", limits::CHANGE_KEY_CHARS_MAX)));
         }
         Ok(())
@@ -347,6 +395,10 @@ impl Command {
             Self::Change { change, .. } if change.is_about_access() => {
                 (VERSION_BY, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
             }
+            Self::SetLevel { at_us, level } => {
+                let kind = Some(stored::command::Kind::SetLevel(level.get()));
+                (version_of(*level), Ok(stored::Command { at_us: *at_us, kind }.encode_to_vec()))
+            }
             other => (VERSION, postcard::to_stdvec(other)),
         };
         let body = body.expect("model types always encode");
@@ -374,17 +426,22 @@ impl Command {
     /// When a newer one wrote them, or none.
     pub fn is_readable(bytes: &[u8]) -> Result<(), DecodeError> {
         match bytes {
-            [VERSION..=VERSION_BY, PLAIN | ZSTD, ..] => Ok(()),
-            [VERSION..=VERSION_BY, ..] | [] => Err(DecodeError::Malformed("it does not begin as one".into())),
+            [VERSION..=VERSION_MAX, PLAIN | ZSTD, ..] => Ok(()),
+            [VERSION..=VERSION_MAX, ..] | [] => Err(DecodeError::Malformed("invalid header".into())),
             [version, ..] => Err(DecodeError::UnknownVersion(*version)),
         }
+    }
+
+    /// The feature level that a binary must support to read this encoded command.
+    pub fn level_of(bytes: &[u8]) -> FeatureLevel {
+        FeatureLevel::new(bytes.first().map_or(0, |version| version.saturating_sub(LEVEL_OFFSET).into()))
     }
 
     /// Reads what [`Command::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let malformed = |why: &dyn std::fmt::Display| DecodeError::Malformed(why.to_string());
         let [version, compression, body @ ..] = bytes else {
-            return Err(malformed(&format!("{} bytes are too few", bytes.len())));
+            return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
         };
         let plain;
         let body = match *compression {
@@ -427,6 +484,16 @@ impl Command {
             VERSION_PACKED_BEFORE => {
                 let packed: Packed<PackedPushBefore<'_>> = postcard::from_bytes(body).map_err(|e| malformed(&e))?;
                 Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
+            }
+            VERSION_PROTOBUF..=VERSION_MAX => {
+                let stored::Command { at_us, kind } = Message::decode(body).map_err(|e| malformed(&e))?;
+                let level = Self::level_of(bytes);
+                match kind {
+                    Some(stored::command::Kind::SetLevel(number)) if number == level.get() => {
+                        Self::SetLevel { at_us, level }
+                    }
+                    _ => return Err(malformed(&format!("not a command of feature level {level}"))),
+                }
             }
             unknown => return Err(DecodeError::UnknownVersion(unknown)),
         })
@@ -515,8 +582,8 @@ mod tests {
     #[test]
     fn what_is_not_a_command_is_told_and_never_panics() {
         let mut newer = command("x").encode().unwrap();
-        newer[0] = VERSION_BY + 1;
-        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 7"));
+        newer[0] = VERSION_MAX + 1;
+        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 8"));
         let whole = command(&"long ".repeat(1000)).encode().unwrap();
         for length in 0..whole.len() {
             assert!(Command::decode(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());

@@ -60,6 +60,13 @@ impl<T: Serialize> Hashed<T> {
     }
 }
 
+impl<T: prost::Message> Hashed<T> {
+    /// A record of feature level 2 or later, hashed over its name and its protobuf encoding.
+    pub(super) fn message(kind: u8, name: impl Serialize, value: T) -> Self {
+        Self { part: part_of(kind, &(name, value.encode_to_vec())), value }
+    }
+}
+
 impl<T> Hashed<T> {
     /// What it adds to the whole.
     pub fn part(&self) -> Part {

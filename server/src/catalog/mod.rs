@@ -18,8 +18,11 @@ mod addresses;
 pub mod change;
 pub mod columnar;
 mod command;
+#[cfg(test)]
+mod compatibility;
 mod compressed;
 pub mod config;
+pub mod format_1;
 mod hashed;
 mod invariants;
 #[cfg(test)]
@@ -29,6 +32,7 @@ mod pieces;
 mod proposal;
 mod publisher;
 mod record;
+mod refusal;
 mod schema;
 mod state;
 mod taken_apart;
@@ -43,6 +47,7 @@ pub use pieces::{Abandoned, Begun, Came, Piece, Pieces, Run, Unfinished};
 pub use proposal::Proposal;
 pub use publisher::{Publisher, Rival};
 pub use record::{Record, RecordError, RecordKey, RecordRef};
+pub use refusal::reworded;
 pub use schema::{ColumnFacts, KnownSchema, Widened};
 pub use state::{NODES_MAX, Node, NodeStatus, Repeated, Snapshot, State, TABLES_MAX, TTLS_UNTIL_DOWN, Table};
 pub use transition::Applied;

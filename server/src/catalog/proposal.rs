@@ -1,6 +1,8 @@
 //! A command by the type of its outcome: who proposes pushes is answered with outcomes of pushes.
 
-use unum_proto::model::{ChangeId, ConfigReport, NodeKey, Principal, PushOutcome, Registered, Registration};
+use unum_proto::model::{
+    ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,
+};
 
 use super::access::{ActiveRoles, Denied};
 use super::change::{CatalogChange, Changed};
@@ -107,11 +109,19 @@ impl Proposal<bool> {
 impl Proposal<Result<Changed, String>> {
     /// See [`Command::Change`]; an error says why nothing was changed.
     pub fn change(at_us: i64, change_key: String, change: CatalogChange) -> Self {
-        let read = |outcome| match outcome {
-            Outcome::Changed(changed) => Ok(changed),
-            other => Err(other),
-        };
-        Self { command: Command::Change { at_us, change_key, change }, read }
+        Self { command: Command::Change { at_us, change_key, change }, read: read_changed }
+    }
+
+    /// See [`Command::SetLevel`].
+    pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
+        Self { command: Command::SetLevel { at_us, level }, read: read_changed }
+    }
+}
+
+fn read_changed(outcome: Outcome) -> Result<Result<Changed, String>, Outcome> {
+    match outcome {
+        Outcome::Changed(changed) => Ok(changed),
+        other => Err(other),
     }
 }
 

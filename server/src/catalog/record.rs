@@ -1,10 +1,13 @@
 //! The records that a state consists of: what a raft snapshot has, and the state hash adds up.
 //!
 //! What a kind of record is stands here: its name, its value, its hash, and the bytes of both. `taken_apart` has where each is in a state.
-//! The bytes are a disk format: a key begins with the kind's letter and `/`, a value is one byte of version and postcard.
+//! The bytes are a disk format: a key begins with the kind's letter and `/`, a value is one byte of version and postcard,
+//! or protobuf for the kinds of feature level 2 and later.
 
+use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{NodeDescription, NodeKey, TableName, UserName, Who};
+use unum_proto::stored::{Level, Refusals};
 
 use super::access::{Account, EnrolmentGrant, TokenHash};
 use super::config::{ConfigRecord, ConfigRecordKey};
@@ -15,6 +18,7 @@ use super::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Un
 const VERSION_BEFORE: u8 = 1;
 
 const VERSION: u8 = 2;
+const VERSION_PROTOBUF: u8 = 3;
 
 const NODE: u8 = b'n';
 const SCHEMA: u8 = b's';
@@ -28,6 +32,8 @@ const UNFINISHED: u8 = b'f';
 const ACCOUNT: u8 = b'a';
 const REVOKED: u8 = b'x';
 const TOKEN: u8 = b'e';
+const LEVEL: u8 = b'l';
+const REFUSALS: u8 = b'q';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
@@ -60,6 +66,10 @@ pub enum RecordKey {
     Revoked(Who),
     /// A token by which agents get certificates.
     Token(TokenHash),
+    /// The feature level.
+    Level,
+    /// The tables that `apply` left out of a node's last push.
+    Refusals(NodeKey),
 }
 
 /// A record, as it is read.
@@ -89,6 +99,10 @@ pub enum Record {
     Revoked(i64),
     /// See [`RecordKey::Token`].
     Token(EnrolmentGrant),
+    /// See [`RecordKey::Level`].
+    Level(Level),
+    /// See [`RecordKey::Refusals`].
+    Refusals(Refusals),
 }
 
 /// A record of a state.
@@ -118,13 +132,19 @@ pub enum RecordRef<'a> {
     Revoked(i64),
     /// See [`RecordKey::Token`].
     Token(&'a EnrolmentGrant),
+    /// See [`RecordKey::Level`].
+    Level(&'a Level),
+    /// See [`RecordKey::Refusals`].
+    Refusals(&'a Refusals),
 }
 
 /// Why bytes are not a record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// Written by a newer version.
-    #[error("record {key} has format version {version}, this unumd knows {VERSION}; run the version that wrote it")]
+    #[error(
+        "record {key} has format version {version}, but this unumd supports {VERSION}; run the version that wrote it"
+    )]
     Newer {
         /// Its key.
         key: String,
@@ -220,6 +240,20 @@ impl Hashed<EnrolmentGrant> {
     }
 }
 
+impl Hashed<Level> {
+    /// The feature level.
+    pub fn level(value: Level) -> Self {
+        Self::message(LEVEL, (), value)
+    }
+}
+
+impl Hashed<Refusals> {
+    /// A node's refused tables.
+    pub fn refusals(node: &NodeKey, value: Refusals) -> Self {
+        Self::message(REFUSALS, node, value)
+    }
+}
+
 impl RecordKey {
     /// Its bytes. Names hold none of `/` and no character under 0x20, so they split without ambiguity and sort by their names.
     pub fn bytes(&self) -> Vec<u8> {
@@ -238,6 +272,8 @@ impl RecordKey {
             Self::Account(name) => key(ACCOUNT, name.as_str().as_bytes()),
             Self::Revoked(who) => key(REVOKED, who.to_string().as_bytes()),
             Self::Token(hash) => key(TOKEN, &hash.0),
+            Self::Level => key(LEVEL, &[]),
+            Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
         }
     }
 }
@@ -257,6 +293,8 @@ impl RecordRef<'_> {
             (_, Self::Account(account)) => encode(account),
             (_, Self::Revoked(until_us)) => encode(until_us),
             (_, Self::Token(grant)) => encode(grant),
+            (_, Self::Level(level)) => encode_message(*level),
+            (_, Self::Refusals(refusals)) => encode_message(*refusals),
             // The key is in the record, too: it cannot be read back from its bytes.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
@@ -271,7 +309,7 @@ impl Record {
     /// When they did not write it, or a newer version did.
     pub fn read(key: &[u8], bytes: &[u8]) -> Result<(RecordKey, Self), RecordError> {
         let corrupt = |why: &str| RecordError::Corrupt { key: key.escape_ascii().to_string(), why: why.to_owned() };
-        let [kind, b'/', name @ ..] = key else { return Err(corrupt("its key is of no kind")) };
+        let [kind, b'/', name @ ..] = key else { return Err(corrupt("unknown record kind")) };
         Ok(match *kind {
             NODE => {
                 let node: Node = match bytes {
@@ -286,12 +324,12 @@ impl Record {
                     _ => decode::<KnownSchema>(key, bytes)?,
                 };
                 if !schema.is_whole() {
-                    return Err(corrupt("it does not say the same of each column"));
+                    return Err(corrupt("inconsistent column metadata"));
                 }
                 (RecordKey::Schema(schema.name.clone()), Self::Schema(schema))
             }
             SNAPSHOT => {
-                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("its key names no table of a node"))?;
+                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("invalid node or table name"))?;
                 (RecordKey::Snapshot(node, table), Self::Snapshot(decode(key, bytes)?))
             }
             CONFIG => {
@@ -303,38 +341,43 @@ impl Record {
                 (RecordKey::ChangeKey(u64::from_be_bytes(revision)), Self::ChangeKey(decode(key, bytes)?))
             }
             PUBLISHER => {
-                let node = node_name(name).ok_or_else(|| corrupt("its key names no node"))?;
+                let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
                 (RecordKey::Publisher(node), Self::Publisher(decode(key, bytes)?))
             }
             UNUSED => {
                 let table = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
-                let table = table.ok_or_else(|| corrupt("its key names no table"))?;
+                let table = table.ok_or_else(|| corrupt("invalid table name"))?;
                 (RecordKey::Unused(table), Self::Unused(decode(key, bytes)?))
             }
             PIECE => {
-                let named = piece_names(name).ok_or_else(|| corrupt("its key names no rows of a node's table"))?;
+                let named = piece_names(name).ok_or_else(|| corrupt("invalid piece key"))?;
                 let (node, table, number) = named;
                 (RecordKey::Piece(node, table, number), Self::Piece(decode(key, bytes)?))
             }
             UNFINISHED => {
-                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("its key names no table of a node"))?;
+                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("invalid node or table name"))?;
                 (RecordKey::Unfinished(node, table), Self::Unfinished(decode(key, bytes)?))
             }
             ACCOUNT => {
                 let name = std::str::from_utf8(name).ok().and_then(|name| name.parse().ok());
-                let name = name.ok_or_else(|| corrupt("its key names no user"))?;
+                let name = name.ok_or_else(|| corrupt("invalid user name"))?;
                 (RecordKey::Account(name), Self::Account(decode(key, bytes)?))
             }
             REVOKED => {
                 let who = std::str::from_utf8(name).ok().and_then(|who| who.parse().ok());
-                let who = who.ok_or_else(|| corrupt("its key names nobody"))?;
+                let who = who.ok_or_else(|| corrupt("invalid identity"))?;
                 (RecordKey::Revoked(who), Self::Revoked(decode(key, bytes)?))
             }
             TOKEN => {
-                let hash = name.try_into().map_err(|_| corrupt("its key is no hash"))?;
+                let hash = name.try_into().map_err(|_| corrupt("invalid token hash"))?;
                 (RecordKey::Token(TokenHash(hash)), Self::Token(decode(key, bytes)?))
             }
-            _ => return Err(corrupt("its key is of no kind")),
+            LEVEL => (RecordKey::Level, Self::Level(decode_message(bytes).map_err(|why| corrupt(&why))?)),
+            REFUSALS => {
+                let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
+                (RecordKey::Refusals(node), Self::Refusals(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            _ => return Err(corrupt("unknown record kind")),
         })
     }
 }
@@ -406,6 +449,15 @@ fn node_name(name: &[u8]) -> Option<NodeKey> {
     NodeKey::parse(node_type, id).ok()
 }
 
+fn encode_message(message: &impl Message) -> Vec<u8> {
+    [vec![VERSION_PROTOBUF], message.encode_to_vec()].concat()
+}
+
+fn decode_message<T: Message + Default>(bytes: &[u8]) -> Result<T, String> {
+    let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or("invalid format version")?;
+    T::decode(body).map_err(|error| error.to_string())
+}
+
 fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![VERSION]).expect("model types always encode")
 }
@@ -437,6 +489,8 @@ impl RecordRef<'_> {
             Self::Account(account) => Record::Account((*account).clone()),
             Self::Revoked(until_us) => Record::Revoked(*until_us),
             Self::Token(grant) => Record::Token((*grant).clone()),
+            Self::Level(level) => Record::Level(**level),
+            Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
         }
     }
 }
@@ -503,9 +557,9 @@ mod tests {
     fn what_is_no_record_is_told_with_its_key() {
         for (key, bytes, part) in [
             (&b"k/1"[..], &[VERSION, 1, b'x'][..], "record k/1 does not decode: its key has no revision"),
-            (b"y/1", &[VERSION], "its key is of no kind"),
-            (b"", &[VERSION], "its key is of no kind"),
-            (b"t/tikv/1", &[VERSION], "its key names no table of a node"),
+            (b"y/1", &[VERSION], "unknown record kind"),
+            (b"", &[VERSION], "unknown record kind"),
+            (b"t/tikv/1", &[VERSION], "invalid node or table name"),
             (b"n/tikv/1", &[], "it is empty"),
             (b"n/tikv/1", &[VERSION, 3], "record n/tikv/1 does not decode"),
             (b"n/tikv/1", &[9, 3], "has format version 9, this unumd knows 2; run the version that wrote it"),

@@ -7,9 +7,12 @@
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
+use unum_proto::model::limits::COLUMNS_MAX;
 use unum_proto::model::{Column, DataType, NodeKey, Placement, TableSchema, TableSnapshot, Value};
+use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::State;
+use super::refusal::refusal;
 
 /// A table's columns, all that any node ever pushed, in the order of their first push.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +96,7 @@ impl KnownSchema {
         pushed: &TableSnapshot,
         node: &NodeKey,
         at_us: i64,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, Refusal> {
         let mut grown = None;
         for (from, column) in pushed.schema.columns.iter().enumerate() {
             // Nearly all pushes have the columns that the table has, in its order, and a row's values are of their types.
@@ -126,9 +129,10 @@ impl KnownSchema {
             }
         }
         let Some(grown) = grown else { return Ok(None) };
-        // As many columns as there may be, of names that were parsed.
-        TableSchema::new(grown.schema.name.clone(), grown.schema.columns.clone())
-            .map_err(|invalid| invalid.to_string())?;
+        let columns = grown.schema.columns.len();
+        if columns > COLUMNS_MAX {
+            return Err(refusal(&self.name, RefusalCode::TooManyColumns, &[columns as u64, COLUMNS_MAX as u64]));
+        }
         Ok(Some(grown))
     }
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits};
+use unum_proto::model::{FeatureLevel, NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits};
+use unum_proto::stored::{Level, Refusals};
 
 use super::access::{Account, EnrolmentGrant, TokenHash};
 use super::addresses::Addresses;
@@ -49,6 +50,10 @@ pub struct State {
     pub revoked: OrdMap<Who, Arc<Hashed<i64>>>,
     /// Tokens by which agents get certificates.
     pub tokens: OrdMap<TokenHash, Arc<Hashed<EnrolmentGrant>>>,
+    /// The feature level; absent at level 1.
+    pub(super) level: Option<Hashed<Level>>,
+    /// From level 2 on, the tables that `apply` left out of each node's last push.
+    pub(super) refusals: OrdMap<NodeKey, Arc<Hashed<Refusals>>>,
 }
 
 /// What the catalog thinks of a node. Replicated, never computed by a reader.
@@ -98,7 +103,7 @@ pub struct Node {
     pub revision: u64,
     /// The leader's wall clock when the status became what it is.
     pub status_since_us: i64,
-    /// The tables that were left out of that push.
+    /// Tables left out of that push whose reason is stored as text. [`State::refusals_of`] returns all.
     pub refused: Vec<TableRefusal>,
     /// Its tables whose rows were pushed again as they were, by name. Without any a node is written as before there was this.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -191,6 +196,16 @@ impl Table {
 }
 
 impl State {
+    /// The cluster's feature level.
+    pub fn level(&self) -> FeatureLevel {
+        self.level.as_ref().map_or(FeatureLevel::V1, |record| FeatureLevel::new(record.level))
+    }
+
+    /// The revision that set the feature level; 0 at level 1.
+    pub fn level_revision(&self) -> u64 {
+        self.level.as_ref().map_or(0, |record| record.revision)
+    }
+
     /// The state hash: equal on all replicas at equal revision.
     pub fn hash(&self) -> u64 {
         self.whole.hash

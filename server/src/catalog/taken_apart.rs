@@ -44,6 +44,8 @@ impl State {
             RecordKey::Account(name) => RecordRef::Account(self.accounts.get(name)?.value()),
             RecordKey::Revoked(who) => RecordRef::Revoked(*self.revoked.get(who)?.value()),
             RecordKey::Token(hash) => RecordRef::Token(self.tokens.get(hash)?.value()),
+            RecordKey::Level => RecordRef::Level(self.level.as_ref()?.value()),
+            RecordKey::Refusals(node) => RecordRef::Refusals(self.refusals.get(node)?.value()),
         })
     }
 
@@ -82,7 +84,12 @@ impl State {
         let tokens = tokens.map(|(hash, grant)| (RecordKey::Token(*hash), RecordRef::Token(grant.value())));
         let revoked = self.revoked.iter();
         let revoked = revoked.map(|(who, until)| (RecordKey::Revoked(who.clone()), RecordRef::Revoked(*until.value())));
-        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(accounts).chain(revoked).chain(tokens)
+        let level = self.level.iter().map(|level| (RecordKey::Level, RecordRef::Level(level.value())));
+        let refusals = self.refusals.iter();
+        let refusals =
+            refusals.map(|(node, all)| (RecordKey::Refusals(node.clone()), RecordRef::Refusals(all.value())));
+        let of_access = accounts.chain(revoked).chain(tokens);
+        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(level).chain(refusals)
     }
 
     /// Builds a state again from its records. A table's rows come after its schema and after their node.
@@ -95,7 +102,7 @@ impl State {
         let mut pieces = RestoredPieces::default();
         for (key, record) in records {
             if state.record(&key).is_some() || matches!(&key, RecordKey::Schema(name) if tables.contains_key(name)) {
-                return Err(format!("the record {key:?} is there twice"));
+                return Err(format!("record {key:?} appears twice"));
             }
             let added = match (key, record) {
                 (RecordKey::Node(key), Record::Node(node)) => {
@@ -119,7 +126,7 @@ impl State {
                     let snapshot = Hashed::snapshot(&node, &name, snapshot);
                     let added = snapshot.part();
                     let before = table.snapshots.insert(node, Arc::new(snapshot));
-                    before.map_or(Ok(()), |_| Err(format!("rows of table {name} on one node are there twice")))?;
+                    before.map_or(Ok(()), |_| Err(format!("rows of table {name} on one node appear twice")))?;
                     added
                 }
                 (RecordKey::Config(key), Record::Config(record)) if record.belongs_to(&key) => {
@@ -161,7 +168,11 @@ impl State {
                 (RecordKey::Token(hash), Record::Token(grant)) => {
                     put(&mut state.tokens, hash, |hash| Hashed::token(*hash, grant))
                 }
-                (key, _) => return Err(format!("a record of another kind than its key {key:?}")),
+                (RecordKey::Level, Record::Level(level)) => state.level.insert(Hashed::level(level)).part(),
+                (RecordKey::Refusals(node), Record::Refusals(refusals)) => {
+                    put(&mut state.refusals, node, |node| Hashed::refusals(node, refusals))
+                }
+                (key, _) => return Err(format!("the record kind does not match its key {key:?}")),
             };
             state.whole += added;
         }

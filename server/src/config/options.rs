@@ -83,6 +83,16 @@ pub enum Entry {
 }
 
 impl Options {
+    /// The address with this replica's peer port, if `address` has its client port instead. An address that `--advertise`
+    /// confirms is left alone: ports may be mapped.
+    pub fn corrected_peer_address(&self, address: &str) -> Option<String> {
+        let (host, port) = address.rsplit_once(':')?;
+        let (client_port, peer_port) = (self.listen.port(), self.peer_listen.port());
+        let is_advertised = self.consensus.advertise.as_ref().is_some_and(|own| own.to_string() == address);
+        (port.parse() == Ok(client_port) && client_port != peer_port && !is_advertised)
+            .then(|| format!("{host}:{peer_port}"))
+    }
+
     /// The replica as a node of the catalog.
     pub fn own_node(&self) -> NodeKey {
         NodeKey::of_replica(self.id)

@@ -76,6 +76,7 @@ impl Group {
             return self.until_decided().await;
         }
         lacks_little(member).map_err(refused)?;
+        self.supports_level(member).map_err(refused)?;
         if !force {
             self.must_hear(&BTreeSet::from([id])).await?;
             self.must_carry(|voters| voters.insert(id)).await?;
@@ -145,6 +146,7 @@ impl Group {
         let member = members.members.iter().find(|member| member.id == new).ok_or_else(|| not_a_member(new))?;
         // Whoever replaces waits for it.
         lacks_little(member).map_err(ProposeError::Unavailable)?;
+        self.supports_level(member).map_err(ProposeError::Unavailable)?;
         let change = |voters: &mut BTreeSet<ReplicaId>| voters.remove(&old) | voters.insert(new);
         if !force {
             // Whoever is not heard now may be in a moment.
@@ -292,6 +294,26 @@ impl Group {
             ProposeError::Unavailable("the membership change is in the log but not yet committed by a quorum".into())
         })?;
         self.must_lead()
+    }
+
+    /// A binary that does not support the feature level stalls before the entry that set it, possibly with little lag.
+    fn supports_level(&self, member: &Member) -> Result<(), String> {
+        let state = self.newest.state();
+        if member.last_log >= Some(state.level_revision()) {
+            return Ok(());
+        }
+        Err(format!(
+            "replica {} has not reached feature level {} and cannot be promoted; check its version with \
+             `unum upgrade status`, and try again when it has caught up",
+            member.id,
+            state.level(),
+        ))
+    }
+
+    /// Whether this replica's log has a membership change that is not fully applied.
+    pub fn is_changing_members(&self) -> bool {
+        let logged = *self.raft.metrics().borrow_watched().membership_config.log_id();
+        self.membership_is_joint() || logged > *self.newest.membership().log_id()
     }
 
     fn membership_is_joint(&self) -> bool {

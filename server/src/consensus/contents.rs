@@ -62,8 +62,8 @@ impl Contents {
     }
 
     /// Its last entry: whoever has the greatest has all that was acknowledged, if any of them has.
-    pub fn last(&self) -> Option<LogId> {
-        self.last
+    pub fn last(&self) -> Option<(u64, u64)> {
+        super::entry::ids(self.last)
     }
 
     /// The state with the whole log.

@@ -30,6 +30,7 @@ mod conformance;
 mod contents;
 mod entry;
 mod error;
+pub mod format_1;
 mod group;
 mod had;
 mod log_store;

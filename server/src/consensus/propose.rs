@@ -18,6 +18,7 @@ impl Group {
     }
 
     async fn commit(&self, command: &Command) -> Result<Outcome, ProposeError> {
+        command.check_level(self.newest.state().level()).map_err(|gated| ProposeError::Refused(gated.to_string()))?;
         let bytes = command.encode().map_err(|too_large| ProposeError::Refused(too_large.to_string()))?;
         let bytes = CommandBytes(bytes.into());
         let written = cancel_safe::call(&self.raft, |raft| async move { raft.client_write(bytes).await }).await;

@@ -8,13 +8,17 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use unum_proto::model::FeatureLevel;
 
 use super::types::{SnapshotMeta, TypeConfig};
 use crate::base::memory;
 use crate::base::scratch::ScratchFile;
 use crate::catalog::{Record, RecordKey, State};
 
-const VERSION: u8 = 3;
+/// The first byte of a snapshot. It follows the feature level, so an older binary reports a clear error.
+const fn version_of(level: FeatureLevel) -> u8 {
+    2 + level.get() as u8
+}
 
 /// zstd's level for a whole state: it is written and sent seldom.
 const ZSTD_LEVEL: i32 = 3;
@@ -43,6 +47,7 @@ pub struct Content {
     bytes: u64,
     /// What the state takes in memory, as it counts it.
     state_bytes: u64,
+    level: FeatureLevel,
     /// What the file has, from when it was read until it is installed.
     read: Mutex<Option<State>>,
 }
@@ -76,7 +81,7 @@ impl Content {
         let file = BufWriter::new(Self::create(dir)?);
         let file = encode(state, file)?.into_inner().map_err(io::IntoInnerError::into_error)?;
         let (bytes, state_bytes) = (file.bytes()?, state.bytes());
-        Ok(Self { id: rand::random(), bytes, state_bytes, file, read: Mutex::default() })
+        Ok(Self { id: rand::random(), bytes, state_bytes, level: state.level(), file, read: Mutex::default() })
     }
 
     /// The state that comes from somewhere else, by a file in `dir`.
@@ -104,9 +109,10 @@ impl Content {
     /// `bytes_max` bytes.
     pub fn read(file: ScratchFile, revision: u64, bytes_max: u64) -> io::Result<Self> {
         let bytes = file.bytes()?;
-        let mut content = Self { id: rand::random(), bytes, state_bytes: 0, file, read: Mutex::default() };
+        let mut content =
+            Self { id: rand::random(), bytes, state_bytes: 0, level: FeatureLevel::V1, file, read: Mutex::default() };
         let state = content.decode(bytes_max)?;
-        content.state_bytes = state.bytes();
+        (content.state_bytes, content.level) = (state.bytes(), state.level());
         if state.revision != revision {
             return Err(invalid(format!("the state is at revision {}, expected {revision}", state.revision)));
         }
@@ -139,6 +145,11 @@ impl Content {
         self.state_bytes
     }
 
+    /// The feature level of the state.
+    pub fn level(&self) -> FeatureLevel {
+        self.level
+    }
+
     /// So many of its bytes, or fewer at its end.
     pub fn read_at(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut read = vec![0; bytes.min(usize::try_from(self.bytes.saturating_sub(at)).unwrap_or(usize::MAX))];
@@ -163,7 +174,7 @@ impl Read for FromStart<'_> {
 
 /// Writes a state; gives back where.
 pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
-    to.write_all(&[VERSION])?;
+    to.write_all(&[version_of(state.level())])?;
     let mut encoder = zstd::stream::write::Encoder::new(to, ZSTD_LEVEL)?;
     let header = Header { revision: state.revision, state_hash: state.hash() };
     encoder.write_all(&postcard::to_stdvec(&header).map_err(io::Error::other)?)?;
@@ -185,8 +196,10 @@ pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
 pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
     let mut version = [0];
     from.read_exact(&mut version).map_err(|_| invalid("the file is empty"))?;
-    if version != [VERSION] {
-        let why = format!("a raft snapshot has format version {}, but this unumd supports {VERSION}", version[0]);
+    let (oldest, newest) = (version_of(FeatureLevel::V1), version_of(FeatureLevel::NEWEST));
+    if !(oldest..=newest).contains(&version[0]) {
+        let why =
+            format!("a raft snapshot has format version {}, but this unumd supports {oldest} to {newest}", version[0]);
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
     let plain = zstd::stream::read::Decoder::with_buffer(from)?;
@@ -204,6 +217,9 @@ pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
         return Err(error);
     }
     let state = restored.map_err(invalid)?;
+    if state.level() > FeatureLevel::NEWEST || version != [version_of(state.level())] {
+        return Err(invalid(format!("format version {} does not match feature level {}", version[0], state.level())));
+    }
     match state.hash() == state_hash {
         true => Ok(state),
         false => Err(invalid(format!(
@@ -330,15 +346,16 @@ mod tests {
         let (key, record) = state.records().last().unwrap();
         let last = key.bytes().len() + record.bytes(&key).len() + 2;
         let short = zstd::stream::encode_all(&plain[..plain.len() - last], ZSTD_LEVEL).unwrap();
-        let error = read(&[&[VERSION][..], &short].concat()).unwrap_err().to_string();
+        let error = read(&[&[version_of(FeatureLevel::V1)][..], &short].concat()).unwrap_err().to_string();
         assert!(error.contains("has the hash"), "{error}");
     }
 
     /// A few bytes can say that they are many.
     #[test]
     fn what_would_take_too_much_memory_is_refused_while_it_is_read() {
-        let compressed =
-            |plain: &[u8]| [&[VERSION][..], &zstd::stream::encode_all(plain, ZSTD_LEVEL).unwrap()].concat();
+        let compressed = |plain: &[u8]| {
+            [&[version_of(FeatureLevel::V1)][..], &zstd::stream::encode_all(plain, ZSTD_LEVEL).unwrap()].concat()
+        };
         let (number, zeros) = ([0xff, 0xff, 0xff, 0xff, 0x0f], vec![0; 2 * BYTES_MAX as usize]);
         let record = [&[1, 1][..], &number].concat();
         for (plain, part) in [

@@ -13,7 +13,7 @@ use super::raft_snapshot::{Content, RaftSnapshot, Shipped};
 use super::types::{SnapshotMeta, TypeConfig};
 use crate::base::planted::{Bug, planted};
 use crate::catalog::State;
-use crate::storage::{Batch, Durability, Error, Store, Tree, keys};
+use crate::storage::{Batch, Durability, Error, Store, Tree, format, keys};
 
 /// Bytes of a piece. The log waits for one at the most.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -73,6 +73,7 @@ impl SavedSnapshot {
     }
 
     async fn write(&self, slot: u8, snapshot: &RaftSnapshot) -> Result<(), Error> {
+        format::raise(&self.store, snapshot.content.level()).await?;
         let bytes = snapshot.content.bytes();
         let pieces = u32::try_from(bytes.div_ceil(PIECE_BYTES as u64))
             .map_err(|_| Error::Refused(format!("a raft snapshot of {bytes} bytes is too large")))?;

@@ -60,12 +60,7 @@ impl AdminService {
         let pending = is_first.then(|| self.audit.begin(user, address, statement));
         let changed = change(&self.group, request, &ActiveRoles::All).await;
         if let Some(pending) = pending {
-            let outcome = match &changed {
-                Ok(_) => Outcome::Done,
-                Err(error @ ProposeError::OutcomeUnknown(_)) => Outcome::Unknown(error.to_string()),
-                Err(error) => Outcome::Refused(error.to_string()),
-            };
-            pending.ended(outcome);
+            pending.ended(Outcome::of_proposal(&changed));
         }
         changed
     }

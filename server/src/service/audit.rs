@@ -14,6 +14,7 @@ use unum_proto::typed_rows;
 use crate::base::clock;
 use crate::base::journal::Journal;
 use crate::base::rates::Rates;
+use crate::consensus::ProposeError;
 
 /// The table.
 pub use crate::catalog::access::AUDIT_TABLE as TABLE;
@@ -65,6 +66,15 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// The outcome of a change that was proposed to the cluster.
+    pub fn of_proposal<T>(result: &Result<T, ProposeError>) -> Self {
+        match result {
+            Ok(_) => Self::Done,
+            Err(error @ ProposeError::OutcomeUnknown(_)) => Self::Unknown(error.to_string()),
+            Err(error) => Self::Refused(error.to_string()),
+        }
+    }
+
     fn shown(&self) -> (&'static str, Option<&str>) {
         match self {
             Self::Done => ("done", None),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use unum_proto::model::{ClusterId, MemberStatus, ReplicaId, ReplicaStatus};
+use unum_proto::model::{ClusterId, FeatureLevel, MemberStatus, ReplicaId, ReplicaStatus};
 
 use crate::consensus::transport::{FounderClient, Founding, PeerError, To};
 use crate::consensus::{KnownMember, listed};
@@ -52,6 +52,8 @@ pub struct Group {
     pub founders: BTreeMap<ReplicaId, String>,
     /// Its members.
     pub members: Vec<KnownMember>,
+    /// If this replica bootstraps it: the highest feature level that all responding members support.
+    pub initial_level: Option<FeatureLevel>,
 }
 
 /// A replica that waits for its group.
@@ -138,9 +140,13 @@ impl Founder {
         let asked =
             self.others().map(async |to| (to.replica, self.0.others.found(to, &founding, ANSWER_TIMEOUT).await));
         let (mut there, mut missing) = (BTreeSet::from([self.0.me]), Vec::new());
+        let mut level = FeatureLevel::NEWEST;
         for (id, answer) in join_all(asked).await {
             match answer {
-                Ok(()) => drop(there.insert(id)),
+                Ok(supported) => {
+                    there.insert(id);
+                    level = level.min(supported);
+                }
                 Err(PeerError::Refused(why)) => {
                     self.take_back();
                     return Err(Error::Refused(why));
@@ -159,7 +165,12 @@ impl Founder {
                 "bootstrap requires a quorum of {majority} among {all}, but reached only {there} ({missing})"
             )));
         }
-        self.begin(Group { cluster_id, founders: self.0.founders.clone(), members: Vec::new() });
+        self.begin(Group {
+            cluster_id,
+            founders: self.0.founders.clone(),
+            members: Vec::new(),
+            initial_level: Some(level),
+        });
         let mut found = self.0.found.subscribe();
         let is_kept = found.wait_for(|found| matches!(found, Found::Kept(_))).await;
         if !is_kept.is_ok_and(|kept| matches!(*kept, Found::Kept(kept) if kept == cluster_id)) {
@@ -304,7 +315,7 @@ impl Founder {
             votes: member.role != "learner",
         };
         let members = status.members.into_iter().map(member).collect();
-        Ok(Some(Group { cluster_id, founders: BTreeMap::new(), members }))
+        Ok(Some(Group { cluster_id, founders: BTreeMap::new(), members, initial_level: None }))
     }
 
     fn founding(&self, cluster_id: ClusterId, is_founded: bool) -> Founding {

@@ -36,7 +36,7 @@ use crate::base::disk::DiskSpace;
 use crate::base::planted::{Bug, planted};
 use crate::base::rates::Rates;
 use crate::base::tunable::Tunable;
-use crate::catalog::Proposal;
+use crate::catalog::{Proposal, reworded};
 use crate::consensus::transport::PeerError;
 use crate::consensus::{Group, Leader, ProposeError, Route};
 use crate::service::limits::{Limits, Quotas};
@@ -108,7 +108,17 @@ impl IngestService {
     }
 
     /// Takes in one push from that address; returns when it is decided, or not known to be.
-    pub async fn push(&self, mut push: Push, address: &str) -> Outcome {
+    pub async fn push(&self, push: Push, address: &str) -> Outcome {
+        let mut outcome = self.submit(push, address).await?;
+        match &mut outcome {
+            PushOutcome::Accepted { refused, .. } => refused.iter_mut().for_each(|one| one.why = reworded(&one.why)),
+            PushOutcome::Refused { message } => *message = reworded(message),
+            PushOutcome::RowsNeeded => {}
+        }
+        Ok(outcome)
+    }
+
+    async fn submit(&self, mut push: Push, address: &str) -> Outcome {
         self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
         let notes = times::without_impossible(&mut push);
         if notes.is_empty()

@@ -80,7 +80,7 @@ impl Quotas {
         if key.node_type.as_str() == REPLICA_TYPE
             && replica_named(key.id.as_str()).is_some_and(|replica| group.has_member(replica))
         {
-            return StampedPush::new(push);
+            return state.stamp(push);
         }
         let limits = self.limits.get();
         let limits = Limits { catalog_bytes: group.voters_hold(limits.catalog_bytes), ..limits };
@@ -154,7 +154,7 @@ impl Limits {
 
     /// It is stamped before tables are left out, so that a retry after a limit was raised still is the same push.
     fn stamped(&self, push: Push, state: &State, of_addresses: &OfAddresses) -> StampedPush {
-        let mut stamped = StampedPush::new(push);
+        let mut stamped = state.stamp(push);
         let push = &mut stamped.push;
         // What no node has rows in makes room.
         let is_new =
@@ -210,8 +210,8 @@ impl Limits {
         let own: u64 = new().map(|column| (column.name.as_str().len() + column.comment.len()) as u64).sum();
         let over = |what: &str, has: u64, limit: u64, setting: &str| {
             format!(
-                "table {} of node {node} has new columns, and there is no room for them: the tables of the catalog have {has} \
-                 {what}, and may have {limit}; DROP TABLE those that nobody needs, or raise limits.{setting}",
+                "cannot add columns to table {} of node {node}: the catalog has {has} {what}, and the limit is {limit}; \
+                 drop unneeded tables or raise limits.{setting}",
                 table.schema.name,
             )
         };
@@ -242,9 +242,8 @@ impl Limits {
         }
         let over = |who: String, has: u64, limit: u64, setting: &str| {
             format!(
-                "table {name} of node {key} would take {more} bytes more, and {who} has {has} of the {limit} that it may have: \
-                 SELECT * FROM catalog_usage ORDER BY bytes DESC says who holds them; DROP TABLE or DROP NODE what nobody \
-                 needs, or raise limits.{setting}"
+                "table {name} of node {key} needs {more} more bytes, but {who} already uses {has} of its {limit}-byte quota; \
+                 check SELECT * FROM catalog_usage ORDER BY bytes DESC, then use DROP TABLE or DROP NODE, or raise limits.{setting}"
             )
         };
         // Parts take the place of what is there when the last one has come.
@@ -274,8 +273,7 @@ impl Limits {
 
     fn over_tables(&self, node: &NodeKey, table: &TableSnapshot) -> String {
         format!(
-            "table {} of node {node} would be one too many; the limit is {} tables: DROP TABLE those that nobody needs, or \
-             raise limits.tables_max",
+            "cannot create table {} for node {node}; the limit is {} tables: drop unneeded tables or raise limits.tables_max",
             table.schema.name, self.tables,
         )
     }

@@ -28,6 +28,8 @@ pub mod asker;
 pub mod audit;
 pub mod backup;
 pub mod change;
+#[cfg(test)]
+mod compatibility;
 pub mod configure;
 pub mod disk_use;
 pub mod enrolment;
@@ -47,3 +49,4 @@ pub mod scramble;
 pub mod sweep;
 pub mod times;
 pub mod unfinished;
+pub mod upgrade;

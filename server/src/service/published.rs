@@ -29,7 +29,10 @@ type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// A table that Unum publishes.
 struct Published {
+    /// As it is stored: with the comments of [`RELEASED_COMMENTS`].
     schema: Arc<TableSchema>,
+    /// With the comments that users see.
+    columns: Columns,
     /// Whether others may have columns of their own in it.
     is_open: bool,
 }
@@ -37,17 +40,32 @@ struct Published {
 /// What replicas say of their queries are some of the columns that databases have.
 const OF_REPLICAS: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
 
+/// Table, column and comment as of feature level 1. Pushes are padded with these before their content hash is computed,
+/// so the file is a data format and must not change.
+const RELEASED_COMMENTS: &str = include_str!("published_level_1.tsv");
+
 static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
     let own: [(&str, Columns); 3] =
         [(CONFIG_TABLE, CONFIG_COLUMNS), ("raft_status", raft_status::COLUMNS), ("audit_log", audit::COLUMNS)];
     let agents = PUBLISHED_TABLES.iter().chain(sources::tables::ALL).map(|table| (table.name, table.columns));
+    let comments: BTreeMap<_, _> = RELEASED_COMMENTS.lines().filter_map(|line| line.rsplit_once('\t')).collect();
     let published = |(name, columns): (&'static str, Columns)| {
-        let schema = Arc::new(TableSchema::of(name, columns).expect("a legal schema"));
+        let released = |(column, data_type, _): &(&'static str, DataType, &str)| {
+            let comment = comments.get(format!("{name}\t{column}").as_str());
+            (*column, *data_type, *comment.expect("a new built-in column needs a feature level"))
+        };
+        let stored: Vec<_> = columns.iter().map(released).collect();
+        let schema = Arc::new(TableSchema::of(name, &stored).expect("a legal schema"));
         let is_of_databases = sources::tables::ALL.iter().any(|table| table.name == name);
-        (name, Published { schema, is_open: is_of_databases && !OF_REPLICAS.contains(&name) })
+        (name, Published { schema, columns, is_open: is_of_databases && !OF_REPLICAS.contains(&name) })
     };
     own.into_iter().chain(agents).map(published).collect()
 });
+
+/// The current description of a column of a built-in table.
+pub fn comment(table: &str, column: &str) -> Option<&'static str> {
+    TABLES.get(table)?.columns.iter().find(|(name, ..)| *name == column).map(|(.., comment)| *comment)
+}
 
 /// Whether a table, or a column of it, stays though nobody has anything in it: its publishers would bring it again.
 pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
@@ -72,8 +90,9 @@ pub fn conformed(push: Push) -> Push {
 
 fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
     let name = table.schema.name.as_str();
-    let Some(Published { schema: own, is_open }) = TABLES.get(name) else { return Ok(table) };
-    if *own == table.schema {
+    let Some(Published { schema: own, is_open, .. }) = TABLES.get(name) else { return Ok(table) };
+    let is_same = |(a, b): (&Column, &Column)| a.name == b.name && a.data_type == b.data_type;
+    if own.columns.len() == table.schema.columns.len() && own.columns.iter().zip(&table.schema.columns).all(is_same) {
         return Ok(TableSnapshot { schema: Arc::clone(own), ..table });
     }
     for (position, column) in table.schema.columns.iter().enumerate() {

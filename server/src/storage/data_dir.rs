@@ -8,20 +8,18 @@ use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io::Write as _;
 use std::num::NonZeroU64;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use unum_proto::model::{ClusterId, ReplicaId};
+use unum_proto::model::{ClusterId, FeatureLevel, ReplicaId};
 
 use super::encrypted::EncryptedEngine;
 use super::engine::{Engine, Error, Tree};
 use super::store_key::StoreKey;
-use super::{Batch, Durability, SledEngine, Store, keys, record};
-
-/// The version of everything under the directory.
-const FORMAT_VERSION: u32 = 4;
+use super::{Batch, Durability, SledEngine, Store, format, high_water, keys, record};
 
 /// A data directory: drawn once, so that it is told from another one that the same replica had before it was wiped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,18 +93,33 @@ pub struct DataDir {
 impl DataDir {
     /// Opens the directory, or makes it if it is missing: with a key file it is encrypted.
     pub async fn open(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
-        Self::open_with(path, key_file, |path, key_file| StoreKey::to_use(path, SledEngine::is_new(path)?, key_file))
-            .await
+        Self::open_with(path, key_file, format::SUPPORTED, |path, key_file| {
+            StoreKey::to_use(path, SledEngine::is_new(path)?, key_file)
+        })
+        .await
     }
 
     /// Opens one that is only looked at. The key file opens those that are encrypted.
     pub async fn open_to_read(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
-        Self::open_with(path, key_file, StoreKey::to_read).await
+        Self::open_with(path, key_file, format::SUPPORTED, StoreKey::to_read).await
+    }
+
+    /// Copies a directory of format 1 to `copy` and opens that, because opening sled writes to it.
+    pub async fn open_copy_of_format_1(original: &Path, copy: &Path) -> Result<Self, Error> {
+        let lock = File::open(original.join("LOCK"));
+        if lock.as_ref().is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))) {
+            return Err(Error::InUse(format!("{} is in use; stop its replica first", original.display())));
+        }
+        let copied =
+            ["sled", high_water::FILE].iter().try_for_each(|name| copy_tree(&original.join(name), &copy.join(name)));
+        copied.map_err(|e| refused(original, format!("cannot copy it to {} (set by TMPDIR): {e}", copy.display())))?;
+        Self::open_with(copy, None, 1..=1, StoreKey::to_read).await
     }
 
     async fn open_with(
         path: &Path,
         key_file: Option<&Path>,
+        formats: RangeInclusive<u32>,
         store_key: impl FnOnce(&Path, Option<&Path>) -> Result<Option<StoreKey>, Error> + Send + 'static,
     ) -> Result<Self, Error> {
         std::fs::create_dir_all(path)
@@ -127,7 +140,7 @@ impl DataDir {
             .await
             .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
         let store = Store::start(engine)?;
-        let identity = read_identity(&store, path)?;
+        let identity = read_identity(&store, path, formats)?;
         let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {e}")))?;
         let made = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let made_ns = made.map_or(0, |made| u64::try_from(made.as_nanos()).unwrap_or(0));
@@ -164,10 +177,16 @@ impl DataDir {
         cluster_id: ClusterId,
         replica: ReplicaId,
         founders: &BTreeMap<ReplicaId, String>,
+        initial_level: Option<FeatureLevel>,
     ) -> Result<Identity, Error> {
         let identity = Identity { cluster_id, replica, store_id: StoreId::draw() };
         let mut batch = Batch::default();
-        batch.put(keys::FORMAT.to_vec(), FORMAT_VERSION.to_le_bytes().to_vec());
+        // A restored state may have raised it already.
+        let version = format::read(&self.store)?.unwrap_or(*format::SUPPORTED.start());
+        batch.put(keys::FORMAT.to_vec(), version.to_le_bytes().to_vec());
+        if let Some(level) = initial_level {
+            batch.put(keys::INITIAL_LEVEL.to_vec(), level.get().to_le_bytes().to_vec());
+        }
         batch.put(keys::IDENTITY.to_vec(), encode_identity(identity));
         batch.put(keys::PLACE.to_vec(), self.place.to_bytes());
         if !founders.is_empty() {
@@ -178,6 +197,16 @@ impl DataDir {
         self.store.write_as(Tree::Meta, batch, Durability::Synced).await?;
         self.identity = Some(identity);
         Ok(identity)
+    }
+
+    /// The directory's format version; none if it is new.
+    pub fn format(&self) -> Result<Option<u32>, Error> {
+        format::read(&self.store)
+    }
+
+    /// The feature level that the cluster starts at, if this replica bootstrapped it.
+    pub fn initial_level(&self) -> Result<Option<FeatureLevel>, Error> {
+        Ok(format::number(&self.store, keys::INITIAL_LEVEL)?.map(FeatureLevel::new))
     }
 
     /// Where it is now, if it was copied there.
@@ -226,6 +255,15 @@ fn refused(path: &Path, why: String) -> Error {
     Error::Refused(format!("cannot use the data directory {}: {why}", path.display()))
 }
 
+/// Copies contents but not permissions: the original may be read-only.
+fn copy_tree(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.is_dir() {
+        return std::io::copy(&mut File::open(from)?, &mut File::create(to)?).map(drop);
+    }
+    std::fs::create_dir(to)?;
+    from.read_dir()?.try_for_each(|entry| entry.and_then(|entry| copy_tree(&entry.path(), &to.join(entry.file_name()))))
+}
+
 fn lock(path: &Path) -> Result<File, Error> {
     let refused = |why: String| refused(path, why);
     let mut file = File::options()
@@ -255,22 +293,21 @@ fn lock(path: &Path) -> Result<File, Error> {
 }
 
 /// The identity in a store of a known format; none in one that is new.
-fn read_identity(store: &Store, path: &Path) -> Result<Option<Identity>, Error> {
-    let Some(bytes) = store.get(Tree::Meta, keys::FORMAT)? else {
+fn read_identity(store: &Store, path: &Path, formats: RangeInclusive<u32>) -> Result<Option<Identity>, Error> {
+    let Some(version) = format::read(store)? else {
         return match store.high_water().is_none() && store.is_empty()? {
             true => Ok(None),
             false => Err(Error::Corrupt("the format version is missing from a non-empty store".into())),
         };
     };
-    let version = bytes.try_into().map(u32::from_le_bytes).map_err(|bytes: Vec<u8>| {
-        Error::Corrupt(format!("the format version has {} bytes instead of 4", bytes.len()))
-    })?;
-    if version != FORMAT_VERSION {
+    if !formats.contains(&version) {
         return Err(refused(
             path,
             format!(
-                "it has format version {version}, but this unumd supports {FORMAT_VERSION}; run the version that \
-                 wrote it"
+                "it has format version {version}, but this unumd supports {} to {}; run the version that wrote it \
+                 (docs/UPGRADES.md)",
+                format::SUPPORTED.start(),
+                format::SUPPORTED.end(),
             ),
         ));
     }
@@ -301,7 +338,7 @@ mod tests {
         let mut dir = DataDir::open(path, None).await?;
         let identity = match dir.identity_of(replica.into())? {
             Some(identity) => identity,
-            None => dir.claim(ClusterId::from_u64(7).unwrap(), replica.into(), &founders()).await?,
+            None => dir.claim(ClusterId::from_u64(7).unwrap(), replica.into(), &founders(), None).await?,
         };
         Ok((dir, identity))
     }

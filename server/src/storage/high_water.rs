@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 
 use super::Error;
 
+/// The file's name in the data directory.
+pub(super) const FILE: &str = "high-water";
+
 /// Between two syncs of the file.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -45,7 +48,7 @@ impl HighWaterFile {
         let mut file = File::options().create(true).truncate(false).read(true).write(true).open(path).map_err(io)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(io)?;
-        let newest = bytes.chunks(SLOT_BYTES).filter_map(parse).max_by_key(|(generation, _)| *generation);
+        let newest = newest(&bytes);
         if newest.is_none() && !bytes.is_empty() {
             return Err(Error::Corrupt(format!("{} contains no valid high-water mark", path.display())));
         }
@@ -91,6 +94,15 @@ impl Open {
         }
         Ok(())
     }
+}
+
+/// Reads a data directory's mark without modifying anything; none if it has no readable mark.
+pub fn peek(data_dir: &Path) -> Option<Vec<u8>> {
+    newest(&std::fs::read(data_dir.join(FILE)).ok()?).map(|(_, payload)| payload)
+}
+
+fn newest(slots: &[u8]) -> Option<(u64, Vec<u8>)> {
+    slots.chunks(SLOT_BYTES).filter_map(parse).max_by_key(|(generation, _)| *generation)
 }
 
 fn failed(error: std::io::Error) -> Error {

@@ -14,6 +14,8 @@ pub const FORMAT: &[u8] = b"format";
 pub const IDENTITY: &[u8] = b"identity";
 /// Tree `Meta`: the first voters of a group that this replica founded.
 pub const FOUNDERS: &[u8] = b"founders";
+/// Tree `Meta`: the feature level that the cluster starts at, on the replica that bootstrapped it.
+pub const INITIAL_LEVEL: &[u8] = b"initial-level";
 /// Tree `Meta`: the data directory of another replica, as first heard from it.
 pub const PEER_PREFIX: &[u8] = b"peer/";
 /// Tree `Meta`: what another replica said that it has on its disk.

@@ -172,7 +172,7 @@ async fn change(connection: Connection, change: Change) -> Result<(), Error> {
 }
 
 /// Who asks, as far as the system says.
-fn user() -> String {
+pub fn user() -> String {
     std::env::var("USER").unwrap_or_default()
 }
 

@@ -17,6 +17,7 @@ mod push_log;
 mod setup;
 mod sql;
 mod token;
+mod upgrade;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -73,6 +74,9 @@ enum Command {
     /// Manage cluster leadership.
     #[command(subcommand)]
     Leader(admin::LeaderCommand),
+    /// Check and finalize a rolling upgrade.
+    #[command(subcommand)]
+    Upgrade(upgrade::UpgradeCommand),
     /// Run the agent: periodically publish this host's node_info, load, processes, hardware and systeminfo tables, and
     /// apply SET CONFIG changes.
     Agent(agent::AgentArgs),
@@ -163,6 +167,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Backup(command) => backup::run(command).await.map(done),
         Command::Cert(command) => cert::run(command).await.map(done),
         Command::Leader(command) => admin::leader(command).await.map(done),
+        Command::Upgrade(command) => upgrade::run(command).await.map(done),
         Command::Token(command) => token::run(command).await.map(done),
     };
     match result {

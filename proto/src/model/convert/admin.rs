@@ -5,7 +5,9 @@ use std::time::Duration;
 use super::parts::required;
 use crate::model::invalid::at_most;
 use crate::model::limits::DESCRIPTION_CHARS_MAX;
-use crate::model::{Address, Change, ChangeRequest, ClusterId, Invalid, MemberStatus, ReplicaId, ReplicaStatus};
+use crate::model::{
+    Address, Change, ChangeRequest, ClusterId, FeatureLevel, Invalid, MemberStatus, ReplicaId, ReplicaStatus,
+};
 use crate::wire;
 
 /// 0 is no replica.
@@ -92,6 +94,7 @@ impl From<&ReplicaStatus> for wire::StatusReply {
             state_hash: status.state_hash,
             members: status.members.iter().map(member).collect(),
             alarms: status.alarms.clone(),
+            feature_level_max: FeatureLevel::NEWEST.get(),
         }
     }
 }

@@ -56,6 +56,7 @@ impl State {
             | Command::Release { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }
+            | Command::SetLevel { .. }
             | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
         }
     }

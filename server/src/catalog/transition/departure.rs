@@ -90,6 +90,7 @@ impl Transition<'_> {
     }
 
     fn forget(&mut self, key: &NodeKey) {
+        self.state.remove_refusals(key);
         let forgotten = self.state.set_node(key, None);
         self.state.replaced(forgotten.map(|node| node.part()), None);
     }

@@ -8,6 +8,7 @@
 //! - [`unchanged`]: its tables that are as they were.
 //! - [`departure`]: nodes fall silent, are removed, and are forgotten.
 //! - [`registration`]: a publisher takes a node's name, or gives it back.
+//! - [`level`]: the feature level is raised.
 //! - [`sweep`]: tables and columns that are unused for long go.
 //! - `change`: what a statement changes, once for its change key; [`drop_table`] and [`alter_table`] are such changes.
 //! - `config::change` and `config::converge`: changes of the nodes' configuration.
@@ -15,6 +16,7 @@
 mod alter_table;
 mod departure;
 mod drop_table;
+mod level;
 mod push;
 mod registration;
 mod rows;
@@ -68,7 +70,7 @@ impl State {
     /// Applies the command of log entry `revision`.
     pub fn apply(&mut self, revision: u64, command: Command) -> Applied {
         self.skip(revision);
-        if let Err(invalid) = command.check() {
+        if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {
             return Applied { outcome: Outcome::Illegal(invalid.to_string()), wanted_changed: false };
         }
         let (by, command) = match command {
@@ -101,6 +103,7 @@ impl State {
             Command::ReportConfig { node, reports, .. } => {
                 Outcome::ConfigReported { new: transition.report_config(&node, reports) }
             }
+            Command::SetLevel { level, .. } => Outcome::Changed(Ok(transition.set_level(level))),
             Command::By { .. } => unreachable!("nobody may ask for what somebody asks for"),
         };
         let wanted_changed = transition.wanted_changed;

@@ -3,13 +3,13 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use unum_proto::model::{
-    CONFIG_TABLE, NodeKey, Push, PushOutcome, Row, TableName, TableRefusal, TableSchema, TableSnapshot, Value,
-};
+use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, PushOutcome, Row, TableName, TableSchema, TableSnapshot, Value};
+use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use super::rows::Placed;
 use crate::base::planted::{Bug, planted};
+use crate::catalog::refusal::{as_text, refusal};
 use crate::catalog::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::catalog::{Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, Table, invariants};
 
@@ -34,15 +34,16 @@ impl Transition<'_> {
         let content_hash = if planted(Bug::Diverge) { u64::from(std::process::id()) } else { content_hash };
         // All that can refuse comes before all that changes: what is accepted of a push is applied whole or not at all.
         let key = push.node.key.clone();
-        let mut refused = push.refused;
+        let mut coded = Vec::new();
         let mut taken = Vec::with_capacity(push.tables.len());
         let names: Vec<TableName> = push.tables.iter().map(|table| table.schema.name.clone()).collect();
         for table in push.tables {
             match self.state.grown_schema((&key, push.epoch), &table, &taken, &names, self.at_us) {
                 Ok(grown) => taken.push((table, grown)),
-                Err(why) => refused.push(TableRefusal::new(table.schema.name.as_str(), why)),
+                Err(refusal) => coded.push(refusal),
             }
         }
+        let refused = as_text(&key, &push.refused, &coded);
         if let (true, Some(refusal)) = (push.whole, refused.first()) {
             let message = match refused.len() {
                 1 => refusal.why.clone(),
@@ -51,7 +52,7 @@ impl Transition<'_> {
             return PushOutcome::Refused { message };
         }
         let visible = taken.iter().map(|(table, _)| table).filter(|table| table.placement.is_visible());
-        let node = Node {
+        let mut node = Node {
             description: push.node,
             status: NodeStatus::Up,
             epoch: push.epoch,
@@ -63,7 +64,7 @@ impl Transition<'_> {
                 Some(known) if known.status == NodeStatus::Up => known.status_since_us,
                 _ => self.at_us,
             },
-            refused: refused.clone(),
+            refused: push.refused,
             repeated: self.state.repeated_with(&key, &push.unchanged, visible, self.at_us),
         };
         if !planted(Bug::DropDedup) && !planted(Bug::AcceptOldEpoch) {
@@ -75,6 +76,7 @@ impl Transition<'_> {
         if self.state.nodes.get(&key).is_some_and(|known| known.status != NodeStatus::Up) {
             self.redraw(&key);
         }
+        self.state.store_refusals(&mut node, coded);
         self.put_node(node);
         let new = taken.iter().filter(|(table, _)| !self.state.tables.contains_key(&table.schema.name)).count();
         self.make_room_for_tables(new, &names);
@@ -132,7 +134,7 @@ impl State {
         let Some(node) = self.nodes.get(key) else {
             let full = self.nodes.len() >= NODES_MAX && self.oldest_removed().is_none();
             return full.then(|| PushOutcome::Refused {
-                message: format!("node {key} would be one too many; the limit is {NODES_MAX} nodes: remove some"),
+                message: format!("cannot add node {key}; the limit is {NODES_MAX} nodes: remove unused nodes"),
             });
         };
         if push.epoch < node.epoch && planted(Bug::AcceptOldEpoch) {
@@ -178,7 +180,7 @@ impl State {
                 ),
             });
         }
-        let refused = node.refused.clone();
+        let refused = self.refusals_of(node);
         Some(PushOutcome::Accepted { revision: node.revision, duplicate: true, refused, notes: Vec::new() })
     }
 
@@ -220,7 +222,7 @@ impl State {
         taken: &[(TableSnapshot, Option<KnownSchema>)],
         pushed_names: &[TableName],
         at_us: i64,
-    ) -> Result<Option<KnownSchema>, String> {
+    ) -> Result<Option<KnownSchema>, Refusal> {
         let name = &pushed.schema.name;
         if let Some(why) = self.misplaced(node, epoch, pushed) {
             return Err(why);
@@ -232,28 +234,21 @@ impl State {
         let taken = || taken.iter().map(|(table, _)| table);
         let tables = self.tables.len() + new(&mut taken());
         if known.is_none() && tables >= TABLES_MAX && tables - self.unused_tables(pushed_names).count() >= TABLES_MAX {
-            return Err(format!(
-                "table {name} of node {node} would be one too many; the limit is {TABLES_MAX} tables that nodes have rows \
-                 in: DROP TABLE those that nobody needs"
-            ));
+            return Err(refusal(name, RefusalCode::TooManyTables, &[TABLES_MAX as u64]));
         }
         let has = |table: &TableSnapshot| {
             self.tables.get(&table.schema.name).is_some_and(|known| known.snapshots.contains_key(node))
         };
         let first_rows = taken().filter(|table| !has(table)).count();
         if !has(pushed) && self.tables_of(node).len() + first_rows >= TABLES_PER_NODE_MAX {
-            return Err(format!(
-                "table {name} of node {node} would be one too many; the limit is {TABLES_PER_NODE_MAX} tables a node"
-            ));
+            return Err(refusal(name, RefusalCode::TooManyNodeTables, &[TABLES_PER_NODE_MAX as u64]));
         }
         let is_status = |schema: &TableSchema| schema.position(STATUS).is_some();
         if let Some(table) = known.filter(|_| is_status(&pushed.schema))
             && !is_status(&table.schema)
             && table.snapshots.keys().any(|other| other != node)
         {
-            return Err(format!(
-                "the column {STATUS} of table {name} is new, and cluster_{name} says by that name whether the node of each row is up: call it {STATUS}_"
-            ));
+            return Err(refusal(name, RefusalCode::StatusColumn, &[]));
         }
         match known {
             // A new table's columns have a type where they have a value.

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, Row, TableName, TableRefusal, TableSnapshot};
+use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, Row, TableName, TableSnapshot};
+use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use crate::catalog::pieces::{Begun, Came, Piece, Pieces, Unfinished};
+use crate::catalog::refusal::refusal;
 use crate::catalog::state::{PIECES_MAX, UNFINISHED_MAX};
 use crate::catalog::{Abandoned, Hashed, Node, Snapshot, State, Table};
 
@@ -132,9 +134,11 @@ impl Transition<'_> {
             gone += u32::from(self.abandon(&node, &table));
             let Some(known) = self.state.nodes.get(&node) else { continue };
             let mut known = Node::clone(known);
-            let why = format!("{} parts of it came and the rest did not: push it again", begun.parts);
+            let mut coded = self.state.coded_refusals(&node).to_vec();
             known.refused.retain(|refusal| refusal.table != table.as_str());
-            known.refused.push(TableRefusal::new(table.as_str(), why));
+            coded.retain(|refusal| refusal.table != table.as_str());
+            coded.push(refusal(&table, RefusalCode::UploadAbandoned, &[begun.parts.into()]));
+            self.state.store_refusals(&mut known, coded);
             self.put_node(known);
         }
         gone
@@ -226,40 +230,33 @@ impl State {
     }
 
     /// Why the rows of a table cannot be placed where the push says.
-    pub(super) fn misplaced(&self, node: &NodeKey, epoch: u64, pushed: &TableSnapshot) -> Option<String> {
+    pub(super) fn misplaced(&self, node: &NodeKey, epoch: u64, pushed: &TableSnapshot) -> Option<Refusal> {
         let name = &pushed.schema.name;
         if pushed.placement == Placement::WHOLE {
             return None;
         }
         if name.as_str() == CONFIG_TABLE {
-            return Some(format!("table {name} is what SET CONFIG goes by: it comes whole, in one push"));
+            return Some(refusal(name, RefusalCode::ConfigNotWhole, &[]));
         }
         let part = pushed.placement.part?;
         let begun = self.unfinished(node, name).filter(|unfinished| unfinished.begun().epoch == epoch);
         let came = if part.number == 1 { 0 } else { begun.map_or(0, |unfinished| unfinished.begun().parts) };
         if came.checked_add(1) != Some(part.number) {
-            return Some(format!(
-                "part {} of table {name} of node {node} came, and part {} is next: push it again from part 1",
-                part.number,
-                came.saturating_add(1),
+            return Some(refusal(
+                name,
+                RefusalCode::PartOutOfOrder,
+                &[part.number.into(), came.saturating_add(1).into()],
             ));
         }
         if part.number == 1 && !part.is_last {
             let others = self.unfinished.keys().filter(|(owner, table)| owner == node && table != name).count();
-            return (others >= UNFINISHED_MAX).then(|| {
-                format!(
-                    "table {name} of node {node} would be one too many that is unfinished; the limit is {UNFINISHED_MAX}"
-                )
-            });
+            return (others >= UNFINISHED_MAX)
+                .then(|| refusal(name, RefusalCode::TooManyUploads, &[UNFINISHED_MAX as u64]));
         }
         let pieces = begun.map(Unfinished::pieces);
         let (rows, bytes) = pieces.map_or((0, 0), |pieces| (pieces.rows(), pieces.bytes()));
         let is_over = rows + pushed.rows.len() as u64 > TABLE_ROWS_MAX || bytes > TABLE_BYTES_MAX;
-        is_over.then(|| {
-            format!(
-                "table {name} of node {node} is too large; the limit is {TABLE_ROWS_MAX} rows and {TABLE_BYTES_MAX} bytes"
-            )
-        })
+        is_over.then(|| refusal(name, RefusalCode::TableTooLarge, &[TABLE_ROWS_MAX, TABLE_BYTES_MAX]))
     }
 }
 

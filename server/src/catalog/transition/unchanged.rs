@@ -31,7 +31,7 @@ impl State {
                     && node.epoch == push.epoch
                     && node.sequence < push.sequence
                     && node.description == push.node
-                    && node.refused == push.refused
+                    && self.refusals_of(node) == push.refused
             })
             && self.other_publisher(push).is_none()
             && self.has_unchanged(push)

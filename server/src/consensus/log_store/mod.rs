@@ -16,13 +16,14 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
 use self::shared::{Shared, entry_bytes};
 use super::entry::{self, HighWater};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::base::planted::{Bug, planted};
-use crate::storage::{Batch, Durability, Error, Pairs, Store, Tree, keys};
+use crate::catalog::Command;
+use crate::storage::{Batch, Durability, Error, Pairs, Store, Tree, format, keys};
 
 /// Entries that one read for replication returns. With one more entry it still fits a message.
 const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -371,6 +372,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let levels = entries.iter().filter_map(|entry| match &entry.payload {
+            EntryPayload::Normal(command) => Some(Command::level_of(&command.0)),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        });
+        if let Some(level) = levels.max() {
+            format::raise(&self.store, level).await.map_err(io::Error::other)?;
+        }
         let mut batch = Batch::default();
         let (end, mark) = {
             let mut shared = self.shared();

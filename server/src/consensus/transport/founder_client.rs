@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tonic::transport::Channel;
-use unum_proto::model::{ClusterId, Invalid, ReplicaId, ReplicaStatus};
+use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId, ReplicaStatus};
 use unum_proto::wire::{self, admin_client::AdminClient, founding_client::FoundingClient};
 
 use super::channels::{Channels, Purpose, To};
@@ -85,10 +85,12 @@ impl FounderClient {
         Ok(channel)
     }
 
-    /// Asks that replica to take part in a founding, or tells it that the group is there.
-    pub async fn found(&self, to: To<'_>, founding: &Founding, timeout: Duration) -> Result<(), PeerError> {
+    /// Asks that replica to take part in a founding, or tells it that the group is there. Returns the highest feature
+    /// level that it supports.
+    pub async fn found(&self, to: To<'_>, founding: &Founding, timeout: Duration) -> Result<FeatureLevel, PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader).map_err(|e| not_reached(to.addr, &e))?;
         let mut client = FoundingClient::new(channel.0);
-        in_time(to.addr, timeout, client.found(wire::FoundRequest::from(founding))).await.map(drop)
+        let reply = in_time(to.addr, timeout, client.found(wire::FoundRequest::from(founding))).await?;
+        Ok(FeatureLevel::new(reply.feature_level_max))
     }
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use tonic::transport::Channel;
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{
-    Address, ChangeRequest, ClusterId, Push, PushOutcome, PushRetry, QueryId, ReplicaId, SchemasSent,
+    Address, Build, ChangeRequest, ClusterId, FeatureLevel, Push, PushOutcome, PushRetry, QueryId, ReplicaId,
+    SchemasSent,
 };
 use unum_proto::wire::{self, admin_client::AdminClient, replica_client::ReplicaClient};
 
@@ -127,11 +128,26 @@ impl PeerClient {
         Ok(reply.owns)
     }
 
-    /// Hands a change on to the leader; returns what was done.
-    pub async fn change(&self, to: To<'_>, request: &ChangeRequest) -> Result<String, PeerError> {
+    fn admin_client(&self, to: To<'_>) -> Result<(AdminClient<Channel>, String), PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader);
         let (channel, addr) = channel.map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))?;
-        let reply = AdminClient::new(channel).change(wire::ChangeRequest::from(request)).await;
+        Ok((AdminClient::new(channel), addr))
+    }
+
+    /// The binary that a member runs right now.
+    pub async fn build(&self, to: To<'_>, timeout: Duration) -> Result<Build, PeerError> {
+        let (mut client, addr) = self.admin_client(to)?;
+        let reply = in_time(&addr, timeout, client.status(wire::StatusRequest {})).await?;
+        if (reply.cluster_id, reply.replica) != (self.cluster_id.get(), to.replica.into()) {
+            return Err(PeerError::NotReached(format!("{addr} is not replica {} of this cluster", to.replica)));
+        }
+        Ok(Build::new(reply.version, FeatureLevel::new(reply.feature_level_max)))
+    }
+
+    /// Hands a change on to the leader; returns what was done.
+    pub async fn change(&self, to: To<'_>, request: &ChangeRequest) -> Result<String, PeerError> {
+        let (mut client, addr) = self.admin_client(to)?;
+        let reply = client.change(wire::ChangeRequest::from(request)).await;
         let reply = reply.map_err(|status| match status.code() {
             // A grant was taken away meanwhile.
             tonic::Code::PermissionDenied => PeerError::Refused(status.message().to_owned()),

@@ -60,7 +60,7 @@ impl wire::admin_server::Admin for AdminApi {
     }
 }
 
-fn address<T>(request: &Request<T>) -> String {
+pub(super) fn address<T>(request: &Request<T>) -> String {
     request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string())
 }
 

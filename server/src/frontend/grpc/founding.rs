@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::{Request, Status};
 use tower::util::{MapRequestLayer, MapResponseLayer};
-use unum_proto::model::{ClusterId, Principal, ROOT};
+use unum_proto::model::{ClusterId, FeatureLevel, Principal, ROOT};
 use unum_proto::wire;
 use unum_proto::wire::admin_server::{Admin, AdminServer};
 use unum_proto::wire::founding_server::{Founding, FoundingServer};
@@ -81,7 +81,7 @@ impl Founding for FoundingApi {
                 return Err(from_founding(Error::Refused(why)));
             }
         }
-        Ok(tonic::Response::new(wire::FoundReply {}))
+        Ok(tonic::Response::new(wire::FoundReply { feature_level_max: FeatureLevel::NEWEST.get() }))
     }
 }
 

@@ -18,6 +18,7 @@ mod server;
 pub(super) mod status;
 mod turned;
 mod uncopied;
+mod upgrade;
 mod uploads;
 
 pub use founding::serve_founder;

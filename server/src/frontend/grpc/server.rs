@@ -16,6 +16,7 @@ use unum_proto::wire::founding_server::FoundingServer;
 use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::replica_server::ReplicaServer;
+use unum_proto::wire::upgrade_server::UpgradeServer;
 
 use super::access::AccessApi;
 use super::admin::AdminApi;
@@ -27,6 +28,7 @@ use super::limited::{Asks, connections, limited};
 use super::permitted::{self, Permitted};
 use super::query::QueryApi;
 use super::replica::ReplicaApi;
+use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
 use super::{status, uncopied};
 use crate::consensus::Group;
@@ -44,6 +46,7 @@ use crate::service::ingest::IngestService;
 use crate::service::log_in::LogInService;
 use crate::service::publishers::PublisherService;
 use crate::service::query::QueryService;
+use crate::service::upgrade::UpgradeService;
 
 /// Bytes of a request of somebody who has not shown who he is: a name, a password, a key.
 const ACCESS_MESSAGE_BYTES_MAX: usize = 4 * 1024;
@@ -62,6 +65,8 @@ pub struct Services {
     pub query: Arc<QueryService>,
     /// Administration.
     pub admin: AdminService,
+    /// Rolling upgrades.
+    pub upgrades: UpgradeService,
     /// Backups.
     pub backups: BackupService,
     /// Configuration of nodes.
@@ -111,7 +116,8 @@ pub async fn serve(
     services: Services,
     stop: CancellationToken,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let Services { group, ingest, query, admin, backups, config, log_ins, enrolments, revocations } = services;
+    let Services { group, ingest, query, admin, upgrades, backups, config, log_ins, enrolments, revocations } =
+        services;
     let accepted = connections(listener, Asks::Clients, group.replica(), MemberAddresses::default(), revocations);
     let group_cluster = group.cluster_id();
     let founding = FoundingApi { asks: Asks::Clients, group: Founded::Already(group_cluster) };
@@ -155,6 +161,9 @@ pub async fn serve(
         .add_service(cluster.only(query))
         .add_service(cluster.only(config))
         .add_service(cluster.only(admin))
+        .add_service(
+            cluster.only(UpgradeServer::new(UpgradeApi(upgrades)).max_decoding_message_size(MESSAGE_BYTES_MAX)),
+        )
         .add_service(flight)
         .add_service(access)
         .add_service(FoundingServer::new(founding))

@@ -5,6 +5,7 @@ use std::fmt;
 use unum_proto::model::{ReplicaId, Row};
 
 use crate::consensus::{Alarm, Group, Member};
+use crate::service::published;
 use crate::service::query_log::QueryLog;
 use crate::sql::{AlarmRow, Live, ReplicaRow};
 
@@ -35,6 +36,10 @@ impl Live for LiveReplica {
             state_hash: member.state_hash,
         };
         members.members.into_iter().map(row).collect()
+    }
+
+    fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
+        published::comment(table, column)
     }
 
     fn alarms(&self) -> Vec<AlarmRow> {

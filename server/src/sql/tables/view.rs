@@ -165,6 +165,10 @@ pub struct AlarmRow {
 pub trait Live: std::fmt::Debug + Send + Sync {
     /// The members of the Raft group.
     fn replicas(&self) -> Vec<ReplicaRow>;
+    /// The current description of a built-in table's column. The catalog stores the one of feature level 1.
+    fn built_in_comment(&self, _table: &str, _column: &str) -> Option<&'static str> {
+        None
+    }
     /// What is wrong with them.
     fn alarms(&self) -> Vec<AlarmRow>;
     /// What it runs: rows of `processlist`.
@@ -235,6 +239,18 @@ impl Listed<'_> {
             Source::Local(table) => Some(table.rows_of(own).map_or(0, |rows| rows.count() as u64)),
             Source::Cluster(table) => Some(table.rows() as u64),
         }
+    }
+
+    /// The description of one of its columns.
+    pub(crate) fn comment_of<'a>(&self, view: &View, field: &'a Field) -> &'a str {
+        let built_in = match self.source {
+            Source::System(_) => None,
+            Source::Local(table) | Source::Cluster(table) => {
+                let is_pushed = table.schema.position(field.name()).is_some();
+                view.live.built_in_comment(table.schema.name.as_str(), field.name()).filter(|_| is_pushed)
+            }
+        };
+        built_in.unwrap_or_else(|| field.metadata().get(columnar::COMMENT).map_or("", String::as_str))
     }
 
     /// Bytes of its values, where they are known without reading it.

@@ -59,7 +59,7 @@ impl SledEngine {
     /// Opens or creates the trees under `dir`, which nobody else may use.
     pub fn open(dir: &Path) -> Result<Self, Error> {
         let store = current::find(dir)?;
-        let high_water = HighWaterFile::open(&dir.join("high-water"))?;
+        let high_water = HighWaterFile::open(&dir.join(super::high_water::FILE))?;
         let opened = Opened::open(store)?;
         sync_dir(dir)?;
         let current = ArcSwap::from_pointee(opened);

@@ -7,7 +7,6 @@ use unum_proto::model::Row;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::catalog::columnar;
 use crate::sql::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use crate::sql::tables::view::{Listed, Reads, SystemTable, View, column_type, shown, type_name};
 
@@ -17,7 +16,7 @@ const TEXT_BYTES_MAX: u64 = 65_535;
 typed_rows! {
     /// Its columns.
     const COLUMNS;
-    fn row(table: &Listed<'_>, position: usize, field: &Field) {
+    fn row(view: &View, table: &Listed<'_>, position: usize, field: &Field) {
         let sql_type = type_name(field.data_type());
         let text = |value: &str| (field.data_type() == &ArrowType::Utf8).then(|| value.to_owned());
         let has_length = matches!(field.data_type(), ArrowType::Utf8 | ArrowType::Binary);
@@ -51,7 +50,7 @@ typed_rows! {
     "COLUMN_KEY": Text, "Always empty" => "";
     "EXTRA": Text, "Always empty" => "";
     "PRIVILEGES": Text, "Always select" => "select";
-    "COLUMN_COMMENT": Text, "Column description" => field.metadata().get(columnar::COMMENT).map_or("", String::as_str);
+    "COLUMN_COMMENT": Text, "Column description" => table.comment_of(view, field);
     "GENERATION_EXPRESSION": Text, "Always empty" => "";
 }
 
@@ -68,7 +67,7 @@ pub static TABLE: SystemTable = SystemTable {
 fn rows(view: &View) -> Vec<Row> {
     let columns = view.list().into_iter().flat_map(|table| {
         let fields = table.arrow_schema();
-        let row = |(position, field): (usize, &Arc<Field>)| row(&table, position, field);
+        let row = |(position, field): (usize, &Arc<Field>)| row(view, &table, position, field);
         fields.fields().iter().enumerate().map(row).collect::<Vec<_>>()
     });
     columns.collect()

@@ -6,17 +6,16 @@ use datafusion::arrow::datatypes::Field;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::catalog::columnar;
 use crate::sql::syntax::names::INFORMATION_SCHEMA;
 use crate::sql::tables::view::{Listed, Reads, SystemTable, View, column_type, shown};
 
 typed_rows! {
     /// Its columns.
     const COLUMNS;
-    fn row(table: &Listed<'_>) {}
+    fn row(view: &View, table: &Listed<'_>) {}
     "TABLE_SCHEMA": Text, "Schema name" => table.schema;
     "TABLE_NAME": Text, "Table name" => &table.name;
-    "CREATE_STATEMENT": Text, "CREATE TABLE statement" => statement(table);
+    "CREATE_STATEMENT": Text, "CREATE TABLE statement" => statement(view, table);
 }
 
 /// Each table as a statement that would make it.
@@ -30,14 +29,14 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 fn rows(view: &View) -> Vec<Row> {
-    view.list().iter().map(row).collect()
+    view.list().iter().map(|table| row(view, table)).collect()
 }
 
-fn statement(table: &Listed<'_>) -> String {
+fn statement(view: &View, table: &Listed<'_>) -> String {
     let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let fields = table.arrow_schema();
     let column = |field: &Arc<Field>| {
-        let comment = field.metadata().get(columnar::COMMENT).filter(|comment| !comment.is_empty());
+        let comment = Some(table.comment_of(view, field)).filter(|comment| !comment.is_empty());
         let comment = comment.map_or_else(String::new, |comment| format!(" COMMENT {}", quoted(comment)));
         format!("  `{}` {}{comment}", shown(field), column_type(field.data_type()))
     };

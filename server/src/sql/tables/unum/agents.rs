@@ -3,7 +3,7 @@
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
-use crate::catalog::{Node, Publisher};
+use crate::catalog::{Node, Publisher, State, reworded};
 use crate::sql::syntax::names::DEFAULT_SCHEMA;
 use crate::sql::tables::view::{Reads, SystemTable, View};
 
@@ -39,24 +39,24 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 fn rows(view: &View) -> Vec<Row> {
-    let refused = view.state.nodes.values().flat_map(|node| refused_tables(node.value()));
+    let refused = view.state.nodes.values().flat_map(|node| refused_tables(&view.state, node.value()));
     let rivals = view.state.publishers.iter().filter_map(|(key, publisher)| rival(key, publisher.value()));
     refused.chain(rivals).collect()
 }
 
-fn refused_tables(node: &Node) -> Vec<Row> {
+fn refused_tables(state: &State, node: &Node) -> Vec<Row> {
     let problem = |refusal: &unum_proto::model::TableRefusal| {
         let table = Some(refusal.table.as_str()).filter(|table| !table.is_empty());
         let problem = Problem {
             kind: if table.is_some() { "table refused" } else { "not read" },
             table,
-            message: refusal.why.clone(),
+            message: reworded(&refusal.why),
             at_us: node.received_at_us,
             revision: Some(node.revision),
         };
         row(&node.description.key, &problem)
     };
-    node.refused.iter().map(problem).collect()
+    state.refusals_of(node).iter().map(problem).collect()
 }
 
 fn rival(key: &NodeKey, publisher: &Publisher) -> Option<Row> {

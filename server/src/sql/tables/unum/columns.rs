@@ -10,7 +10,7 @@ use crate::sql::tables::view::{Reads, SystemTable, View};
 typed_rows! {
     /// Its columns.
     const COLUMNS;
-    fn row(table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
+    fn row(view: &View, table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
         let widened = facts.widened.as_ref();
     }
     "table_name": Text, "Table name; query cluster_<name> for the rows of all nodes" => table.as_str();
@@ -21,7 +21,7 @@ typed_rows! {
     "widened_at": Timestamp, "Time at which the column was widened (leader clock)" => widened.map(|widened| widened.at_us);
     "widened_revision": UInt64, "Revision at which the column was widened" => widened.map(|widened| widened.revision);
     "unused_since": Timestamp, "Time since which the column has held no values; it is dropped after limits.unused_kept_ms" => unused_since_us;
-    "comment": Text, "Column description supplied by the publisher" => column.comment.as_str();
+    "comment": Text, "Column description supplied by the publisher" => view.live.built_in_comment(table.as_str(), column.name.as_str()).unwrap_or(&column.comment);
 }
 
 /// One row a column, by table and in the order of SELECT *.
@@ -38,7 +38,7 @@ fn rows(view: &View) -> Vec<Row> {
     let of_table = |(name, table): (&TableName, &Table)| {
         let unused = |column: &Column| view.state.unused_since_us(name, Some(&column.name));
         let columns = table.schema.columns_and_facts();
-        columns.map(|(column, facts)| row(name, column, facts, unused(column))).collect::<Vec<_>>()
+        columns.map(|(column, facts)| row(view, name, column, facts, unused(column))).collect::<Vec<_>>()
     };
     view.tables().flat_map(of_table).collect()
 }
