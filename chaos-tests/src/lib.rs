@@ -8,6 +8,7 @@
 //! - `trials` are what `unum-trial` runs: one promise each, where it takes load, luck, root or minutes to see it.
 //! - `judge` holds Unum's SQL against a real MariaDB.
 //! - `liar` is a replica that says what no replica does.
+//! - `release` opens the data directories that releases recorded.
 //! - `terminal` types, and reads a screen.
 //! - `counter`, `foreign`, `load`, `promise`, `host`, `namespace` and `hung_mount` serve them, and the tests that look at one promise each.
 
@@ -26,6 +27,7 @@ pub mod load;
 pub mod namespace;
 pub mod packets;
 pub mod promise;
+pub mod release;
 pub mod report;
 pub mod sandbox;
 pub mod scenarios;

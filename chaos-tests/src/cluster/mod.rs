@@ -307,6 +307,11 @@ impl Cluster {
         Ok(new)
     }
 
+    /// Sets the program of replicas that start from now on: a binary of this build by name, or an absolute path.
+    pub fn set_program(&mut self, unumd: &str) {
+        unumd.clone_into(&mut self.setup.unumd);
+    }
+
     /// The program that replicas run.
     pub fn program(&self) -> anyhow::Result<PathBuf> {
         binary(&self.setup.unumd)

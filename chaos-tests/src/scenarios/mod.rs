@@ -6,7 +6,7 @@
 
 pub mod all;
 pub mod planted;
-mod run;
+pub(crate) mod run;
 mod scenario;
 
 pub use all::ALL;

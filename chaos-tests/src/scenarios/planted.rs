@@ -14,7 +14,7 @@ use crate::promise::BROKEN;
 pub const UNUMD: &str = "unumd-planted";
 
 /// The variable that names the bug to the server.
-const VARIABLE: &str = "UNUM_PLANTED_BUG";
+pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 /// One try. A bug may need several until its moment comes.
 const TRY: Duration = Duration::from_secs(8);

@@ -143,7 +143,7 @@ impl Scenario {
 }
 
 /// A user of a cluster that asks who one is, who may do everything.
-async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
+pub(crate) async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
     let Some(authority) = &cluster.authority else { return Ok(None) };
     let (name, password) = ("chaos".to_owned(), "horse battery staple".to_owned());
     let client = cluster.client_of_all()?;
@@ -320,7 +320,7 @@ impl Run<'_> {
 }
 
 /// Waits for a write that began after that moment and was acknowledged; returns how long after the first one was.
-async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::Result<u64> {
+pub(crate) async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::Result<u64> {
     let written = |operation: &Operation| match (&operation.action, operation.done()) {
         (Action::Write { .. }, Some((end_us, _))) if operation.begin_us >= after_us => Some(end_us),
         _ => None,

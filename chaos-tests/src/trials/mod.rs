@@ -17,6 +17,7 @@ mod planted;
 mod power_cut;
 mod sandbox;
 mod trial;
+mod upgrade;
 
 pub use trial::{Case, Tally, Trial};
 
@@ -32,6 +33,7 @@ pub const ALL: &[Trial] = &[
     power_cut::TRIAL,
     disk_use::TRIAL,
     mysql::TRIAL,
+    upgrade::TRIAL,
 ];
 
 impl Trial {

@@ -1,0 +1,279 @@
+//! A rolling upgrade from the previous release under load, and planted bugs that the release fixtures must expose.
+//!
+//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 99fde63.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use unum_client::{Change, FeatureLevel};
+
+use super::trial::{Trial, cannot_run, case};
+use crate::check::{Verdict, check};
+use crate::cluster::{Cluster, Process, Setup, binary, until};
+use crate::host::tell;
+use crate::promise::BROKEN;
+use crate::release::{Fixture, connection_flags, succeed};
+use crate::report::Covered;
+use crate::scenarios::planted;
+use crate::scenarios::run::{until_written, user};
+use crate::traffic::{Traffic, Workload};
+
+pub(super) const TRIAL: Trial = Trial {
+    name: "upgrade",
+    about: "a rolling upgrade, rollback and finalization under load",
+    cases: &[
+        case!(slice 60 reworded_refusal_is_found),
+        case!(slice 60 ungated_command_is_found),
+        case!(long 600 rolling),
+        case!(long 600 rolling_with_tls),
+    ],
+};
+
+const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
+
+/// A short log, so that a restarted replica needs a Raft snapshot from the leader.
+const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
+
+/// After this many entries, the leader has purged what a stopped replica needs.
+const ENTRIES_MISSED: u64 = 150;
+
+const WORKLOAD: Workload =
+    Workload { writers: 4, duplicating: 1, readers: 3, removed: 1, changers: 1, agents_die: true };
+
+fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
+    cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
+    let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
+    Fixture::open_with("99fde63", "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
+}
+
+fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
+    let error =
+        format!("{:#}", result.err().with_context(|| format!("succeeded instead of failing with {expected:?}"))?);
+    ensure!(error.contains(expected), "{error}; expected {expected:?}");
+    Ok(())
+}
+
+async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
+    fixture_with(None)?.verify_hashes()?;
+    fails_with(fixture_with(Some("reword-refusal"))?.verify_hashes(), "state hashes")
+}
+
+async fn ungated_command_is_found(_: u64) -> anyhow::Result<()> {
+    fixture_with(None)?.verify_rollback_is_possible().await?;
+    fails_with(fixture_with(Some("ungated-command"))?.verify_rollback_is_possible().await, "without finalizing")
+}
+
+async fn rolling(seed: u64) -> anyhow::Result<()> {
+    Upgrade::start(seed, false).await?.run(seed).await
+}
+
+async fn rolling_with_tls(seed: u64) -> anyhow::Result<()> {
+    Upgrade::start(seed, true).await?.run(seed).await
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Version {
+    Old,
+    New,
+}
+
+struct Upgrade {
+    cluster: Cluster,
+    previous: PathBuf,
+    traffic: Traffic,
+    agents: Vec<Process>,
+    /// Counts calls of `verify_service`.
+    round: u64,
+}
+
+impl Upgrade {
+    /// Starts three old replicas, the load, and one agent of each version.
+    async fn start(seed: u64, secured: bool) -> anyhow::Result<Self> {
+        let previous = std::env::var_os(PREVIOUS_RELEASE);
+        cannot_run(previous.is_none().then(|| format!("set {PREVIOUS_RELEASE}; see docs/design/compatibility.md")))?;
+        let previous = std::fs::canonicalize(previous.unwrap_or_default())?;
+        let unumd = previous.join("unumd").display().to_string();
+        let mut cluster = Cluster::prepare_with(Setup {
+            unumd,
+            certificates: secured,
+            encrypted: secured,
+            ..Setup::plain(3, CONFIG)
+        })?;
+        cluster.start_all().await?;
+        let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
+        let traffic = Traffic::start(&replicas, user(&cluster).await?.as_ref(), WORKLOAD, seed)?;
+        let mut this = Self { cluster, previous, traffic, agents: Vec::new(), round: 0 };
+        // `apply` rejects the agents' version of this table, and stores why.
+        let rows = this.cluster.dir().join("orders.csv");
+        std::fs::write(&rows, "n\n1\n")?;
+        this.unum(
+            Version::Old,
+            &["push", "--node-type=file", "--id=a", "--table=orders", "--file", &rows.to_string_lossy()],
+        )?;
+        for (id, version) in [("old", Version::Old), ("new", Version::New)] {
+            let file = this.cluster.dir().join(format!("{id}.toml"));
+            std::fs::write(&file, "round = 0\n")?;
+            let args = this.args(&[
+                "agent",
+                "--node-type=agent",
+                "--id",
+                id,
+                "--interval=1s",
+                "--every=1s",
+                "--table=orders=printf 'n,status\\n1,new\\n'",
+                "--config-file",
+                &file.to_string_lossy(),
+            ])?;
+            this.agents.push(Process::spawn(&this.binary(version, "unum")?, &args, &file.with_extension("log"))?);
+        }
+        this.until_both_agents("cluster_config", "value = '0'").await?;
+        Ok(this)
+    }
+
+    async fn run(mut self, seed: u64) -> anyhow::Result<()> {
+        fails_with(self.unum(Version::New, &["upgrade", "status"]), "version 0.2.0 or later")?;
+        // In each pass, the first replica gets a snapshot from a leader of the other version.
+        for version in [Version::New, Version::Old, Version::New] {
+            for id in [3, 2, 1] {
+                self.replace(id, version).await.with_context(|| format!("replica {id} to {version:?}"))?;
+                if id == 1 {
+                    continue;
+                }
+                fails_with(self.unum(Version::New, &["upgrade", "finalize"]), "first upgrade replica")?;
+                for leader in [id, 1] {
+                    self.lead(leader).await?;
+                    self.verify_service().await.with_context(|| format!("{id} is {version:?}, {leader} leads"))?;
+                }
+            }
+            self.verify_service().await?;
+        }
+        self.finalize_with_a_crash(seed).await?;
+        self.verify_service().await?;
+        self.verify_old_binary_is_fenced().await?;
+        self.verify_service().await?;
+
+        let history = self.traffic.stop().await?;
+        self.cluster.equal_states().await.context(BROKEN)?;
+        let (verdict, covered) = (check(&history), Covered::of(&history));
+        tell(&format!(
+            "{} writes, {} reads, longest pause of writes {} ms: {verdict}",
+            covered.writes, covered.reads, covered.longest_without_write_ms
+        ));
+        ensure!(verdict == Verdict::Valid, "{BROKEN}: {verdict}");
+        ensure!(covered.writes > 0 && covered.reads > 0, "there was no load");
+        Ok(())
+    }
+
+    fn binary(&self, version: Version, name: &str) -> anyhow::Result<PathBuf> {
+        match version {
+            Version::Old => Ok(self.previous.join(name)),
+            Version::New => binary(name),
+        }
+    }
+
+    fn args(&self, args: &[&str]) -> anyhow::Result<Vec<String>> {
+        Ok(args.iter().map(|arg| (*arg).to_owned()).chain(connection_flags(&self.cluster)?).collect())
+    }
+
+    fn unum(&self, version: Version, args: &[&str]) -> anyhow::Result<String> {
+        succeed(&self.binary(version, "unum")?, &self.args(args)?)
+    }
+
+    fn install(&mut self, version: Version) -> anyhow::Result<()> {
+        self.cluster.set_program(&self.binary(version, "unumd")?.to_string_lossy());
+        Ok(())
+    }
+
+    /// Restarts a replica with another binary. Replica 3 stays down until it needs a Raft snapshot.
+    async fn replace(&mut self, id: u64, version: Version) -> anyhow::Result<()> {
+        ensure!(self.cluster.stop(id)? == Some(0), "replica {id} did not stop cleanly");
+        if id == 3 {
+            let client = self.cluster.client_of_all()?;
+            let enough = client.query("SELECT 1").await?.revision + ENTRIES_MISSED;
+            until("the log is purged", async || {
+                client.query("SELECT 1").await.ok().filter(|now| now.revision > enough)
+            })
+            .await?;
+        }
+        self.install(version)?;
+        self.cluster.spawn(id)?;
+        self.cluster.wait_until_answers(id).await?;
+        if id == 3 {
+            until("a snapshot is installed", async || self.cluster.metric(id, "unum_raft_snapshots_installed_total"))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn lead(&self, id: u64) -> anyhow::Result<()> {
+        let client = self.cluster.client_of_all()?;
+        until("leadership is transferred", async || {
+            client.change(Change::TransferLeader { to: Some(id.into()) }).await.ok()?;
+            (self.cluster.leader(id).await.ok()? == id).then_some(())
+        })
+        .await
+    }
+
+    async fn until_both_agents(&self, table: &str, condition: &str) -> anyhow::Result<()> {
+        let sql = format!("SELECT DISTINCT node_id FROM {table} WHERE node_type = 'agent' AND {condition}");
+        let client = self.cluster.client_of_all()?;
+        let found = until(&sql, async || client.query(&sql).await.ok().filter(|rows| rows.row_count() == 2)).await;
+        found.map(drop).with_context(|| self.agents.iter().map(Process::log).collect::<String>())
+    }
+
+    /// Writes succeed, both agents publish and apply a setting, and a refusal is stored with the same hash everywhere.
+    async fn verify_service(&mut self) -> anyhow::Result<()> {
+        self.round += 1;
+        until_written(&self.traffic, self.traffic.recorder().now_us()).await?;
+        let revision = self.cluster.client_of_all()?.query("SELECT 1").await?.revision;
+        self.unum(Version::Old, &["sql", "-e", &format!("SET CONFIG agent round = {} WAIT 30s", self.round)])?;
+        self.until_both_agents("cluster_config", &format!("value = '{}'", self.round)).await?;
+        self.until_both_agents("cluster_load", &format!("revision > {revision}")).await?;
+        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}")).await
+    }
+
+    /// Kills the leader while it finalizes. The seed selects the moment.
+    async fn finalize_with_a_crash(&mut self, seed: u64) -> anyhow::Result<()> {
+        let leader = self.cluster.leader(1).await?;
+        let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
+        let started = std::time::Instant::now();
+        ensure!(client.upgrade_status().await?.feature_level == FeatureLevel::V1, "finalized too early");
+        // Finalizing is the same probe, a read barrier and a commit.
+        let delay = started.elapsed().mul_f64((seed % 8 + 1) as f64 / 3.0);
+        let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
+        tokio::time::sleep(delay).await;
+        self.cluster.kill(leader)?;
+        let was_acknowledged = finalizing.await?.is_ok();
+        let level = self.cluster.client_of_all()?.upgrade_status().await?.feature_level;
+        tell(&format!("killed the leader {delay:.0?} into finalizing: acknowledged {was_acknowledged}, level {level}"));
+        ensure!(!was_acknowledged || level == FeatureLevel::NEWEST, "{BROKEN}: the finalization was lost");
+        self.cluster.spawn(leader)?;
+        self.cluster.wait_until_answers(leader).await?;
+        self.unum(Version::New, &["upgrade", "finalize"])?;
+        let status = self.unum(Version::New, &["upgrade", "status"])?;
+        ensure!(status.contains("cluster feature level: 2"), "{status}");
+        Ok(())
+    }
+
+    /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
+    async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
+        self.cluster.wait_until_answers(2).await?;
+        fails_with(self.replace(2, Version::Old).await, "format version 5")?;
+        self.install(Version::New)?;
+        self.cluster.spawn(2)?;
+        self.cluster.wait_until_answers(2).await?;
+
+        self.install(Version::Old)?;
+        self.cluster.join(4)?;
+        let status = async || {
+            self.unum(Version::New, &["upgrade", "status"]).ok().filter(|text| text.contains("upgrade replica 4"))
+        };
+        until("the old learner is reported", status).await?;
+        fails_with(self.unum(Version::New, &["member", "promote", "4", "--force"]), "cannot be promoted")?;
+        self.replace(4, Version::New).await?;
+        until("the upgraded learner is promoted", async || self.unum(Version::New, &["member", "promote", "4"]).ok())
+            .await
+            .map(drop)
+    }
+}

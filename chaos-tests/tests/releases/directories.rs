@@ -1,0 +1,75 @@
+//! Released data directories and backups open with the hashes and results that the release recorded.
+
+use std::path::Path;
+
+use unum_chaos_tests::release::{Fixture, RELEASES};
+use unum_client::Client;
+
+/// Serves the directory of every release that has this kind, then its backup.
+async fn verify(kind: &str) -> anyhow::Result<()> {
+    let releases = Path::new(RELEASES).read_dir()?.map(|release| release.unwrap());
+    let releases: Vec<_> = releases.filter(|release| release.path().join(format!("{kind}.tar.gz")).exists()).collect();
+    assert!(!releases.is_empty());
+    for release in releases {
+        let mut fixture = Fixture::open(release.file_name().to_str().unwrap(), kind)?;
+        fixture.verify_hashes()?;
+        serve(&mut fixture).await?;
+        restore(&mut fixture, "backup")?;
+        serve(&mut fixture).await?;
+    }
+    Ok(())
+}
+
+/// Replaces the stopped replica's directory with a restored backup.
+pub fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()> {
+    fixture.cluster.wipe(1)?;
+    let (backup, dir, members) = (fixture.path(backup), fixture.path("1"), fixture.cluster.initial_cluster());
+    let args = [
+        "restore",
+        backup.to_str().unwrap(),
+        "--id",
+        "1",
+        "--data-dir",
+        dir.to_str().unwrap(),
+        "--initial-cluster",
+        &members,
+    ];
+    let restored = fixture.cluster.of_directories(&args)?;
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    Ok(())
+}
+
+async fn serve(fixture: &mut Fixture) -> anyhow::Result<()> {
+    fixture.cluster.start_all().await?;
+    fixture.verify_results()?;
+    if let Some(authority) = &fixture.cluster.authority {
+        let analyst = Client::builder(fixture.cluster.endpoints()).certificates(Some(authority.believed()?));
+        let analyst = analyst.password("analyst", "fixture password").build()?;
+        assert_eq!(analyst.query("SELECT n FROM cluster_orders").await?.row_count(), 3);
+        assert!(analyst.query("SELECT label FROM cluster_orders").await.is_err());
+        let denied = analyst.finalize_upgrade().await.unwrap_err().to_string();
+        assert!(denied.contains("REPLICATION_ADMIN"), "{denied}");
+    }
+    assert_eq!(fixture.cluster.stop(1)?, Some(0));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plain_directory_opens() -> anyhow::Result<()> {
+    verify("plain").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_encrypted_directory_opens() -> anyhow::Result<()> {
+    verify("encrypted").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_users_opens() -> anyhow::Result<()> {
+    verify("users").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_a_raft_snapshot_opens() -> anyhow::Result<()> {
+    verify("snapshot").await
+}

@@ -1,0 +1,58 @@
+//! Feature levels with current binaries. The `upgrade` trial mixes them with a release's.
+
+use unum_chaos_tests::cluster::{Cluster, until};
+use unum_chaos_tests::release::Fixture;
+use unum_client::FeatureLevel;
+
+use crate::directories::restore;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+    let mut fixture = Fixture::open("99fde63", "plain")?;
+    restore(&mut fixture, "backup")?;
+    fixture.verify_rollback_is_possible().await?;
+
+    fixture.cluster.start_all().await?;
+    fixture.cluster.join(2)?;
+    fixture.cluster.wait_until_answers(2).await?;
+    assert!(fixture.unum(&["upgrade", "status"])?.contains("next: run `unum upgrade finalize`"));
+    fixture.cluster.kill(2)?;
+    let rejected = fixture.unum(&["upgrade", "finalize"]).unwrap_err().to_string();
+    assert!(rejected.contains("start or remove replica 2"), "{rejected}");
+    fixture.unum(&["member", "remove", "2"])?;
+    for _ in 0..2 {
+        assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 2"));
+    }
+    fixture.verify_results()?;
+    let shown = fixture.unum(&["sql", "-e", "SELECT message FROM cluster_agents"])?;
+    assert!(shown.contains("rename it to status_"), "{shown}");
+    fixture.unum(&["backup", "save", fixture.path("level-2").to_str().unwrap()])?;
+    fixture.cluster.kill(1)?;
+    assert!(fixture.check()?.contains("data format 5"));
+
+    restore(&mut fixture, "level-2")?;
+    assert!(fixture.check()?.contains("data format 5"));
+    fixture.cluster.forget(2);
+    fixture.cluster.start_all().await?;
+    assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 2"));
+    fixture.verify_results()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_starts_at_the_newest_level_even_without_one_member() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(3, "")?;
+    [1, 2].into_iter().try_for_each(|id| cluster.spawn(id))?;
+    cluster.found().await?;
+    for id in [2, 1] {
+        let client = cluster.client(id)?;
+        let is_newest =
+            async || client.upgrade_status().await.ok().filter(|status| status.feature_level == FeatureLevel::NEWEST);
+        let status = until("the level is set", is_newest).await?;
+        assert_eq!(status.members.iter().map(|member| member.build.is_ok()).collect::<Vec<_>>(), [true, true, false]);
+    }
+    let (client, versions) =
+        (cluster.client(1)?, concat!("SELECT id FROM replicas WHERE version = '", env!("CARGO_PKG_VERSION"), "'"));
+    until("both versions are shown", async || client.query(versions).await.ok().filter(|rows| rows.row_count() == 2))
+        .await?;
+    Ok(())
+}
