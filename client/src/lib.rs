@@ -36,6 +36,7 @@ mod client;
 pub mod collect;
 mod compression;
 pub mod config;
+mod deprecated;
 mod enrolled;
 mod enrolment;
 mod error;
@@ -61,6 +62,9 @@ mod user_path;
 pub use builder::ClientBuilder;
 pub use certificates::keep_up;
 pub use client::Client;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use deprecated::serve_stand_in;
 pub use enrolled::{Newcomer, keep_renewed};
 pub use error::Error;
 pub use helper::Program;

@@ -189,9 +189,24 @@ fn time(micros: i64, digits: &str) -> Option<String> {
 }
 
 /// A Rust type that a value can be read as.
+///
+/// Implement [`FromValue::from_value`]. Its default exists only for types that implement the deprecated `from_array`; the two
+/// defaults call each other, so a type must override one of them.
 pub trait FromValue: Sized {
     /// A value that is not NULL; none if it is of another type.
-    fn from_value(value: Found<'_>) -> Option<Self>;
+    #[allow(deprecated)]
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        match value {
+            Found::Plain(value) => Self::from_array(&small::single(value)?, 0),
+            Found::Other(array, index) => Self::from_array(array, index),
+        }
+    }
+
+    /// Converts the non-NULL value at `index`. Returns `None` if the array has another type.
+    #[deprecated(note = "use `from_value`, which needs no Arrow array")]
+    fn from_array(array: &dyn Array, index: usize) -> Option<Self> {
+        Self::from_value(Found::of(array, index))
+    }
 
     /// What NULL is, or none if it cannot be.
     fn from_null() -> Option<Self> {

@@ -199,7 +199,7 @@ fn still(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents,
 }
 
 /// The file as one look sees it.
-fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
+pub(crate) fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
     let read = || {
         // A pipe or a device would be waited for, for ever.
         let metadata = std::fs::metadata(path)?;
@@ -220,7 +220,7 @@ fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
 }
 
 /// The new bytes take the place of the old ones in one step, durably.
-fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
+pub(crate) fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
     let failed = |e: std::io::Error| format!("the file cannot be written: {e}");
     // Through links: what they lead to is replaced.
     let path = path.canonicalize().map_err(|e| unreadable(&e))?;

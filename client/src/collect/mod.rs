@@ -12,6 +12,7 @@
 
 mod address;
 mod cgroup;
+mod deprecated;
 mod files;
 mod host;
 mod host_tables;
@@ -30,6 +31,8 @@ use other as linux;
 
 pub use crate::table::PublishedTable;
 pub use address::host_ip;
+#[allow(deprecated)]
+pub use deprecated::HostCollector;
 pub use host::info_of_program;
 pub use host_tables::{Collected, HostTables, PROCESSES_DEFAULT, PROCESSES_MAX};
 

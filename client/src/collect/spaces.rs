@@ -145,7 +145,7 @@ impl Kind for SpaceReader {
 }
 
 #[cfg(unix)]
-fn look(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+pub(super) fn look(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
     let found = rustix::fs::stat(path)?.st_dev;
     if device.is_some_and(|device| device != (rustix::fs::major(found), rustix::fs::minor(found))) {
         return Ok(None);
@@ -157,6 +157,6 @@ fn look(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space
 }
 
 #[cfg(not(unix))]
-fn look(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+pub(super) fn look(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
     Ok(None)
 }

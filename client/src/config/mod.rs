@@ -5,6 +5,7 @@
 //! - [`hook`] and [`file`]: targets of `unum agent`; [`command`] runs what they and the agent run.
 
 pub mod command;
+mod deprecated;
 pub mod file;
 pub mod hook;
 mod push_request;
@@ -15,6 +16,8 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK};
 use unum_proto::model::{Invalid, TableSnapshot, Value};
 
+#[allow(deprecated)]
+pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
 pub use self::settable::SettableKeys;
 pub use self::subscription::{ConfigRequest, Subscription};

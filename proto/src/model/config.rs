@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::invalid::{at_most, quoted};
 use super::limits::{CONFIG_ERROR_BYTES_MAX, CONFIG_KEY_BYTES_MAX, CONFIG_VALUE_BYTES_MAX};
+pub use super::secrets::MASK;
 use super::{ChangeId, DataType, Invalid, NodeKey};
 use crate::sealing::Sealed;
 
@@ -34,8 +35,11 @@ pub const CONFIG_COLUMNS: &[(&str, DataType, &str)] = &[
     ("description", DataType::Text, "Description of the setting"),
 ];
 
-/// What stands for the value of a secret.
-pub const MASK: &str = "******";
+/// The former path of [`super::secrets::is_secret`].
+#[deprecated(note = "moved to `model::secrets::is_secret`")]
+pub fn is_secret(key: &str) -> bool {
+    super::secrets::is_secret(key)
+}
 
 /// What a key may hold, as its node declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]

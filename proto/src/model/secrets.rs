@@ -2,7 +2,8 @@
 //!
 //! A guess, and made so that it errs on the side of hiding: what is no secret and is hidden can be read on its node.
 
-use super::config::MASK;
+/// The placeholder that replaces a secret value.
+pub const MASK: &str = "******";
 
 /// Words that make a setting a secret, alone or at the end of another word.
 const WORDS: [&str; 20] = [

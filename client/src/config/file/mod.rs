@@ -7,6 +7,7 @@
 //!
 //! A format is a file here: what a text says, and how a value stands in it.
 
+mod deprecated;
 mod encoding;
 mod ini;
 mod mysql;
@@ -23,6 +24,8 @@ use std::path::{Path, PathBuf};
 
 use unum_proto::model::ConfigOutcome;
 
+#[allow(deprecated)]
+pub use self::deprecated::Former;
 use self::encoding::Encoded;
 use self::scalar::{Scalar, Scalars};
 use self::words::Kind;
@@ -93,7 +96,11 @@ impl std::str::FromStr for Format {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let name = text.to_lowercase();
-        let name = if name == "yml" { "yaml" } else { name.as_str() };
+        let name = match name.as_str() {
+            "yml" => "yaml",
+            "cnf" | "conf" | "cfg" => "ini",
+            name => name,
+        };
         let found = FORMATS.iter().find(|(_, known, _)| *known == name);
         found.map(|(format, ..)| *format).ok_or_else(|| {
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
