@@ -230,7 +230,7 @@ async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyh
         ("SET CONFIG 'tikv_9' log.level = 'info'", "unknown node tikv_9; did you mean tikv_"),
         (
             "SET CONFIG tikv raftstore.store-pool-size = 'many'",
-            "\"many\" is not a valid integer value for raftstore.store-pool-size of node tikv/tikv_1; write a whole number",
+            "\"many\" is not a valid integer value for raftstore.store-pool-size of node tikv/tikv_1; use an integer",
         ),
         ("UPDATE cluster_config SET value = 'x' WHERE node_type = 'nobody'", "no node matches"),
         (

@@ -6,3 +6,6 @@
 mod directories;
 mod finalize;
 mod format_1;
+mod interface;
+mod sdk_36a310a;
+mod sdk_99fde63;

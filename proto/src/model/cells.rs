@@ -94,23 +94,24 @@ impl Cells {
     /// # Errors
     /// When the bytes are something else.
     pub fn parse(bytes: Bytes, types: &[DataType], rows: u64) -> Result<Self, Invalid> {
-        let invalid =
-            |what: &str| Invalid::new(format!("the rows of a result {what}"), "use versions that go together");
+        let invalid = |what: &str| {
+            Invalid::new(format!("malformed result: the rows {what}"), "use compatible client and server versions")
+        };
         let values = usize::try_from(rows).ok().and_then(|rows| rows.checked_mul(types.len()));
         // A value has a byte at least, and a row a value.
         let values = values.filter(|values| *values <= bytes.len() && (rows == 0 || *values > 0));
-        let values = values.ok_or_else(|| invalid("are fewer than it has"))?;
+        let values = values.ok_or_else(|| invalid("are fewer than declared"))?;
         let mut rest = &bytes[..];
         let mut places = Vec::with_capacity(values);
         for data_type in types.iter().cycle().take(values) {
-            let length = length(&mut rest).ok_or_else(|| invalid("break off"))?;
+            let length = length(&mut rest).ok_or_else(|| invalid("are truncated"))?;
             let Some(length) = length.checked_sub(1) else {
                 places.push((0, 0));
                 continue;
             };
             let value = rest.get(..length).ok_or_else(|| invalid("break off"))?;
             if !is_value(value, *data_type) {
-                return Err(invalid(&format!("have a value that is no {data_type}")));
+                return Err(invalid(&format!("contain an invalid {data_type} value")));
             }
             let from = bytes.len() - rest.len();
             let (Ok(from), Ok(to)) = (u32::try_from(from), u32::try_from(from + length)) else {
@@ -121,7 +122,7 @@ impl Cells {
         }
         match rest.is_empty() {
             true => Ok(Self { bytes, places, columns: types.len() }),
-            false => Err(invalid("are more than it has")),
+            false => Err(invalid("are more than declared")),
         }
     }
 

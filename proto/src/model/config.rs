@@ -104,14 +104,14 @@ impl ConfigType {
     pub fn check(&self, value: &str) -> Result<(), String> {
         let (fits, remedy) = match self {
             Self::Text => (true, ""),
-            Self::Integer => (value.parse::<i128>().is_ok(), "write a whole number"),
-            Self::Number => (value.parse::<f64>().is_ok_and(f64::is_finite), "write a number"),
-            Self::Boolean => (parse_boolean(value).is_some(), "write true or false"),
-            Self::Duration => (parse_duration(value).is_some(), "write it as 500ms, 10s, 5m or 1h30m"),
-            Self::Size => (parse_size(value).is_some(), "write it as 1024, 64KiB or 10MB"),
+            Self::Integer => (value.parse::<i128>().is_ok(), "use an integer"),
+            Self::Number => (value.parse::<f64>().is_ok_and(f64::is_finite), "use a number"),
+            Self::Boolean => (parse_boolean(value).is_some(), "use true or false"),
+            Self::Duration => (parse_duration(value).is_some(), "use a duration such as 500ms, 10s, 5m or 1h30m"),
+            Self::Size => (parse_size(value).is_some(), "use a size such as 1024, 64KiB or 10MB"),
             Self::Enum(names) => {
                 let fits = names.iter().any(|name| name.eq_ignore_ascii_case(value));
-                return if fits { Ok(()) } else { Err(format!("write one of {}", names.join(", "))) };
+                return if fits { Ok(()) } else { Err(format!("use one of {}", names.join(", "))) };
             }
         };
         if fits { Ok(()) } else { Err(remedy.to_owned()) }
@@ -195,7 +195,7 @@ pub fn check_key(key: &str) -> Result<(), Invalid> {
     if key.is_empty() || !key.chars().all(printable) {
         return Err(Invalid::new(
             format!("{} is not a config key", quoted(key)),
-            "write it without spaces, as log.level",
+            "use a key without spaces, such as log.level",
         ));
     }
     at_most("the config key", key.len(), CONFIG_KEY_BYTES_MAX, "bytes")

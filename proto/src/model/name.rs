@@ -105,7 +105,7 @@ fn user_name(text: &str) -> Result<(), Invalid> {
     match (1..=USER_NAME_CHARS_MAX).contains(&text.len()) && text.chars().all(legal) {
         true => Ok(()),
         false => Err(Invalid::new(
-            format!("{} is not the name of a user", quoted(text)),
+            format!("{} is not a valid user name", quoted(text)),
             format!("use 1 to {USER_NAME_CHARS_MAX} characters of a-z, A-Z, 0-9, '_', '.' and '-'"),
         )),
     }

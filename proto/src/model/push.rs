@@ -47,7 +47,7 @@ impl NodeDescription {
         at_most(format_args!("node {key}"), self.labels.len(), LABELS_MAX, "labels")?;
         if !(TTL_MS_MIN..=TTL_MS_MAX).contains(&self.ttl_ms) {
             return Err(Invalid::new(
-                format!("the TTL of {} ms of node {key}", self.ttl_ms),
+                format!("TTL of {} ms is out of range for node {key}", self.ttl_ms),
                 format!("use {TTL_MS_MIN} to {TTL_MS_MAX} ms"),
             ));
         }
@@ -211,7 +211,7 @@ impl Push {
         }
         for TableRefusal { table, why } in refused {
             at_most("the name of a refused table", table.chars().count(), IDENTIFIER_CHARS_MAX, "characters")?;
-            at_most("why a table is refused", why.len(), REFUSAL_BYTES_MAX, "bytes")?;
+            at_most("the reason for a table rejection", why.len(), REFUSAL_BYTES_MAX, "bytes")?;
         }
         Ok(())
     }
@@ -258,11 +258,11 @@ impl Push {
 /// All that is not a table's own.
 fn check_around(node: &NodeDescription, (epoch, sequence): (u64, u64), tables: usize) -> Result<(), Invalid> {
     if sequence == 0 {
-        return Err(Invalid::new(format!("a push of node {} has sequence 0", node.key), "count from 1"));
+        return Err(Invalid::new(format!("a push of node {} has sequence 0", node.key), "sequence numbers start at 1"));
     }
     if epoch > EPOCH_MAX {
         let what = format!("a push of node {} has epoch {epoch}", node.key);
-        return Err(Invalid::new(what, format!("the limit is {EPOCH_MAX}; a publisher registers, and is given one")));
+        return Err(Invalid::new(what, format!("the limit is {EPOCH_MAX}; register the publisher to obtain an epoch")));
     }
     node.check()?;
     at_most(format_args!("a push of node {}", node.key), tables, PUSH_TABLES_MAX, "tables")

@@ -70,14 +70,14 @@ impl Served {
         tokio::spawn(query.oversee());
         let log_ins = LogInService::new(group.clone(), audit.clone(), None);
         let enrolments = std::sync::Arc::new(EnrolmentService::new(group.clone(), audit.clone(), None));
-        let admin = AdminService::new(group.clone(), audit);
+        let admin = AdminService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
         let backups = BackupService::new(group.clone(), std::env::temp_dir());
         let doorkeeper =
             Doorkeeper { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };
         let services = Services {
-            upgrades: UpgradeService::new(group.clone(), audit.clone(), None),
+            upgrades: UpgradeService::new(group.clone(), audit, None),
             group: group.clone(),
             ingest,
             query,

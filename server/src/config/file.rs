@@ -178,6 +178,8 @@ impl File {
         }
         for (name, value) in [
             ("publish.interval_ms", self.publish.interval_ms),
+            ("limits.node_pushes_per_second_max", self.limits.node_pushes_per_second_max.into()),
+            ("limits.address_pushes_per_second_max", self.limits.address_pushes_per_second_max.into()),
             ("sql.queries_max", self.sql.queries_max as u64),
             ("raft.raft_snapshot_entries", self.raft.raft_snapshot_entries),
         ] {

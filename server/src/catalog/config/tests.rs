@@ -164,7 +164,7 @@ fn what_cannot_be_changes_nothing() {
             vec![1, 2],
             "log.level of node tikv/tikv_1 is of type enum(debug,info,warn), and \"loud\" is not",
         ),
-        ("pool.size", "many", vec![3], "write a whole number"),
+        ("pool.size", "many", vec![3], "use an integer"),
         ("pool.size", "9", vec![1, 2], "is in progress and also sets pool.size of node tikv/tikv_1"),
         ("pool.size", "9", vec![], "no node matches"),
     ] {
