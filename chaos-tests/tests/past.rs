@@ -1,10 +1,8 @@
 //! Directories that are put back to what they were: a machine's snapshot, a folder that was copied.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
 use unum_chaos_tests::cluster::{Cluster, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_client::Consistency;
@@ -14,29 +12,11 @@ const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_
 /// How long nothing may be answered that was answered otherwise before.
 const WATCHED: Duration = Duration::from_secs(8);
 
-fn shell(command: &str, from: &Path, to: &Path) -> anyhow::Result<()> {
-    let done = Command::new("sh").args(["-ec", command, "sh"]).args([from, to]).status()?;
-    ensure!(done.success(), "{command}: {done}");
-    Ok(())
-}
-
-/// The directory of a replica that does not run, as it is.
-fn save(cluster: &Cluster, id: u64) -> anyhow::Result<PathBuf> {
-    let saved = cluster.dir().join(format!("{id}.saved"));
-    shell("cp -a \"$1\" \"$2\"", &cluster.member(id).data_dir, &saved)?;
-    Ok(saved)
-}
-
-/// As a machine's snapshot puts it back: the same files with what they had.
-fn roll_back(cluster: &Cluster, id: u64, saved: &Path) -> anyhow::Result<()> {
-    let others =
-        "cd \"$2\"; find . -mindepth 1 -maxdepth 1 ! -name LOCK -exec rm -r {} +; rm \"$1/LOCK\"; cp -a \"$1/.\" .";
-    shell(others, saved, &cluster.member(id).data_dir)
-}
-
 /// As somebody copies it.
 fn copy_back(cluster: &Cluster, id: u64, saved: &Path) -> anyhow::Result<()> {
-    shell("rm -r \"$2\"; cp -a \"$1\" \"$2\"", saved, &cluster.member(id).data_dir)
+    let dir = &cluster.member(id).data_dir;
+    std::fs::remove_dir_all(dir)?;
+    Ok(std::fs::rename(saved, dir)?)
 }
 
 /// A follower, and the other one.
@@ -52,7 +32,7 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
     let mut pushing = publisher(&cluster.client(leader)?, "a");
     pushing.push(counter(1)).await?;
     cluster.kill(past)?;
-    let saved = save(&cluster, past)?;
+    let saved = cluster.copy_directory(past)?;
     for value in 2..=21 {
         pushing.push(counter(value)).await?;
     }
@@ -68,7 +48,7 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
     // Who leads would give it all again before it has heard what it had.
     cluster.kill(leader)?;
     cluster.kill(past)?;
-    roll_back(&cluster, past, &saved)?;
+    cluster.roll_back(past, &saved)?;
     cluster.spawn(past)?;
     cluster.wait_until_answers(past).await?;
     assert_eq!(read_counter(&cluster.client(past)?, "a").await?, 22);
@@ -94,7 +74,7 @@ async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
     let mut pushing = publisher(&cluster.client(leader)?, "a");
     pushing.push(counter(1)).await?;
     cluster.kill(past)?;
-    let saved = save(&cluster, past)?;
+    let saved = cluster.copy_directory(past)?;
     cluster.spawn(past)?;
     cluster.wait_until_answers(past).await?;
     cluster.kill(away)?;
@@ -134,7 +114,7 @@ async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Res
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
-    roll_back(&cluster, past, &saved)?;
+    cluster.roll_back(past, &saved)?;
     cluster.spawn(past)?;
     cluster.spawn(away)?;
     cluster.wait_until_answers(past).await?;

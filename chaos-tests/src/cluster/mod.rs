@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use unum_client::Client;
+use unum_client::{Change, Client};
 
 pub use authority::Authority;
 pub use binaries::binary;
@@ -491,6 +491,16 @@ impl Cluster {
         let result =
             self.client_of_all()?.with_timeout(LOOK_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
         Ok(result.rows().next().context("one row")?.get("term")?)
+    }
+
+    /// Transfers leadership to a replica, and waits until it leads.
+    pub async fn make_leader(&self, id: u64) -> anyhow::Result<()> {
+        let client = self.client_of_all()?;
+        until("leadership is transferred", async || {
+            client.change(Change::TransferLeader { to: Some(id.into()) }).await.ok()?;
+            (self.leader(id).await.ok()? == id).then_some(())
+        })
+        .await
     }
 
     /// Who leads, as `of` sees it.

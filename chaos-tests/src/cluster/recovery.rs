@@ -1,10 +1,27 @@
 //! Directories that are lost, and a new group from those that are left.
 
+use std::path::{Path, PathBuf};
+
 use anyhow::Context;
 
 use super::{Cluster, Finished, run};
+use crate::host::sh;
 
 impl Cluster {
+    /// Copies a stopped replica's data directory, and returns the copy.
+    pub fn copy_directory(&self, id: u64) -> anyhow::Result<PathBuf> {
+        let copy = self.dir().join(format!("{id}.saved"));
+        sh("cp", &["-a", &self.member(id).data_dir.to_string_lossy(), &copy.to_string_lossy()])?;
+        Ok(copy)
+    }
+
+    /// Reverts a stopped replica to a copy as a disk snapshot would: the lock file, which reveals copies, stays.
+    pub fn roll_back(&self, id: u64, copy: &Path) -> anyhow::Result<()> {
+        let script =
+            r#"cd "$2"; find . -mindepth 1 -maxdepth 1 ! -name LOCK -exec rm -r {} +; rm "$1/LOCK"; cp -a "$1/." ."#;
+        sh("sh", &["-ec", script, "sh", &copy.to_string_lossy(), &self.member(id).data_dir.to_string_lossy()])
+    }
+
     /// Removes all that a replica has, which does not run.
     pub fn wipe(&mut self, id: u64) -> anyhow::Result<()> {
         // It would have to join again.

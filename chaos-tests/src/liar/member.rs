@@ -140,7 +140,8 @@ type Reply<T> = Result<Response<T>, Status>;
 impl Heard {
     fn answer(&self, body: &impl serde::Serialize) -> Reply<RaftMessage> {
         let Self { id, cluster_id, .. } = *self;
-        let message = RaftMessage { cluster_id, to: 0, body: encoded(body), from: id, from_store: STORE, to_store: 0 };
+        let message =
+            RaftMessage { cluster_id, to: 0, body: encoded(body), from: id, from_store: STORE, ..Default::default() };
         Ok(Response::new(message))
     }
 

@@ -125,7 +125,7 @@ impl Liar {
 
     fn message(&self, body: Vec<u8>) -> RaftMessage {
         let Self { cluster_id, to, from, from_store, to_store, .. } = *self;
-        RaftMessage { cluster_id, to, body, from, from_store, to_store }
+        RaftMessage { cluster_id, to, body, from, from_store, to_store, fingerprints: Vec::new() }
     }
 
     /// Sends log entries, a heartbeat, or any bytes in their place.
@@ -183,6 +183,7 @@ impl Liar {
             catalog_bytes_max: 1,
         };
         let request = wire::ReportRequest {
+            fingerprint: None,
             cluster_id: self.cluster_id,
             progress: Some(progress),
             stores,

@@ -16,6 +16,7 @@ mod mysql;
 mod planted;
 mod power_cut;
 mod sandbox;
+mod split_brain;
 mod trial;
 mod upgrade;
 
@@ -34,6 +35,7 @@ pub const ALL: &[Trial] = &[
     disk_use::TRIAL,
     mysql::TRIAL,
     upgrade::TRIAL,
+    split_brain::TRIAL,
 ];
 
 impl Trial {

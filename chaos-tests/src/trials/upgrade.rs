@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use unum_client::{Change, FeatureLevel};
+use unum_client::FeatureLevel;
 
 use super::trial::{Trial, cannot_run, case};
 use crate::check::{Verdict, check};
@@ -142,7 +142,7 @@ impl Upgrade {
                 }
                 fails_with(self.unum(Version::New, &["upgrade", "finalize"]), "first upgrade replica")?;
                 for leader in [id, 1] {
-                    self.lead(leader).await?;
+                    self.cluster.make_leader(leader).await?;
                     self.verify_service().await.with_context(|| format!("{id} is {version:?}, {leader} leads"))?;
                 }
             }
@@ -204,15 +204,6 @@ impl Upgrade {
                 .await?;
         }
         Ok(())
-    }
-
-    async fn lead(&self, id: u64) -> anyhow::Result<()> {
-        let client = self.cluster.client_of_all()?;
-        until("leadership is transferred", async || {
-            client.change(Change::TransferLeader { to: Some(id.into()) }).await.ok()?;
-            (self.cluster.leader(id).await.ok()? == id).then_some(())
-        })
-        .await
     }
 
     async fn until_both_agents(&self, table: &str, condition: &str) -> anyhow::Result<()> {

@@ -204,6 +204,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             "Replica/Report",
             vec![
                 wire::ReportRequest {
+                    fingerprint: None,
                     cluster_id: CLUSTER,
                     progress: Some(progress),
                     stores: vec![wire::KnownStore { replica: 2, store: 2 }],

@@ -86,7 +86,7 @@ impl Replica {
 
 /// A message of one of the others.
 pub fn message(from: u64, body: Vec<u8>) -> RaftMessage {
-    RaftMessage { cluster_id: CLUSTER, to: ME, body, from, from_store: from, to_store: ME }
+    RaftMessage { cluster_id: CLUSTER, to: ME, body, from, from_store: from, to_store: ME, fingerprints: Vec::new() }
 }
 
 /// The bytes of a message.

@@ -166,8 +166,15 @@ impl Group {
             channels.hinted(member.to());
         }
         let (transfers, sending) = (Transfers::default(), Sending::default());
-        let network =
-            Network::new(cluster_id, replica, channels.clone(), peers.clone(), transfers.clone(), sending.clone());
+        let network = Network::new(
+            cluster_id,
+            replica,
+            channels.clone(),
+            peers.clone(),
+            transfers.clone(),
+            sending.clone(),
+            logged_terms.clone(),
+        );
         // Who founds the group has nothing that others could remember.
         let founds = !options.founders.is_empty() && log_store.is_new();
         let config = Arc::new(options.raft_config(cluster_id, founds)?);

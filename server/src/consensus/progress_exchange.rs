@@ -96,9 +96,18 @@ impl Group {
         if !is_itself || !self.is_member(progress.replica) {
             return Ok(ReportAnswer { stores: Vec::new(), ..known(Vec::new()) });
         }
+        // This replica's log and memory belong to another history, so they say nothing about the reporter.
+        if self.peers.contradicted_from().is_some() {
+            return Ok(ReportAnswer { had: Had::default(), has: Had::default(), ..known(Vec::new()) });
+        }
         // Where the group went on without what it has, its state has to be another one. All shall see that it says so.
         let says_so = progress.alarms.iter().any(|alarm| alarm.kind == AlarmKind::LeftBehind);
-        if says_so || self.inbound().contradicts(progress.had) {
+        let disputed = report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported));
+        if let Some(disputed) = disputed {
+            // Either side may be the minority, and only this one may have a log long enough to notice.
+            self.peers.forked_at(disputed.id.index).await;
+        }
+        if says_so || disputed.is_some() || self.inbound().contradicts(progress.had) {
             let replica = progress.replica;
             self.newest.progress().report(progress);
             return Err(ReportError::MustStop(Stop { replica, reason: StopReason::LeftBehind }));
@@ -202,7 +211,9 @@ impl Group {
     /// Tells a member how this replica is, and takes in what it answers; none if it does not.
     pub(super) async fn report_to(&self, member: &Member, timeout: Duration) -> Option<Answered> {
         let addr = self.advertised();
-        let report = Report { progress: self.own_progress(), stores: self.peers.all(), addr };
+        let progress = self.own_progress();
+        let fingerprint = self.inbound().reported_fingerprint(progress.had);
+        let report = Report { progress, stores: self.peers.all(), addr, fingerprint };
         match self.peer_client().report(member.to(), report, timeout).await {
             Ok(Ok(ReportAnswer { all, stores, members, had, has })) => {
                 self.roster.vouch(members);

@@ -100,15 +100,21 @@ impl Rounds {
             Some(leader) => {
                 let replica = leader.replica;
                 let term = self.standing.vouches(asker_quorum::own_term(&self.stored_vote));
+                let committed_before = self.raft.metrics().borrow_watched().local_committed;
                 let read = self.peer_client.read_index(leader.to(), id, term).await;
-                let ReadIndex { index, term } = read.map_err(|error| format!("leader {replica}: {error}"))?;
+                let (ReadIndex { index, term }, fingerprint) =
+                    read.map_err(|error| format!("leader {replica}: {error}"))?;
                 // A leader that has another entry where this replica has applied one leads another history: the group went on without what this
                 // one had.
                 let committed = self.raft.metrics().borrow_watched().local_committed;
                 let entry = std::iter::once(entry::log_id(term, index));
-                match committed.and_then(|committed| self.logged_terms.contradicted_by(entry, committed)) {
-                    None => Ok(index),
-                    Some(_) => Err(format!(
+                let is_forked =
+                    committed.and_then(|committed| self.logged_terms.contradicted_by(entry, committed)).is_some()
+                        || fingerprint.is_some_and(|fingerprint| self.logged_terms.is_forked_at(fingerprint))
+                        || committed_before.is_some_and(|committed| committed.index > index);
+                match is_forked {
+                    false => Ok(index),
+                    true => Err(format!(
                         "the cluster continued without entries that this replica committed: entry {index} differs on \
                          leader {replica}"
                     )),

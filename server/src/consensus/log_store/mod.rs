@@ -20,6 +20,7 @@ use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
 use self::shared::{Shared, entry_bytes};
 use super::entry::{self, HighWater};
+use super::fingerprint::Fingerprint;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::base::planted::{Bug, planted};
 use crate::catalog::Command;
@@ -97,6 +98,21 @@ impl LoggedTerms {
     /// The last entry that is committed: the log hears of it before it is applied.
     pub fn committed(&self) -> Option<LogId> {
         lock(&self.0).committed
+    }
+
+    /// The fingerprint of the entry at this index, unless it is purged or missing.
+    pub fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
+        lock(&self.0).fingerprint_at(index)
+    }
+
+    /// The fingerprint of the entry with this id, if the log has it.
+    pub fn fingerprint(&self, id: LogId) -> Option<Fingerprint> {
+        self.fingerprint_at(id.index).filter(|own| own.id == id)
+    }
+
+    /// Whether the log has different content under the same id. Only a forked history can cause that.
+    pub fn is_forked_at(&self, other: Fingerprint) -> bool {
+        self.fingerprint(other.id).is_some_and(|own| own != other)
     }
 
     /// The first of these that cannot be in a log in which all up to `committed` is decided.

@@ -6,7 +6,8 @@ use std::ops::RangeBounds;
 use openraft::EntryPayload;
 
 use super::chain;
-use crate::consensus::entry::HighWater;
+use crate::consensus::entry::{HighWater, log_id};
+use crate::consensus::fingerprint::Fingerprint;
 use crate::consensus::types::{Entry, LogId, Vote};
 
 /// Newest entries that stay in memory: what followers that keep up, and the apply, will ask for.
@@ -32,6 +33,8 @@ pub struct Shared {
     sizes: BTreeMap<u64, u64>,
     /// The terms of the entries, by the index of the first of each.
     terms: BTreeMap<u64, u64>,
+    /// The content hash of each entry, by index.
+    hashes: BTreeMap<u64, u64>,
 }
 
 #[derive(Debug)]
@@ -91,6 +94,7 @@ impl Shared {
         }
         self.last = Some((entry.log_id, chain));
         self.sizes.insert(entry.log_id.index, self.total_bytes() + bytes as u64);
+        self.hashes.insert(entry.log_id.index, Fingerprint::of(&entry).hash);
         self.cache_bytes += bytes;
         self.cache.insert(entry.log_id.index, Cached { entry, chain });
     }
@@ -117,6 +121,11 @@ impl Shared {
         self.terms.range(..=index).next_back().filter(|_| is_there).map(|(_, term)| *term)
     }
 
+    /// The fingerprint of the entry at this index, unless it is purged or missing.
+    pub fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
+        Some(Fingerprint { id: log_id(self.term_at(index)?, index), hash: *self.hashes.get(&index)? })
+    }
+
     /// Removes entries after `last`.
     pub fn truncate(&mut self, last: Option<(LogId, u64)>) {
         let from = last.map_or(0, |(last, _)| last.index + 1);
@@ -124,6 +133,7 @@ impl Shared {
         self.written = self.written.min(from);
         self.sizes.split_off(&from);
         self.terms.split_off(&from);
+        self.hashes.split_off(&from);
         self.last = last;
     }
 
@@ -131,6 +141,7 @@ impl Shared {
     pub fn purge(&mut self, purged: (LogId, u64)) {
         self.forget(..=purged.0.index);
         self.sizes = self.sizes.split_off(&(purged.0.index + 1));
+        self.hashes = self.hashes.split_off(&(purged.0.index + 1));
         // The term of the first entry that stays may have begun before it.
         if let Some(first) = self.terms.range(..=purged.0.index + 1).next_back().map(|(first, _)| *first) {
             self.terms = self.terms.split_off(&first);

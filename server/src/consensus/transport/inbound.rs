@@ -23,11 +23,12 @@ use super::peers::Peers;
 use super::roster::Roster;
 use super::standing::Standing;
 use crate::base::scratch::ScratchFile;
+use crate::consensus::fingerprint::Fingerprint;
 use crate::consensus::had::Had;
 use crate::consensus::log_store::{LoggedTerms, StoredVote};
 use crate::consensus::raft_snapshot::{Content, RaftSnapshot};
 use crate::consensus::state_machine::Raft;
-use crate::consensus::types::{LogId, SnapshotMeta, TypeConfig, Vote};
+use crate::consensus::types::{LogId, ReadIndex, SnapshotMeta, TypeConfig, Vote};
 use crate::consensus::{cancel_safe, entry};
 use crate::storage::StoreId;
 
@@ -184,6 +185,25 @@ impl Inbound {
             || self.known.logged_terms.contradicted_by(std::iter::once(last), committed).is_some()
     }
 
+    /// The fingerprint that this replica includes in its progress reports.
+    pub(in crate::consensus) fn reported_fingerprint(&self, had: Had) -> Option<Fingerprint> {
+        let log = &self.known.logged_terms;
+        let disputed = self.known.peers.first_difference().and_then(|index| log.fingerprint_at(index));
+        disputed.or_else(|| log.fingerprint(entry::log_id(had.last.0, had.last.1)))
+    }
+
+    /// Whether a reported entry belongs to another history than this replica's log.
+    pub(in crate::consensus) fn disputes(&self, reported: Fingerprint) -> bool {
+        let log = &self.known.logged_terms;
+        let contradicted = |committed| log.contradicted_by(std::iter::once(reported.id), committed);
+        log.is_forked_at(reported) || self.last_committed().and_then(contradicted).is_some()
+    }
+
+    /// The fingerprint of the entry at a read index.
+    pub fn fingerprint(&self, read: ReadIndex) -> Option<Fingerprint> {
+        self.known.logged_terms.fingerprint(entry::log_id(read.term, read.index))
+    }
+
     /// Whom it voted for last, or follows, and in which term.
     pub fn promised(&self) -> (u64, ReplicaId) {
         self.known.stored_vote.vote().map_or((0, 0.into()), |vote| (vote.leader_id.term, vote.leader_id.voted_for))
@@ -241,6 +261,7 @@ impl Inbound {
             from: from.into(),
             from_store,
             to_store: 0,
+            fingerprints: Vec::new(),
         })
     }
 
@@ -255,12 +276,17 @@ impl Inbound {
         let is_old = request.vote.leader_id.term < self.promised().0;
         if let Some(committed) = self.last_committed().filter(|_| !is_old) {
             let ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
-            if let Some(wrong) = self.known.logged_terms.contradicted_by(ids, committed) {
+            let log = &self.known.logged_terms;
+            let resent =
+                request.entries.iter().filter(|entry| log.fingerprint(entry.log_id).is_some()).map(Fingerprint::of);
+            let fingerprints = message.fingerprints.iter().map(|sent| Fingerprint::from(*sent)).chain(resent);
+            let forked = fingerprints.filter(|sent| log.is_forked_at(*sent)).map(|sent| sent.id).min();
+            if let Some(wrong) = log.contradicted_by(ids, committed).into_iter().chain(forked).min() {
                 // What only this replica has stays, whatever else such a leader sends. Whether the group went on without it, most of the others
                 // have to say.
                 let is_elected = self.check_leader(from, &request.vote).await.is_ok();
                 let term = request.vote.leader_id.term;
-                if is_elected && (term > self.promised().0 || self.follows(from)) {
+                if is_elected && (forked.is_some() || term > self.promised().0 || self.follows(from)) {
                     self.known.peers.differs_from(wrong.index, term).await;
                     // So the leader looks further back, until it is known from where on the two differ.
                     if request.prev_log_id == Some(wrong) {

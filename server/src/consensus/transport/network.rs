@@ -23,6 +23,7 @@ use super::lead::Transfers;
 use super::peers::Peers;
 use super::{legal, stop};
 use crate::base::seldom::Seldom;
+use crate::consensus::log_store::LoggedTerms;
 use crate::consensus::raft_snapshot::{Content, RaftSnapshot, Shipped};
 use crate::consensus::sending::Sending;
 use crate::consensus::types::{TypeConfig, Vote};
@@ -51,6 +52,7 @@ pub struct Network {
     peers: Peers,
     transfers: Transfers,
     sending: Sending,
+    log: LoggedTerms,
 }
 
 impl Network {
@@ -62,8 +64,9 @@ impl Network {
         peers: Peers,
         transfers: Transfers,
         sending: Sending,
+        log: LoggedTerms,
     ) -> Self {
-        Self { cluster_id, me, channels, peers, transfers, sending }
+        Self { cluster_id, me, channels, peers, transfers, sending, log }
     }
 
     fn peer(&self, target: ReplicaId, node: &BasicNode, purpose: Purpose) -> Peer {
@@ -106,11 +109,16 @@ impl Peer {
             from: self.network.me.into(),
             from_store: self.network.peers.own_store().get(),
             to_store: self.network.peers.store_of(self.target).map_or(0, StoreId::get),
+            fingerprints: Vec::new(),
         }
     }
 
     /// A client, and where it goes.
     fn client(&self) -> Result<(ReplicaClient<Channel>, String), RpcError> {
+        // It may have been elected before it learned this. Its heartbeats would keep the others from electing a leader.
+        if self.network.peers.contradicted_from().is_some() {
+            return Err(Unreachable::from_string("this replica was left behind").into());
+        }
         let client = self.network.channels.client(To { replica: self.target, addr: &self.addr }, self.purpose);
         client.map_err(|e| Unreachable::from_string(format!("{}: {e}", self.addr)).into())
     }
@@ -202,9 +210,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             Purpose::Heartbeat => option.hard_ttl(),
             _ => APPEND_TIMEOUT,
         };
+        let referenced = [request.prev_log_id, request.leader_commit].into_iter().flatten();
+        let fingerprints = referenced.filter_map(|id| self.network.log.fingerprint(id)).map(Into::into).collect();
         let answer = self
             .call(RPCTypes::AppendEntries, timeout, &request, |mut client, message| async move {
-                client.append_entries(message).await
+                client.append_entries(RaftMessage { fingerprints, ..message }).await
             })
             .await?;
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);

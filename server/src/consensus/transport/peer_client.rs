@@ -14,7 +14,9 @@ use unum_proto::wire::{self, admin_client::AdminClient, replica_client::ReplicaC
 use super::channels::{Channels, Purpose, To};
 use super::roster::Member;
 use crate::consensus::alarm::{Alarm, AlarmKind};
+use crate::consensus::entry;
 use crate::consensus::error::ProposeError;
+use crate::consensus::fingerprint::Fingerprint;
 use crate::consensus::had::Had;
 use crate::consensus::replica_progress::Progress;
 use crate::consensus::stop::Stop;
@@ -30,6 +32,8 @@ pub struct Report {
     pub stores: Vec<(ReplicaId, StoreId)>,
     /// Where the others reach it, if its operator said so.
     pub addr: Option<Address>,
+    /// An entry of its log, for comparison with the receiver's.
+    pub fingerprint: Option<Fingerprint>,
 }
 
 /// What a member answers.
@@ -102,14 +106,19 @@ impl PeerClient {
 
     /// The index that a read must have applied, as the leader confirms it with a majority. The `term` is the
     /// one that this replica vouches for, read after all whom the round is for had come.
-    pub async fn read_index(&self, to: To<'_>, round: u64, term: Option<u64>) -> Result<ReadIndex, PeerError> {
+    pub async fn read_index(
+        &self,
+        to: To<'_>,
+        round: u64,
+        term: Option<u64>,
+    ) -> Result<(ReadIndex, Option<Fingerprint>), PeerError> {
         let request = wire::ReadIndexRequest { cluster_id: self.cluster_id.get(), from: self.me.into(), round, term };
         let (mut client, addr) = self.client(to)?;
         let reply = client.read_index(request).await.map_err(|e| from_status(&addr, &e))?.into_inner();
         if reply.round != round {
             return Err(PeerError::NoAnswer(format!("{addr} answered round {} instead of {round}", reply.round)));
         }
-        Ok(ReadIndex { index: reply.index, term: reply.term })
+        Ok((ReadIndex { index: reply.index, term: reply.term }, reply.fingerprint.map(Into::into)))
     }
 
     /// The term and the replica that it last voted for, or follows.
@@ -190,6 +199,7 @@ impl PeerClient {
             stores: stores_to_wire(report.stores),
             addr: report.addr.map_or_else(String::new, |addr| addr.to_string()),
             to: to.replica.into(),
+            fingerprint: report.fingerprint.map(Into::into),
         };
         let (mut client, addr) = self.client(to)?;
         let reply = tokio::time::timeout(timeout, client.report(request))
@@ -257,6 +267,18 @@ impl From<Member> for wire::KnownMember {
 impl From<wire::KnownMember> for Member {
     fn from(wire::KnownMember { replica, addr, votes }: wire::KnownMember) -> Self {
         Self { replica: replica.into(), addr, votes }
+    }
+}
+
+impl From<Fingerprint> for wire::Fingerprint {
+    fn from(Fingerprint { id, hash }: Fingerprint) -> Self {
+        Self { term: entry::term(&id), index: id.index, hash }
+    }
+}
+
+impl From<wire::Fingerprint> for Fingerprint {
+    fn from(wire::Fingerprint { term, index, hash }: wire::Fingerprint) -> Self {
+        Self { id: entry::log_id(term, index), hash }
     }
 }
 

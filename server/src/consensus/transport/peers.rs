@@ -142,6 +142,16 @@ impl Peers {
     /// without it.
     pub async fn differs_from(&self, index: u64, term: u64) {
         self.contradicted_in.store(term, Ordering::Release);
+        self.forked_at(index).await;
+    }
+
+    /// The first index at which another replica's log is known to differ from this one's.
+    pub fn first_difference(&self) -> Option<u64> {
+        Some(self.differs_from.load(Ordering::Acquire)).filter(|index| *index != u64::MAX)
+    }
+
+    /// Another replica has a different history at this index. The other members decide which of the two is left behind.
+    pub async fn forked_at(&self, index: u64) {
         let is_news = self.differs_from.fetch_min(index, Ordering::AcqRel) > index;
         match self.is_left_behind.load(Ordering::Acquire) {
             true if is_news => self.keep_contradicted().await,

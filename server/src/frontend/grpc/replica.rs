@@ -109,7 +109,8 @@ impl wire::replica_server::Replica for ReplicaApi {
         let wire::ReadIndexRequest { cluster_id, from, round, term } = request;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let read = self.group.read_index_for(from.into(), term).await.map_err(from_propose)?;
-        Ok(Response::new(wire::ReadIndexReply { round, index: read.index, term: read.term }))
+        let fingerprint = self.group.inbound().fingerprint(read).map(Into::into);
+        Ok(Response::new(wire::ReadIndexReply { round, index: read.index, term: read.term, fingerprint }))
     }
 
     async fn promised(&self, request: Request<wire::PromisedRequest>) -> Reply<wire::PromisedReply> {
@@ -126,14 +127,19 @@ impl wire::replica_server::Replica for ReplicaApi {
 
     async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {
         let (_, request) = heard_from(request, |request| request.progress.as_ref().map_or(0, |own| own.replica))?;
-        let wire::ReportRequest { cluster_id, progress, stores, addr, to } = request;
+        let wire::ReportRequest { cluster_id, progress, stores, addr, to, fingerprint } = request;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         if to != 0 {
             self.group.inbound().check_me(to.into()).map_err(from_inbound)?;
         }
         let progress = progress.ok_or_else(|| Status::invalid_argument("the report has no progress; set it"))?;
         let addr = (!addr.is_empty()).then(|| Address::of_peer(&addr)).transpose().map_err(from_invalid)?;
-        let report = Report { progress: progress.into(), stores: stores_from_wire(stores), addr };
+        let report = Report {
+            progress: progress.into(),
+            stores: stores_from_wire(stores),
+            addr,
+            fingerprint: fingerprint.map(Into::into),
+        };
         match self.group.report(report).await {
             Ok(ReportAnswer { all, stores, members, had, has }) => {
                 let progress = all.into_iter().map(Into::into).collect();
