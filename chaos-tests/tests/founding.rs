@@ -152,7 +152,7 @@ async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow
     let pushed = pushing.push(counter(8)).await;
     assert!(matches!(pushed, Err(Error::OtherCluster(_))), "{pushed:?}");
     let (code, log) = until("the agent ends", async || agent.ended().ok().flatten()).await?;
-    assert!(code == Some(1) && log.contains("this client first connected to cluster"), "{log}");
+    assert!(code == Some(1) && log.contains("this client is pinned to cluster"), "{log}");
     // Nothing of it was done.
     let nodes =
         cluster.client(1)?.with_timeout(Duration::from_secs(10)).query("SELECT 1 FROM nodes WHERE id = 'a'").await?;

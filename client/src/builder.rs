@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use unum_proto::model::Consistency;
 use unum_proto::model::limits::QUERY_TIMEOUT_MS_DEFAULT;
+use unum_proto::model::{ClusterId, Consistency};
 use unum_proto::tls::Certificates;
 
 use crate::transport::{Dialer, Endpoints, LogIn};
@@ -71,6 +71,14 @@ impl ClientBuilder {
     pub fn password(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = user.into();
         self.dialer.log_in = Some(LogIn::new(self.user.clone(), password.into()));
+        self
+    }
+
+    /// Uses only replicas of this cluster; others cause [`Error::OtherCluster`]. By default, a client stays with the
+    /// first cluster that serves it.
+    #[must_use]
+    pub fn cluster_id(mut self, cluster_id: Option<ClusterId>) -> Self {
+        self.dialer.cluster_id = cluster_id;
         self
     }
 

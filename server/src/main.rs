@@ -303,7 +303,11 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
         }
         if let Some(Failure::Stopped(stop)) = cause.downcast_ref() {
             // It would hear the same again.
-            return matches!(stop.reason, StopReason::Removed | StopReason::Wiped).then_some(CONFIGURATION);
+            return matches!(
+                stop.reason,
+                StopReason::Removed | StopReason::Wiped | StopReason::Duplicate(_) | StopReason::Superseded(_)
+            )
+            .then_some(CONFIGURATION);
         }
         if let Some(founding::Error::Refused(_)) = cause.downcast_ref() {
             return Some(CONFIGURATION);

@@ -165,9 +165,6 @@ impl Replica {
         let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
 
         let tasks = TaskGroup::default();
-        for (name, task) in group_tasks {
-            tasks.spawn(name, task);
-        }
         if let Some(certificates) = options.certificates.clone() {
             let state = group.state_reader();
             certificates.refuse(move |Shown { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
@@ -235,6 +232,10 @@ impl Replica {
                 tracing::error!(%error, "the peer server failed");
             }
         });
+        group.check_fence().await.map_err(consensus::Failure::Stopped)?;
+        for (name, task) in group_tasks {
+            tasks.spawn(name, task);
+        }
         let stop = tasks.stopping();
         tasks.spawn_graceful("gRPC", async move {
             if let Err(error) = grpc::serve(clients, services, stop).await {

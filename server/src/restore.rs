@@ -54,7 +54,8 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     };
     let read = tokio::task::spawn_blocking(read).await?;
     let (state, was_secured) = read.with_context(|| format!("cannot restore {}", file.display()))?;
-    replica.begin_with(state, was_secured, None).await
+    // The backup's cluster is not fenced: this may be a drill.
+    replica.begin_with(state, was_secured, None, None).await
 }
 
 /// The verified contents of a stopped replica's directory.
@@ -178,7 +179,7 @@ impl Survey {
         }
         // An import has no version to roll back to.
         let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
-        replica.begin_with(best.state, self.was_secured, initial_level).await
+        replica.begin_with(best.state, self.was_secured, initial_level, Some(best.identity.cluster_id)).await
     }
 }
 
@@ -199,6 +200,7 @@ impl NewReplica {
         state: State,
         was_secured: bool,
         initial_level: Option<FeatureLevel>,
+        predecessor: Option<ClusterId>,
     ) -> anyhow::Result<String> {
         let addr = self.addr()?;
         // Nobody of another group has it, nor of another one that began with the same state.
@@ -225,6 +227,9 @@ impl NewReplica {
         let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
         seed(self.id, addr.clone(), dir.store.clone(), state, revision, &unfinished).await?;
         dir.claim(cluster, self.id, &BTreeMap::new(), initial_level).await?;
+        if let Some(predecessor) = predecessor {
+            dir.supersede(predecessor).await?;
+        }
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
         std::fs::rename(&unfinished, &path).with_context(|| {

@@ -224,7 +224,7 @@ impl Replica for Heard {
     }
 
     async fn owns(&self, request: Request<wire::OwnsRequest>) -> Reply<wire::OwnsReply> {
-        Ok(Response::new(wire::OwnsReply { owns: request.into_inner().store == STORE }))
+        Ok(Response::new(wire::OwnsReply { owns: request.into_inner().store == STORE, process: 0 }))
     }
 
     async fn kill(&self, _: Request<wire::KillRequest>) -> Reply<wire::KillReply> {

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use unum_client::{Address, Change};
 
 use super::trial::{Trial, case};
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, binary, run, until};
 use crate::counter::{counter, publisher, read_counter};
 use crate::host::tell;
 use crate::promise::BROKEN;
@@ -13,7 +14,12 @@ use crate::promise::BROKEN;
 pub(super) const TRIAL: Trial = Trial {
     name: "split_brain",
     about: "operations that could split a cluster's history",
-    cases: &[case!(slice 150 rollback), case!(long 1800 rollback_30_times)],
+    cases: &[
+        case!(slice 150 rollback),
+        case!(slice 120 clones),
+        case!(slice 120 recovery),
+        case!(long 1800 rollback_30_times),
+    ],
 };
 
 /// Slow enough that a busy machine causes no extra elections, which would change the terms.
@@ -89,4 +95,65 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
     let (rescued, _) = cluster.client(1)?.backup(true, Vec::new()).await?;
     ensure!(rescued.revision >= last_committed, "the lost writes cannot be rescued: {rescued:?}");
     Ok(lost_term == new_term)
+}
+
+/// Copies of all directories are started at new addresses, as for a restore drill, while the originals run.
+async fn clones(_: u64) -> anyhow::Result<()> {
+    let (mut original, mut drill) = (Cluster::start(3).await?, Cluster::prepare(3, "")?);
+    let client = original.client_of_all()?;
+    publisher(&client, "a").push(counter(7)).await?;
+    for id in 1..=3 {
+        original.stop(id)?;
+        std::fs::rename(original.copy_directory(id)?, &drill.member(id).data_dir)?;
+    }
+    original.start_all().await?;
+    drill.name_places();
+    (1..=3).try_for_each(|id| drill.spawn(id))?;
+    let dropped = drill.client_of_all()?.with_timeout(Duration::from_secs(5)).query("DROP NODE a").await;
+    ensure!(read_counter(&client, "a").await.ok() == Some(7), "{BROKEN}: a clone changed the original: {dropped:?}");
+    for id in 1..=3 {
+        let (code, log) = drill.wait_until_ended(id).await?;
+        ensure!(code == Some(78) && log.contains("is already running at"), "{log}");
+    }
+    let alarms = "SELECT replica FROM alarms WHERE alarm = 'duplicate_replica'";
+    until("every original raises an alarm", async || {
+        client.query(alarms).await.ok().filter(|rows| rows.row_count() == 3)
+    })
+    .await?;
+    let moved =
+        client.change(Change::UpdateMember { id: 2.into(), addr: Address::of_peer(&drill.member(2).peer_addr)? }).await;
+    ensure!(moved.as_ref().is_err_and(|error| error.to_string().contains("still running")), "{moved:?}");
+    let addresses: Vec<_> = client.status().await?.members.into_iter().map(|member| member.addr).collect();
+    ensure!(addresses == original.peers(), "members moved to {addresses:?}");
+    Ok(())
+}
+
+/// The old majority returns after the last replica was recovered as a new cluster.
+async fn recovery(_: u64) -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let old_id = cluster.client(3)?.status().await?.cluster_id.context("a cluster id")?.to_string();
+    (1..=3).try_for_each(|id| cluster.kill(id))?;
+    let successor = cluster.begin_anew(&[3])?;
+    cluster.wait_until_answers(successor).await?;
+    let (endpoint, unum) = (cluster.member(successor).addr.clone(), binary("unum")?);
+    let new_id = cluster.client(successor)?.status().await?.cluster_id.context("a cluster id")?.to_string();
+    for (id, is_served) in [(&old_id, false), (&new_id, true)] {
+        for command in [&["sql", "-e", "CREATE ROLE pinned"][..], &["status"]] {
+            let done = run(&unum, &[command, &["--endpoints", &endpoint, "--cluster-id", id]].concat(), "")?;
+            ensure!((done.code == Some(0)) == is_served && (is_served || done.stderr.contains(&new_id)), "{done:?}");
+        }
+    }
+    for successor_runs in [true, false] {
+        if !successor_runs {
+            cluster.kill(successor)?;
+        }
+        [1, 2].into_iter().try_for_each(|id| cluster.spawn(id))?;
+        let written = cluster.client(1)?.with_timeout(Duration::from_secs(4)).query("CREATE ROLE split").await;
+        ensure!(written.is_err(), "{BROKEN}: the old cluster accepted a write");
+        for id in [1, 2] {
+            let (code, log) = cluster.wait_until_ended(id).await?;
+            ensure!(code == Some(78) && log.contains(&format!("replaced by cluster {new_id}")), "{log}");
+        }
+    }
+    Ok(())
 }

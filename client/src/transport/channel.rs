@@ -15,6 +15,7 @@ use tonic::body::Body;
 use tonic::codegen::http::header::AUTHORIZATION;
 use tonic::codegen::http::{HeaderValue, Request, Response};
 use tonic::codegen::{Service, StdError};
+use unum_proto::model::ClusterId;
 use unum_proto::socket::CLUSTER;
 
 use super::log_in::LogIn;
@@ -26,8 +27,8 @@ const UNAUTHENTICATED: &[u8] = b"16";
 /// Why an answer counts for nothing.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the replica belongs to cluster {of}, but this client first connected to cluster {known}; restart the client \
-     to switch clusters"
+    "the replica belongs to cluster {of}, but this client is pinned to cluster {known}; to switch clusters, restart \
+     the client and update --cluster-id if it is set"
 )]
 pub(super) struct OtherCluster {
     of: String,
@@ -42,6 +43,14 @@ pub(super) struct VoidToken(String);
 /// The cluster that a client speaks with, once it knows. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Known(Arc<OnceLock<HeaderValue>>);
+
+impl Known {
+    /// Pinned to `cluster`, or else to the first cluster that serves a request.
+    pub(super) fn new(cluster: Option<ClusterId>) -> Self {
+        let header = |id: ClusterId| HeaderValue::from_str(&id.to_string()).expect("hexadecimal digits");
+        Self(Arc::new(cluster.map(header).map_or_else(OnceLock::new, OnceLock::from)))
+    }
+}
 
 /// A connection that is used for one cluster only.
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tonic::transport::Channel;
-use unum_proto::model::Address;
+use unum_proto::model::{Address, ClusterId};
 use unum_proto::socket::{self, Secured};
 use unum_proto::tls::Certificates;
 
@@ -29,11 +29,13 @@ pub(crate) struct Dialer {
     pub(crate) certificates: Option<Certificates>,
     /// Who asks, if he has a password.
     pub(crate) log_in: Option<LogIn>,
+    /// The only cluster to use, if the caller specified one.
+    pub(crate) cluster_id: Option<ClusterId>,
 }
 
 impl Default for Dialer {
     fn default() -> Self {
-        Self { connect_timeout: CONNECT_TIMEOUT, certificates: None, log_in: None }
+        Self { connect_timeout: CONNECT_TIMEOUT, certificates: None, log_in: None, cluster_id: None }
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct Endpoints {
 impl Endpoints {
     /// Endpoints from `host:port` texts.
     pub(crate) fn parse(addresses: Vec<String>, dialer: &Dialer) -> Result<Self, Error> {
-        let known = Known::default();
+        let known = Known::new(dialer.cluster_id);
         let endpoint = |(position, addr): (usize, String)| -> Result<Endpoint, Error> {
             let address = Address::parse(&addr)?;
             let (channel, addr) =

@@ -81,6 +81,20 @@ impl ClusterId {
     }
 }
 
+impl std::str::FromStr for ClusterId {
+    type Err = super::Invalid;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let id = u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16).and_then(Self::from_u64);
+        id.ok_or_else(|| {
+            super::Invalid::new(
+                format!("invalid cluster ID {text:?}"),
+                "use the 16 hexadecimal digits that `unum status` shows",
+            )
+        })
+    }
+}
+
 /// As people see it.
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -219,7 +219,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             vec![wire::ProposeRequest { cluster_id: CLUSTER, command: vec![1, 0, 1, 2, 0] }.encode_to_vec()],
         ),
         call("Replica/Promised", vec![wire::PromisedRequest { cluster_id: CLUSTER }.encode_to_vec()]),
-        call("Replica/Owns", vec![wire::OwnsRequest { cluster_id: CLUSTER, store: 1 }.encode_to_vec()]),
+        call("Replica/Owns", vec![wire::OwnsRequest { cluster_id: CLUSTER, store: 1, process: 0 }.encode_to_vec()]),
         call(
             "Replica/Kill",
             vec![

@@ -27,11 +27,13 @@ pub enum AlarmKind {
     Insecure,
     /// Its certificates end soon, and nobody speaks with it then: in so many hours.
     CertificateEnds,
+    /// Two processes recently ran as one replica: its id.
+    DuplicateReplica,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -42,6 +44,7 @@ impl AlarmKind {
         Self::LeftBehind,
         Self::Insecure,
         Self::CertificateEnds,
+        Self::DuplicateReplica,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -57,6 +60,7 @@ impl AlarmKind {
             Self::LeftBehind => "left_behind",
             Self::Insecure => "insecure",
             Self::CertificateEnds => "certificate_ends",
+            Self::DuplicateReplica => "duplicate_replica",
         }
     }
 }
@@ -119,6 +123,10 @@ impl fmt::Display for Alarm {
                 f,
                 "the cluster continued without {value} revisions that this replica committed: the replica is excluded \
                  and its data directory is preserved"
+            ),
+            AlarmKind::DuplicateReplica => write!(
+                f,
+                "a copy of replica {value} was started and rejected; stop it, because it can take over if the original stops"
             ),
             AlarmKind::Insecure => {
                 write!(f, "started with --insecure: authentication is disabled and every client has full access")

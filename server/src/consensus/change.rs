@@ -85,9 +85,9 @@ impl Group {
     }
 
     /// A member is reached at another address from now on.
-    pub async fn update_member(&self, id: ReplicaId, addr: &Address) -> Result<(), ProposeError> {
+    pub async fn update_member(&self, id: ReplicaId, address: &Address) -> Result<(), ProposeError> {
         self.must_lead()?;
-        let (members, addr) = (self.members_to_be(), addr.to_string());
+        let (members, addr) = (self.members_to_be(), address.to_string());
         let member = members.members.iter().find(|member| member.id == id).ok_or_else(|| not_a_member(id))?;
         if member.addr == addr {
             return self.until_decided().await;
@@ -98,10 +98,12 @@ impl Group {
                 member.id
             )));
         }
-        self.set_address(id, addr).await
+        self.set_address(id, address).await
     }
 
-    async fn set_address(&self, id: ReplicaId, addr: String) -> Result<(), ProposeError> {
+    async fn set_address(&self, id: ReplicaId, addr: &Address) -> Result<(), ProposeError> {
+        self.check_move(id, addr).await?;
+        let addr = addr.to_string();
         self.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(id, BasicNode { addr })]))).await
     }
 
@@ -117,7 +119,7 @@ impl Group {
         let (group, addr) = (self.clone(), addr.clone());
         tokio::spawn(async move {
             // Where two have changed places, the other one says so, too.
-            match group.set_address(id, addr.to_string()).await {
+            match group.set_address(id, &addr).await {
                 Ok(()) => tracing::info!(replica = u64::from(id), %addr, "replica address updated"),
                 Err(error) => {
                     tracing::warn!(replica = u64::from(id), %addr, %error, "cannot update a replica's address; keeping the old address")

@@ -22,6 +22,7 @@ impl Group {
         let only_here = |from: u64| (self.logged_after(from).1 + 1).saturating_sub(from);
         let left_behind = self.peers.contradicted_from().map(only_here);
         alarms.extend(left_behind.map(|value| Alarm { kind: AlarmKind::LeftBehind, value }));
+        alarms.extend(self.peers.duplicate().map(|id| Alarm { kind: AlarmKind::DuplicateReplica, value: id.into() }));
         alarms
     }
 

@@ -242,6 +242,7 @@ impl Group {
             ("rejoin", Box::pin(group.clone().come_back(options.copied_to))),
             ("progress reports", Box::pin(group.clone().report_progress())),
             ("membership changes", Box::pin(group.clone().finish_changes())),
+            ("clone detection", Box::pin(group.clone().watch_for_original())),
             ("observer", Box::pin(group.clone().observe())),
             ("peer stop notices", Box::pin(group.clone().heed())),
         ];

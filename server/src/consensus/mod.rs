@@ -30,6 +30,7 @@ mod conformance;
 mod contents;
 mod entry;
 mod error;
+mod fencing;
 mod fingerprint;
 pub mod format_1;
 mod group;

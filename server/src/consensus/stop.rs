@@ -22,6 +22,10 @@ pub enum StopReason {
     Diverged(String),
     /// The group went on without what it has. It need not end, but takes no part any more.
     LeftBehind,
+    /// Another process runs as this replica, at this address.
+    Duplicate(String),
+    /// `unumd recover` replaced its cluster with the cluster of this id.
+    Superseded(String),
     /// One that only a newer version of Unum knows, in its words.
     Unknown(String),
 }
@@ -55,6 +59,16 @@ impl std::fmt::Display for Stop {
             StopReason::LeftBehind => {
                 write!(f, "the cluster continued without entries that replica {replica} committed")
             }
+            StopReason::Duplicate(addr) => write!(
+                f,
+                "replica {replica} is already running at {addr}, and this data directory is a copy of it; to move the \
+                 replica, stop the original first; to clone the cluster, use `unumd restore`"
+            ),
+            StopReason::Superseded(successor) => write!(
+                f,
+                "this cluster was replaced by cluster {successor} with `unumd recover`; move this data directory aside \
+                 and start the replica with --join"
+            ),
             StopReason::Unknown(why) => f.write_str(why),
         }
     }

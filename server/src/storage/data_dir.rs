@@ -199,6 +199,13 @@ impl DataDir {
         Ok(identity)
     }
 
+    /// Records that this replica's cluster replaces `predecessor`, whose members it will fence.
+    pub async fn supersede(&self, predecessor: ClusterId) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        batch.put(keys::PREDECESSOR.to_vec(), predecessor.get().to_le_bytes().to_vec());
+        self.store.write_as(Tree::Meta, batch, Durability::Synced).await
+    }
+
     /// The directory's format version; none if it is new.
     pub fn format(&self) -> Result<Option<u32>, Error> {
         format::read(&self.store)

@@ -26,6 +26,10 @@ pub const SECURED: &[u8] = b"secured";
 pub const PLACE: &[u8] = b"place";
 /// Tree `Meta`: from which entry on the group went on without what is committed here, if it did.
 pub const CONTRADICTED: &[u8] = b"contradicted";
+/// Tree `Meta`: the cluster that this replica was recovered from.
+pub const PREDECESSOR: &[u8] = b"predecessor";
+/// Tree `Meta`: the cluster that replaced this one. A replica with this key does not start.
+pub const SUCCESSOR: &[u8] = b"successor";
 /// Tree `Meta`: the Raft vote.
 pub const VOTE: &[u8] = b"vote";
 

@@ -120,12 +120,12 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
     let client = connection.builder()?.build()?;
     // Each says what it knows of all.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
-    let (mut is_bootstrapped, mut has_leader) = (false, false);
+    let (mut clusters, mut has_leader) = (BTreeSet::new(), false);
     for (addr, status) in client.statuses().await {
         match status {
             Ok(status) => {
                 answered += 1;
-                is_bootstrapped |= status.cluster_id.is_some();
+                clusters.extend(status.cluster_id);
                 has_leader |= status.leader.is_some();
                 alarms.extend(status.alarms.iter().cloned());
                 let Some(cluster_id) = status.cluster_id else {
@@ -154,12 +154,17 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
     for alarm in alarms {
         print(&format!("alarm {alarm}"))?;
     }
+    let expected: BTreeSet<_> = clusters.iter().chain(&connection.cluster_id).map(ToString::to_string).collect();
     match answered {
         0 => Err(Error::Unreachable {
             endpoints: asked,
             last: "all status requests failed; check --endpoints and that the replicas are running".into(),
         }),
-        _ if !is_bootstrapped => Err(Error::Refused("the cluster is not bootstrapped; run `unum init` once".into())),
+        _ if clusters.is_empty() => Err(Error::Refused("the cluster is not bootstrapped; run `unum init` once".into())),
+        _ if expected.len() > 1 => Err(Error::OtherCluster(format!(
+            "conflicting cluster IDs {}; check --endpoints and --cluster-id, and stop the replicas of an obsolete cluster",
+            Vec::from_iter(expected).join(" and "),
+        ))),
         _ if !has_leader => Err(Error::Refused(
             "no endpoint reports a leader; check that a quorum of replicas is running and connected".into(),
         )),

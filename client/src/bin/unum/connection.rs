@@ -8,7 +8,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use serde::{Deserialize, Serialize};
-use unum_client::{Certificates, Client, ClientBuilder, Error, user_path};
+use unum_client::{Certificates, Client, ClientBuilder, ClusterId, Error, user_path};
 use unum_proto::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
 
 /// What is asked where nothing is said.
@@ -29,6 +29,8 @@ pub struct Connection {
     pub certs: Option<PathBuf>,
     /// Who logs in by a password.
     pub user: Option<String>,
+    /// The only cluster to use.
+    pub cluster_id: Option<ClusterId>,
 }
 
 /// Connection flags. Agents use only these and ignore the profiles of the user who starts them.
@@ -47,6 +49,9 @@ pub struct Named {
     /// replicas-authority.pem.
     #[arg(long, env = "UNUM_USER", value_name = "NAME")]
     user: Option<String>,
+    /// Use only replicas of this cluster, whose ID `unum status` shows.
+    #[arg(long, env = "UNUM_CLUSTER_ID", value_name = "ID")]
+    cluster_id: Option<ClusterId>,
 }
 
 #[derive(Debug, Args)]
@@ -101,22 +106,22 @@ impl WithProfile {
         };
         let Some(dir) = dir else { return Ok(self.named.into()) };
         let profile = Profile::read(&dir)?;
-        let Named { endpoints, timeout, certs, user } = self.named;
+        let Named { endpoints, timeout, certs, user, cluster_id } = self.named;
         // Whoever names his certificate comes as its owner.
         let has_own = |certs: &PathBuf| certs.join(CERTIFICATE_FILE).exists();
         let user = user.or_else(|| profile.user.filter(|_| !certs.as_ref().is_some_and(has_own)));
         let certs = certs.or_else(|| dir.join(REPLICAS_AUTHORITY_FILE).exists().then_some(dir));
         let endpoints = if endpoints.is_empty() { profile.endpoints } else { endpoints };
-        Ok(Named { endpoints, timeout, certs, user }.into())
+        Ok(Named { endpoints, timeout, certs, user, cluster_id }.into())
     }
 }
 
 impl From<Named> for Connection {
-    fn from(Named { mut endpoints, timeout, certs, user }: Named) -> Self {
+    fn from(Named { mut endpoints, timeout, certs, user, cluster_id }: Named) -> Self {
         if endpoints.is_empty() {
             endpoints.push(ENDPOINT.to_owned());
         }
-        Self { endpoints, timeout, certs, user }
+        Self { endpoints, timeout, certs, user, cluster_id }
     }
 }
 
@@ -166,7 +171,10 @@ impl Connection {
     }
 
     fn showing(&self, certificates: Option<Certificates>) -> Result<ClientBuilder, Error> {
-        let client = Client::builder(self.endpoints.clone()).timeout(self.timeout).certificates(certificates);
+        let client = Client::builder(self.endpoints.clone())
+            .timeout(self.timeout)
+            .cluster_id(self.cluster_id)
+            .certificates(certificates);
         Ok(match &self.user {
             Some(user) => client.password(user, password_of(user)?),
             None => client,

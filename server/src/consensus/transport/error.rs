@@ -27,6 +27,9 @@ pub enum InboundError {
     /// The sender or this replica has another data directory than it once had.
     #[error(transparent)]
     Wiped(Stop),
+    /// The sender belongs to the cluster that this one was recovered from.
+    #[error(transparent)]
+    Superseded(Stop),
     /// This replica came back, and does not take part in that yet.
     #[error("the replica is still rejoining: {0}")]
     Returning(String),

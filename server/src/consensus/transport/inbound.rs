@@ -10,7 +10,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
 use tokio::sync::Semaphore;
 use unum_proto::model::{ClusterId, ReplicaId};
-use unum_proto::wire::{RaftMessage, SnapshotPart, SnapshotPiece};
+use unum_proto::wire::{OwnsReply, OwnsRequest, RaftMessage, SnapshotPart, SnapshotPiece};
 
 use super::channels::To;
 use super::codec::{self, Message};
@@ -28,6 +28,7 @@ use crate::consensus::had::Had;
 use crate::consensus::log_store::{LoggedTerms, StoredVote};
 use crate::consensus::raft_snapshot::{Content, RaftSnapshot};
 use crate::consensus::state_machine::Raft;
+use crate::consensus::stop::{Stop, StopReason};
 use crate::consensus::types::{LogId, ReadIndex, SnapshotMeta, TypeConfig, Vote};
 use crate::consensus::{cancel_safe, entry};
 use crate::storage::StoreId;
@@ -104,6 +105,10 @@ impl Inbound {
         if cluster_id == self.known.cluster_id.get() {
             return Ok(());
         }
+        if self.known.peers.predecessor().is_some_and(|predecessor| predecessor.get() == cluster_id) {
+            let reason = StopReason::Superseded(self.known.cluster_id.to_string());
+            return Err(InboundError::Superseded(Stop { replica: 0.into(), reason }));
+        }
         Err(InboundError::Misdirected(format!(
             "a message for cluster {cluster_id:016x} reached replica {} of cluster {}; check the peer addresses and \
              whether the cluster was bootstrapped again",
@@ -167,8 +172,14 @@ impl Inbound {
     }
 
     /// Whether a data directory is this replica's.
-    pub fn owns(&self, store: u64) -> bool {
-        self.known.peers.own_store().get() == store
+    pub fn owns(&self, request: OwnsRequest) -> Result<OwnsReply, InboundError> {
+        self.check_cluster(request.cluster_id)?;
+        let peers = &self.known.peers;
+        let (owns, process) = (peers.own_store().get() == request.store, peers.process());
+        if owns && ![0, process].contains(&request.process) {
+            peers.saw_duplicate(self.known.me);
+        }
+        Ok(OwnsReply { owns, process })
     }
 
     /// What this replica has on its disk.

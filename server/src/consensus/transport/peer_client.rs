@@ -131,10 +131,20 @@ impl PeerClient {
 
     /// Whether that data directory is the one of that replica.
     pub async fn owns(&self, to: To<'_>, store: StoreId, timeout: Duration) -> Result<bool, PeerError> {
-        let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get() };
+        let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: 0 };
         let (mut client, addr) = self.client(to)?;
         let reply = in_time(&addr, timeout, client.owns(request)).await?;
         Ok(reply.owns)
+    }
+
+    /// The process that runs on data directory `store` at exactly this address, if one responds. `own` is the caller's
+    /// process if it runs on that directory too.
+    pub async fn process_at(&self, addr: &str, store: StoreId, own: Option<u64>, timeout: Duration) -> Option<u64> {
+        let request =
+            wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: own.unwrap_or(0) };
+        let mut client = ReplicaClient::new(self.channels.whoever_is_at(addr).ok()?);
+        let reply = in_time(addr, timeout, client.owns(request)).await.ok()?;
+        reply.owns.then_some(reply.process)
     }
 
     fn admin_client(&self, to: To<'_>) -> Result<(AdminClient<Channel>, String), PeerError> {
@@ -204,7 +214,11 @@ impl PeerClient {
         let (mut client, addr) = self.client(to)?;
         let reply = tokio::time::timeout(timeout, client.report(request))
             .await
-            .map_err(|_| PeerError::NoAnswer(format!("{addr} did not answer within {} ms", timeout.as_millis())))?
+            .map_err(|_| PeerError::NoAnswer(format!("{addr} did not answer within {} ms", timeout.as_millis())))?;
+        if let Some(stop) = reply.as_ref().err().and_then(super::stop::from_status) {
+            return Ok(Err(stop));
+        }
+        let reply = reply
             .map_err(|e| {
                 if e.code() == tonic::Code::NotFound {
                     self.channels.is_not_at(to.replica, &addr);
@@ -328,6 +342,7 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::LeftBehind, wire::alarm::Kind::LeftBehind),
     (AlarmKind::Insecure, wire::alarm::Kind::Insecure),
     (AlarmKind::CertificateEnds, wire::alarm::Kind::CertificateEnds),
+    (AlarmKind::DuplicateReplica, wire::alarm::Kind::DuplicateReplica),
 ];
 
 impl From<Alarm> for wire::Alarm {

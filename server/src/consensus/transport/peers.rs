@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
-use unum_proto::model::ReplicaId;
+use unum_proto::model::{ClusterId, ReplicaId};
 
 use super::error::InboundError;
 use crate::consensus::had::Had;
@@ -28,6 +28,9 @@ const WORD_COUNTS: Duration = Duration::from_secs(15);
 
 /// How long the others are asked after somebody said so.
 const DOUBT_LASTS: Duration = Duration::from_secs(5);
+
+/// How long the alarm about a clone stays after it was last seen.
+const DUPLICATE_ALARM_LASTS: Duration = Duration::from_secs(600);
 
 /// What members say of this replica, each its last word, and when.
 type Words = BTreeMap<ReplicaId, (Stop, Instant)>;
@@ -52,6 +55,14 @@ pub struct Peers {
     words: Arc<watch::Sender<Words>>,
     /// When somebody last said that this replica must not go on.
     doubted: Arc<Mutex<Option<Instant>>>,
+    /// Distinguishes this process from one that runs on a copy of its directory. Never 0.
+    process: u64,
+    /// The replica of which a clone was last seen, and when.
+    duplicate: Arc<Mutex<Option<(ReplicaId, Instant)>>>,
+    /// The cluster that this replica was recovered from.
+    predecessor: Option<ClusterId>,
+    /// The cluster that replaced this one, as of startup.
+    successor: Option<String>,
 }
 
 impl Peers {
@@ -83,7 +94,15 @@ impl Peers {
                 }
             },
         };
+        let cluster_id = |bytes: Vec<u8>| {
+            let id = bytes.try_into().ok().map(u64::from_le_bytes).and_then(ClusterId::from_u64);
+            id.ok_or_else(|| Error::Corrupt("cannot decode the id of the recovered cluster".into()))
+        };
         Ok(Self {
+            process: rand::random::<u64>() | 1,
+            duplicate: Arc::default(),
+            predecessor: store.get(Tree::Meta, keys::PREDECESSOR)?.map(cluster_id).transpose()?,
+            successor: store.get(Tree::Meta, keys::SUCCESSOR)?.map(|id| String::from_utf8_lossy(&id).into_owned()),
             me,
             own_store,
             store,
@@ -97,6 +116,32 @@ impl Peers {
             words: Arc::default(),
             doubted: Arc::default(),
         })
+    }
+
+    /// The random id of this process.
+    pub fn process(&self) -> u64 {
+        self.process
+    }
+
+    /// Records that two processes run as `replica`.
+    pub fn saw_duplicate(&self, replica: ReplicaId) {
+        *self.duplicate.lock().unwrap_or_else(PoisonError::into_inner) = Some((replica, Instant::now()));
+    }
+
+    /// The replica of which a clone was seen recently.
+    pub fn duplicate(&self) -> Option<ReplicaId> {
+        let (replica, seen) = (*self.duplicate.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (seen.elapsed() < DUPLICATE_ALARM_LASTS).then_some(replica)
+    }
+
+    /// The cluster that this replica was recovered from.
+    pub fn predecessor(&self) -> Option<ClusterId> {
+        self.predecessor
+    }
+
+    /// The cluster that had replaced this one before this start.
+    pub fn successor(&self) -> Option<&str> {
+        self.successor.as_deref()
     }
 
     /// This replica's directory.
@@ -250,6 +295,10 @@ impl Peers {
 
     /// A member says, asked at its own address, that this replica must not go on.
     pub fn told(&self, by: ReplicaId, why: Stop) {
+        // No majority can confirm this: only the recovered replica knows.
+        if matches!(why.reason, StopReason::Superseded(_)) {
+            return self.stop(Stop { replica: self.me, ..why });
+        }
         // Who has nothing was not left behind with it.
         let has_nothing = || Had::committed_in(&self.store, None).is_ok_and(|had| had.last == (0, 0));
         let is_no_news = why.reason == StopReason::LeftBehind && (self.contradicted_from().is_some() || has_nothing());
@@ -307,11 +356,18 @@ impl Peers {
     /// Returns when this replica must not go on, with why.
     pub async fn stopped(&self) -> Stop {
         let mut stop = self.stop.subscribe();
-        match stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone()) {
-            Some(stop) => stop,
-            // The sender lives as long as this does.
-            None => std::future::pending().await,
+        let stop = stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone());
+        // The sender lives as long as this does.
+        let Some(stop) = stop else { return std::future::pending().await };
+        if let StopReason::Superseded(successor) = &stop.reason {
+            // The successor may be unreachable at the next start.
+            let mut batch = Batch::default();
+            batch.put(keys::SUCCESSOR.to_vec(), successor.clone().into_bytes());
+            if let Err(error) = self.store.write_as(Tree::Meta, batch, Durability::Synced).await {
+                tracing::error!(%error, "cannot record that the cluster was superseded");
+            }
         }
+        stop
     }
 
     fn all_had(&self) -> std::sync::MutexGuard<'_, BTreeMap<ReplicaId, Had>> {

@@ -14,6 +14,8 @@ impl From<&Stop> for wire::Stop {
             StopReason::Removed => (Reason::Removed, ""),
             StopReason::Diverged(how) => (Reason::Diverged, how.as_str()),
             StopReason::LeftBehind => (Reason::LeftBehind, ""),
+            StopReason::Duplicate(addr) => (Reason::Duplicate, addr.as_str()),
+            StopReason::Superseded(successor) => (Reason::Superseded, successor.as_str()),
             StopReason::Unknown(why) => (Reason::Unspecified, why.as_str()),
         };
         Self { replica: stop.replica.into(), reason: reason.into(), detail: detail.to_owned() }
@@ -29,6 +31,8 @@ impl From<wire::Stop> for Stop {
             Ok(Reason::Removed) => StopReason::Removed,
             Ok(Reason::Diverged) => StopReason::Diverged(detail),
             Ok(Reason::LeftBehind) => StopReason::LeftBehind,
+            Ok(Reason::Duplicate) => StopReason::Duplicate(detail),
+            Ok(Reason::Superseded) => StopReason::Superseded(detail),
             Ok(Reason::Unspecified) => StopReason::Unknown(detail),
             Err(_) => StopReason::Unknown(format!("replica {replica} must stop, for reason {reason}: {detail}")),
         };

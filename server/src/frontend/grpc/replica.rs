@@ -120,9 +120,7 @@ impl wire::replica_server::Replica for ReplicaApi {
     }
 
     async fn owns(&self, request: Request<wire::OwnsRequest>) -> Reply<wire::OwnsReply> {
-        let wire::OwnsRequest { cluster_id, store } = request.into_inner();
-        self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
-        Ok(Response::new(wire::OwnsReply { owns: self.group.inbound().owns(store) }))
+        self.group.inbound().owns(request.into_inner()).map(Response::new).map_err(from_inbound)
     }
 
     async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {

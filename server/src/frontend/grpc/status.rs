@@ -144,7 +144,7 @@ pub fn from_inbound(error: InboundError) -> Status {
         }
         InboundError::Returning(_) => Status::failed_precondition(error.to_string()),
         // Told once, where it was found out.
-        InboundError::Wiped(who) => stop::to_status(&who),
+        InboundError::Wiped(who) | InboundError::Superseded(who) => stop::to_status(&who),
         InboundError::Snapshot(_) => Status::data_loss(error.to_string()),
         InboundError::Raft(_) => Status::unavailable(error.to_string()),
     }
