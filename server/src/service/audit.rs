@@ -1,7 +1,7 @@
-//! Who changed what: every statement and request that changes something besides its own session, refused ones too.
+//! The audit log: every statement and request that changes more than its own session, including rejected ones.
 //!
-//! An entry goes to `audit_log`, a log in the catalog that outlives its replica, and at once to a copy if there is one. Whoever changes
-//! things in bulk is told of once in a while, with how often: nobody's flood takes the room of others.
+//! An entry is queued for the append-only table `audit_log`, and written immediately to the copy, if one is configured.
+//! Each successful change gets its own row. Bursts of rejections are counted, so that they cannot displace other entries.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,8 +22,7 @@ pub use crate::catalog::access::AUDIT_TABLE as TABLE;
 /// How long entries are kept, and how many bytes of those of one replica.
 const KEPT: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
 
-/// Entries of one outcome from one address that are told each by itself in a second. More are told together: who asks may say any name,
-/// and to be refused costs nothing.
+/// Rejections per second from one address that get their own row immediately. Further ones are counted.
 const OF_ADDRESS_PER_SECOND: u32 = 4;
 
 /// How often those are told that are told together.
@@ -31,6 +30,9 @@ const TOGETHER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Addresses whose entries are counted by themselves.
 const ADDRESSES_MAX: usize = 1_000;
+
+/// Different entries of one address that are counted separately.
+const DISTINCT_PER_ADDRESS_MAX: usize = 4;
 
 /// Entries that wait to be published: without a leader nothing is changed, but much may be refused.
 const WAITING_MAX: usize = 10_000;
@@ -42,7 +44,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 const REFUSED_TEXT_BYTES_MAX: usize = 200;
 
 /// What somebody did.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
     /// Who, as the client says.
     pub user: String,
@@ -54,8 +56,20 @@ pub struct Entry {
     pub outcome: Outcome,
 }
 
+impl Entry {
+    /// Stands for different entries with this address and kind of outcome, without attributing them to one user.
+    fn anonymized(self) -> Self {
+        let outcome = match self.outcome {
+            Outcome::Done => Outcome::Done,
+            Outcome::Refused(_) => Outcome::Refused(String::new()),
+            Outcome::Unknown(_) => Outcome::Unknown(String::new()),
+        };
+        Self { user: String::new(), address: self.address, statement: "(other requests)".to_owned(), outcome }
+    }
+}
+
 /// What came of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// It was done.
     Done,
@@ -96,7 +110,7 @@ typed_rows! {
     "statement": Text, "Statement or operation, with secrets masked" => entry.statement.as_str();
     "outcome": Text, "Result: done, refused or unknown" => outcome;
     "message": Text, "Reason for a refused or unknown outcome" => message;
-    "times": UInt64, "Number of events in this row. Frequent events from one address are aggregated, and the row shows the last one" => times;
+    "times": UInt64, "Number of events in this row. Frequent rejections from one address are counted" => times;
 }
 
 /// A change that somebody makes. Whatever ends it, it is noted.
@@ -137,8 +151,8 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Waiting {
     rows: Vec<Row>,
-    /// By address: how often, and what last.
-    together: HashMap<String, (u64, i64, Entry)>,
+    /// By address and entry: how often it occurred, and when last.
+    together: HashMap<String, HashMap<Entry, (u64, i64)>>,
     since: Option<Instant>,
 }
 
@@ -189,18 +203,23 @@ impl AuditLog {
                 "time_us": at_us, "user": user, "host": address, "statement": statement, "outcome": outcome, "message": message,
             }));
         }
-        let by_itself = by_itself_per_second > 0
-            && self.0.rates.take(&format!("{outcome} {address}"), by_itself_per_second, now).is_ok();
-        let address = address.clone();
+        let by_itself =
+            !is_refused || (by_itself_per_second > 0 && self.0.rates.take(address, by_itself_per_second, now).is_ok());
         let mut waiting = lock(&self.0.waiting);
-        if by_itself && waiting.rows.len() < WAITING_MAX {
+        // Rejections must leave room for changes.
+        if by_itself && waiting.rows.len() < if is_refused { WAITING_MAX / 2 } else { WAITING_MAX } {
             waiting.rows.push(row(at_us, 1, &entry));
             return;
         }
-        let many = waiting.together.len() >= ADDRESSES_MAX;
-        let address = if many && !waiting.together.contains_key(&address) { String::new() } else { address };
-        let (times, last, shown) = waiting.together.entry(address).or_insert_with(|| (0, at_us, entry.clone()));
-        (*times, *last, *shown) = (*times + 1, at_us, entry);
+        if waiting.together.len() >= ADDRESSES_MAX && !waiting.together.contains_key(address) {
+            entry = Entry { address: String::new(), ..entry.anonymized() };
+        }
+        let counted = waiting.together.entry(entry.address.clone()).or_default();
+        if counted.len() >= DISTINCT_PER_ADDRESS_MAX && !counted.contains_key(&entry) {
+            entry = entry.anonymized();
+        }
+        let (times, last) = counted.entry(entry).or_default();
+        (*times, *last) = (*times + 1, at_us);
         waiting.since.get_or_insert(now);
     }
 
@@ -213,7 +232,9 @@ impl AuditLog {
         if waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL) {
             waiting.since = None;
             let together = std::mem::take(&mut waiting.together);
-            waiting.rows.extend(together.into_values().map(|(times, at_us, entry)| row(at_us, times, &entry)));
+            waiting
+                .rows
+                .extend(together.into_values().flatten().map(|(entry, (times, at_us))| row(at_us, times, &entry)));
         }
         if waiting.rows.is_empty() {
             return Ok(None);
@@ -253,8 +274,21 @@ mod tests {
         lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
         let (table, all) = log.waiting().unwrap().unwrap();
         let times = table.rows.iter().map(|row| if let Value::UInt64(times) = row[6] { times } else { 0 });
-        assert_eq!((times.sum::<u64>(), all), (1_001, count + 1));
+        assert_eq!((times.sum::<u64>(), all), (1_001, count + DISTINCT_PER_ADDRESS_MAX + 1));
         log.published(all);
         assert!(log.waiting().unwrap().is_none());
+    }
+
+    #[test]
+    fn successful_changes_and_different_rejections_are_never_merged() {
+        let log = AuditLog::new(None);
+        (0..80).for_each(|_| log.note(Entry { outcome: Outcome::Done, ..entry("root", "GRANT admin TO u") }));
+        ["a", "b", "a"].into_iter().for_each(|user| log.note_of_stranger(entry(user, "log in")));
+        lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        let rows = log.waiting().unwrap().unwrap().0.rows;
+        let times =
+            |user: &str| rows.iter().filter(|row| row[1] == user.into()).map(|row| row[6].clone()).collect::<Vec<_>>();
+        assert_eq!(times("root"), vec![Value::UInt64(1); 80]);
+        assert_eq!([times("a"), times("b")], [[Value::UInt64(2)], [Value::UInt64(1)]]);
     }
 }
