@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unum_client::{Certificates, Client, Consistency, Error};
+use unum_client::{Certificates, Client, ClusterId, Consistency, Error};
 
 /// Clients that share a connection.
 pub(super) const CLIENTS_PER_CONNECTION: usize = 8;
@@ -16,6 +16,7 @@ pub(super) struct Clients<'a> {
     pub(super) timeout: Duration,
     pub(super) consistency: Consistency,
     pub(super) certificates: Option<Certificates>,
+    pub(super) cluster_id: Option<ClusterId>,
 }
 
 impl Clients<'_> {
@@ -25,7 +26,7 @@ impl Clients<'_> {
         let turn = number % endpoints.len();
         endpoints.rotate_left(turn);
         let client = Client::builder(endpoints).timeout(self.timeout).consistency(self.consistency);
-        client.certificates(self.certificates.clone()).build()
+        client.certificates(self.certificates.clone()).cluster_id(self.cluster_id).build()
     }
 
     /// `count` clients, some of which share a connection.

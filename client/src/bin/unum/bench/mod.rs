@@ -57,6 +57,7 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
             timeout: args.connection.timeout,
             consistency: args.consistency,
             certificates: args.connection.certificates()?,
+            cluster_id: args.connection.cluster_id,
         };
         let tables = if args.work == Work::Join { args.tables.max(2) } else { args.tables };
         let pushed = Pushed { tables, value: args.work == Work::KeyValue, unchanged: args.unchanged };
