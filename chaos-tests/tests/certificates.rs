@@ -263,3 +263,12 @@ async fn a_password_is_read_by_its_node_alone() -> anyhow::Result<()> {
     assert_eq!(open, ["a file", "the wire", "a file", "the wire"]);
     Ok(())
 }
+
+#[test]
+fn debug_output_omits_private_keys() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let authority = Authority::make(&dir.path().join("authority"))?;
+    let shown = format!("{:?}", authority.certificates("replica/1")?);
+    assert!(shown.contains("Issuer") && !shown.contains("PRIVATE KEY"), "{shown}");
+    Ok(())
+}

@@ -114,7 +114,6 @@ struct Held {
 }
 
 /// A replica's certificate for signing for others, and the key to it, as they are in their files.
-#[derive(Debug)]
 struct Issuer {
     signs_for: SignsFor,
     certificate: String,
@@ -122,6 +121,13 @@ struct Issuer {
     /// From when and until when it holds, since the epoch.
     from: Duration,
     until: Duration,
+}
+
+/// Omits the private key.
+impl std::fmt::Debug for Issuer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Issuer").field("signs_for", &self.signs_for).finish_non_exhaustive()
+    }
 }
 
 impl Issuer {
