@@ -52,6 +52,9 @@ pub struct Bounds {
     pub kept_bytes: u64,
 }
 
+/// openraft silently ignores a snapshot trigger during another build, so it is repeated after this time.
+const TRIGGER_RETRY: Duration = Duration::from_secs(30);
+
 /// Runs until Raft has stopped.
 pub async fn run(
     raft: Raft,
@@ -60,8 +63,8 @@ pub async fn run(
     bounds: Tunable<Bounds>,
 ) {
     let mut purges_on = false;
-    // Once for each index: building takes a while, and asking again builds again.
-    let mut asked = None;
+    // The applied index at the last trigger, and its time.
+    let mut asked: Option<(u64, Instant)> = None;
     let mut cooled = Instant::now();
     loop {
         match std::mem::take(&mut purges_on) {
@@ -93,8 +96,9 @@ pub async fn run(
         }
         let sent = sending.oldest();
         // While one is built another is not begun.
-        if due && asked <= snapshot && sent.is_none() {
-            asked = Some(applied);
+        let is_building = asked.is_some_and(|(index, at)| Some(index) > snapshot && at.elapsed() < TRIGGER_RETRY);
+        if due && !is_building && sent.is_none() {
+            asked = Some((applied, Instant::now()));
             metrics::counter!("unum_raft_snapshots_asked_total").increment(1);
             if raft.trigger().snapshot().await.is_err() {
                 return;

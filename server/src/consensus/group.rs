@@ -83,9 +83,6 @@ impl Options {
             heartbeat_interval: ms(self.timing.heartbeat_interval),
             election_timeout_min: ms(self.timing.election_timeout_min),
             election_timeout_max: ms(self.timing.election_timeout_max),
-            // openraft's 200 ms would give up on any raft snapshot of size.
-            install_snapshot_timeout: 60_000,
-            replication_lag_threshold: self.compaction.get().kept_entries,
             // `compaction` asks for both.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,

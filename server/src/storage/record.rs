@@ -9,7 +9,7 @@ use super::{Error, Pairs};
 
 /// Bytes of payload in one part, with room for its encryption. sled writes values past some 6 KiB into files that are never synced; measured in
 /// simulated power loss.
-const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTES;
+pub const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTES;
 
 const HEADER_BYTES: usize = 6;
 const SUFFIX_BYTES: usize = 2;
