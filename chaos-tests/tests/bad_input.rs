@@ -146,7 +146,7 @@ async fn a_wrong_push_is_refused_and_changes_nothing() -> anyhow::Result<()> {
     let large = message(&mut publisher("b"), table(DataType::Text, "x".repeat(100_000).into())).await;
     assert!(large.contains("a row of table t has 100004 bytes; the limit is 65536"), "{large}");
     let reserved = Table::new("nodes", &[("v", DataType::Int64, "")]).unwrap_err().to_string();
-    assert!(reserved.contains("\"nodes\" is the catalog's own"), "{reserved}");
+    assert!(reserved.contains("\"nodes\" is reserved"), "{reserved}");
 
     // A second publisher of the name takes over; the older is told by whom.
     let mut second = publisher("a");

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 use unum_chaos_tests::cluster::{binary, ports};
-use unum_chaos_tests::host::{is_there, tell};
+use unum_chaos_tests::host::{is_there, skip};
 
 /// The tutorial's ports, including the peer and MySQL ports that `unumd` derives from `--listen`.
 const FIRST_PORT: u16 = 7400;
@@ -266,7 +266,7 @@ fn map_ports(script: &str, first: u16) -> Result<String> {
 #[test]
 fn tutorial_runs_in_order() -> Result<()> {
     if !is_there("bash") {
-        tell("not run: the tutorial needs bash");
+        skip("the tutorial needs bash");
         return Ok(());
     }
     let page = Page::parse(&read(&root()?.join("docs/TUTORIAL.md"))?);

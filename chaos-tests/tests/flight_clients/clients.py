@@ -184,7 +184,7 @@ def users():
         assert ask(connection, "SELECT CURRENT_USER()") == [("ann",)]
         refused("may not", lambda: ask(connection, "CREATE USER eve"))
     refused("", lambda: ask(connect(**{**ann, "password": "wrong"}), "SELECT 1"))
-    refused("who", lambda: ask(connect(**tls), "SELECT 1"))
+    refused("authentication required", lambda: ask(connect(**tls), "SELECT 1"))
 
 
 def go_on():

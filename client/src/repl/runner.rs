@@ -105,6 +105,10 @@ impl<'a> Runner<'a> {
             (None, true) => self.pager.show(&text, self.out),
             (None, false) => self.out.write_all(&text).and_then(|()| self.out.flush()),
         };
+        // At the prompt, the footer counts them and SHOW WARNINGS lists them. A script has no such chance.
+        let mut warnings = result.warnings.iter().filter(|_| !self.interactive);
+        let warn = |warning: &String| writeln!(std::io::stderr(), "warning: {}", crate::terminal::told(warning));
+        let written = written.and_then(|()| warnings.try_for_each(warn));
         written.map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))
     }
 

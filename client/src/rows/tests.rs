@@ -142,7 +142,7 @@ fn what_is_too_much_is_refused() {
     let wide = (0..=COLUMNS_MAX).map(|i| format!("c{i}")).collect::<Vec<_>>().join(",");
     check(Format::Csv, &wide, None, Err("line 1: too many columns at \"c512\" (field 513"));
     let reserved = parse("cluster_t", "a\n1\n", Format::Csv, None).unwrap_err().to_string();
-    assert!(reserved.contains("is the catalog's own"), "{reserved}");
+    assert!(reserved.contains("is reserved"), "{reserved}");
 }
 
 #[test]

@@ -79,7 +79,8 @@ fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<Stri
     let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
     if let Some(rustls::Error::InvalidCertificate(invalid)) = inner.and_then(|e| e.downcast_ref::<rustls::Error>()) {
         let why = match invalid {
-            CertificateError::BadSignature => {
+            CertificateError::Other(why) => format!("{why}; {REMEDY}"),
+            CertificateError::BadSignature | CertificateError::UnknownIssuer => {
                 format!("CA mismatch; {REMEDY}")
             }
             other => format!("{other}; check the system clock and the replica's certificate"),

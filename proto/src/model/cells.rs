@@ -109,7 +109,7 @@ impl Cells {
                 places.push((0, 0));
                 continue;
             };
-            let value = rest.get(..length).ok_or_else(|| invalid("break off"))?;
+            let value = rest.get(..length).ok_or_else(|| invalid("are truncated"))?;
             if !is_value(value, *data_type) {
                 return Err(invalid(&format!("contain an invalid {data_type} value")));
             }

@@ -144,6 +144,22 @@ pub const RESERVED_TABLES: [&str; 13] = [
 pub const CLUSTER_PREFIX: &str = "cluster_";
 
 impl TableName {
+    /// Parses a name in a push. The error is part of the push's content hash at feature level 1, so its wording is fixed.
+    pub(super) fn of_push(text: &str) -> Result<Self, Invalid> {
+        Self::unreserved(text, "the catalog's own", "push under another name, not")
+    }
+
+    fn unreserved(text: &str, cause: &str, remedy: &str) -> Result<Self, Invalid> {
+        let name = Self::of_record(text)?;
+        if RESERVED_TABLES.contains(&text) || text.starts_with(CLUSTER_PREFIX) {
+            return Err(Invalid::new(
+                format!("the table name {} is {cause}", quoted(text)),
+                format!("{remedy} {} or {CLUSTER_PREFIX}…", RESERVED_TABLES.join(", ")),
+            ));
+        }
+        Ok(name)
+    }
+
     /// The name of a table that is kept already. It was legal when it was pushed: one that was reserved since is no
     /// reason to lose what has it.
     ///
@@ -159,14 +175,7 @@ impl FromStr for TableName {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        identifier("table", text)?;
-        if RESERVED_TABLES.contains(&text) || text.starts_with(CLUSTER_PREFIX) {
-            return Err(Invalid::new(
-                format!("the table name {} is the catalog's own", quoted(text)),
-                format!("push under another name, not {} or {CLUSTER_PREFIX}…", RESERVED_TABLES.join(", ")),
-            ));
-        }
-        Ok(Self(text.into()))
+        Self::unreserved(text, "reserved", "use a name other than")
     }
 }
 

@@ -297,7 +297,7 @@ impl Certificates {
     pub fn read_again(&self) -> Result<(), Invalid> {
         let (new, own) = (Held::read(&self.dir, self.are_shown)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
-            let shown = |own: Option<Arc<Identity>>| own.map_or("nobody's".to_owned(), |own| own.to_string());
+            let shown = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
             let what = format!(
                 "the identity of the certificate in {} changed from {} to {}",
                 self.dir.display(),

@@ -414,7 +414,7 @@ fn certificates(
     let owner = match certificates.own() {
         Some(own) if own.who == Who::Replica(flags.id) => return Ok(Some(certificates)),
         Some(other) => other.who.to_string(),
-        None => "nobody".to_owned(),
+        None => "no identity".to_owned(),
     };
     Err(Invalid::new(
         format!("--certs {}: the certificate was issued to {owner}, but this is replica {}", dir.display(), flags.id),

@@ -334,7 +334,7 @@ impl Group {
             let silent = self.silent(&voters, majority).await?;
             if !silent.is_empty() {
                 return Err(refused(format!(
-                    "this membership change would lose quorum: the voters {are} {}, {majority} must be reachable, and \
+                    "this membership change would lose quorum: the voters {are} {} (quorum: {majority}), and \
                      the leader cannot reach {}; start or remove the unreachable replicas first, or pass --force",
                     listed(&voters),
                     listed(&silent),

@@ -488,7 +488,7 @@ impl Group {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(to)) => {
                 ProposeError::NotLeader { replica: self.replica(), leader: to.leader_id }
             }
-            other => ProposeError::Unavailable(other.to_string()),
+            other => ProposeError::Unavailable(rounds::unconfirmed(&other)),
         })?;
         Ok((*linearizer.read_log_id().log_id()).into())
     }

@@ -3,16 +3,18 @@
 //! A round is over when the leader or the term changes: what it would still say is of no use.
 
 use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
 use unum_proto::model::ReplicaId;
 
 use super::entry;
 use super::log_store::{LoggedTerms, StoredVote};
+use super::membership::listed;
 use super::read_barrier::{RoundError, RoundSource};
 use super::state_machine::Raft;
 use super::transport::standing::Standing;
 use super::transport::{PeerClient, To};
-use super::types::{Metrics, ReadIndex};
+use super::types::{Metrics, ReadIndex, TypeConfig};
 use super::{asker_quorum, cancel_safe};
 use crate::base::planted::{Bug, planted};
 
@@ -48,6 +50,19 @@ pub fn leader(metrics: &Metrics) -> Option<Leader> {
     let replica = metrics.current_leader?;
     let node = metrics.membership_config.membership().get_node(&replica)?;
     Some(Leader { replica, addr: node.addr.clone() })
+}
+
+/// Why the leader could not confirm a read index.
+pub fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> String {
+    match error {
+        RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum)) => {
+            format!("only {} responded", listed(&quorum.got))
+        }
+        RaftError::APIError(LinearizableReadError::ForwardToLeader(_)) => {
+            "the replica is no longer the leader".to_owned()
+        }
+        RaftError::Fatal(fatal) => fatal.to_string(),
+    }
 }
 
 /// Rounds of one replica.
@@ -94,7 +109,7 @@ impl Rounds {
                 let linearizer = cancel_safe::call(&self.raft, |raft| async move {
                     raft.get_read_linearizer(ReadPolicy::ReadIndex).await
                 });
-                let linearizer = linearizer.await.map_err(|e| e.to_string())?;
+                let linearizer = linearizer.await.map_err(|e| unconfirmed(&e))?;
                 Ok(linearizer.read_log_id().index())
             }
             Some(leader) => {

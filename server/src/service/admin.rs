@@ -120,7 +120,7 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
     let done = match change {
         Change::AddMember { id, addr } => {
             group.add_learner(id, addr.to_string()).await?;
-            format!("replica {id} at {addr} is a learner; start it with --join, and promote it when it has caught up")
+            format!("replica {id} at {addr} is a learner; if it is not running yet, start it with --join")
         }
         Change::PromoteMember { id, force } => {
             group.promote(id, force).await?;
@@ -151,7 +151,7 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
             let proposal = Proposal::remove_node(clock::now_us(), node.clone()).by(by, &ActiveRoles::All);
             match group.propose(&proposal).await? {
                 Ok(()) => {
-                    format!("node {node} is removed; it reappears only if a publisher registers with a new epoch")
+                    format!("node {node} is removed; it reappears only if its publisher restarts")
                 }
                 Err(why) => return Err(ProposeError::Refused(why)),
             }

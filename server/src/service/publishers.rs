@@ -51,7 +51,7 @@ impl PublisherService {
         match &registered {
             Ok(epoch) => tracing::debug!(%node, epoch, "publisher registered"),
             Err(NotRegistered::Held(message)) => {
-                tracing::warn!(%node, message, "registration rejected: another publisher holds the node's lease");
+                tracing::warn!(%node, "registration rejected: another publisher holds the node's lease: {message}");
             }
             Err(NotRegistered::Late(last)) => tracing::debug!(%node, last, "ignoring an outdated registration"),
         }

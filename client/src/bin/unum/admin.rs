@@ -130,7 +130,9 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
                 alarms.extend(status.alarms.iter().cloned());
                 let Some(cluster_id) = status.cluster_id else {
                     let (replica, version) = (status.replica, status.version);
-                    print(&format!("{addr}: replica {replica}, version {version}, cluster not bootstrapped"))?;
+                    print(&format!(
+                        "{addr}: replica {replica}, version {version}, cluster not bootstrapped; run `unum init` once"
+                    ))?;
                     continue;
                 };
                 let role = status.members.iter().find(|member| member.id == status.replica);
@@ -160,7 +162,8 @@ pub async fn status(connection: Connection) -> Result<(), Error> {
             endpoints: asked,
             last: "all status requests failed; check --endpoints and that the replicas are running".into(),
         }),
-        _ if clusters.is_empty() => Err(Error::Refused("the cluster is not bootstrapped; run `unum init` once".into())),
+        // Scripts wait for this before they run `unum init`.
+        _ if clusters.is_empty() => Ok(()),
         _ if expected.len() > 1 => Err(Error::OtherCluster(format!(
             "conflicting cluster IDs {}; check --endpoints and --cluster-id, and stop the replicas of an obsolete cluster",
             Vec::from_iter(expected).join(" and "),

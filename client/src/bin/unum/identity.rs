@@ -130,7 +130,7 @@ pub fn publisher(
                 tracing::warn!(
                     %error,
                     "cannot store the instance ID, so a restarted publisher may have to wait for the node's TTL \
-                     to expire; pass a writable --state-dir"
+                     to expire; pass a writable --state-dir that no other publisher of this node uses"
                 );
                 OwnInstance::of_process()
             }

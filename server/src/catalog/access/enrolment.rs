@@ -118,7 +118,10 @@ impl Transition<'_> {
             ));
         }
         if !grant.whom.include(who) {
-            return Err(format!("the token is valid for {}, not for {who}", grant.whom));
+            return Err(format!(
+                "the token is valid for {}, not for {who}; create one with `unum token create`",
+                grant.whom
+            ));
         }
         if grant.used.get(&by).is_some_and(|at_us| !self.state.is_revoked(who, *at_us)) {
             return Ok(false);

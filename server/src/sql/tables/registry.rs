@@ -42,7 +42,7 @@ mod tests {
         assert_eq!(own, reserved, "RESERVED_TABLES of proto::model and the registry differ");
         for table in SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA) {
             let refused = table.name.parse::<TableName>().expect_err(table.name).to_string();
-            assert!(refused.contains("is the catalog's own"), "{refused}");
+            assert!(refused.contains("is reserved"), "{refused}");
         }
     }
 }

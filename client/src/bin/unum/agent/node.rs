@@ -172,7 +172,7 @@ impl Name {
                 self.is_ours = true;
             }
             Err(Error::NameHeld(message)) if message != self.told => {
-                tracing::warn!(message, "another publisher holds the node's lease; waiting");
+                tracing::warn!("another publisher holds the node's lease; waiting: {message}");
                 self.told = message;
             }
             Err(Error::NameHeld(_)) => {}
