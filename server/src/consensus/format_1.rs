@@ -71,7 +71,8 @@ pub async fn read(store: Store) -> Result<Imported, Error> {
     let (state, notes) = format_1::convert(revision, hash, records, commands).map_err(Error::Corrupt)?;
     let last = entry::ids(log.get_log_state().await.map_err(|e| corrupt(&e))?.last_log_id).max(applied);
     let summary = format!(
-        "data format 1\nrevision {revision}, state hash {hash:016x}\n{replayed} log entries replayed\n{} nodes, {} tables",
+        "data format 1\nrevision {revision}, state hash {hash:016x}\n{replayed} log entries replayed, up to revision {}\n{} nodes, {} tables",
+        last.map_or(0, |(_, index)| index),
         state.nodes.len(),
         state.tables.len(),
     );
