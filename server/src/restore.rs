@@ -19,7 +19,7 @@ use crate::base::clock;
 use crate::catalog::State;
 use crate::config::{Flags, PEER_PORT, parse_members};
 use crate::consensus::{Content, Contents, format_1, seed};
-use crate::storage::{self, DataDir, Identity};
+use crate::storage::{self, DataDir, Identity, Tree, keys};
 
 /// Revisions of a new group go on from the wall clock, so many microseconds each. So they are later than any of the group before, and of one
 /// that was restored before: no group applies ten thousand entries a second for long.
@@ -68,6 +68,7 @@ pub(crate) struct Inspected {
     last: Option<(u64, u64)>,
     state: State,
     is_secured: bool,
+    is_left_behind: bool,
     /// For data format 1, the members' client addresses.
     format_1_addresses: Option<BTreeSet<String>>,
 }
@@ -81,15 +82,23 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
         None => DataDir::open_to_read(path, key_file).await?,
     };
     let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
-    let is_secured = dir.is_secured()?;
+    let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
     let inspected = if copy.is_some() {
         let format_1::Imported { state, last, addresses, report } = format_1::read(dir.store.clone()).await?;
-        Inspected { identity, report, last, state, is_secured, format_1_addresses: Some(addresses) }
+        Inspected { identity, report, last, state, is_secured, is_left_behind, format_1_addresses: Some(addresses) }
     } else {
         let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
         let (report, last) =
             (format!("{contents}\ndata format {}", dir.format()?.unwrap_or_default()), contents.last());
-        Inspected { identity, report, last, state: contents.into_state(), is_secured, format_1_addresses: None }
+        Inspected {
+            identity,
+            report,
+            last,
+            state: contents.into_state(),
+            is_secured,
+            is_left_behind,
+            format_1_addresses: None,
+        }
     };
     dir.close().await?;
     Ok(inspected)
@@ -177,9 +186,11 @@ impl Survey {
                 Invalid::new(wrong, format!("use the peer port, {}={}", replica.id, peer_address(&addr))).into()
             );
         }
+        // Rescuing the data of a replica that was left behind must not stop the cluster that continued.
+        let predecessor = (!best.is_left_behind).then_some(best.identity.cluster_id);
         // An import has no version to roll back to.
         let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
-        replica.begin_with(best.state, self.was_secured, initial_level, Some(best.identity.cluster_id)).await
+        replica.begin_with(best.state, self.was_secured, initial_level, predecessor).await
     }
 }
 

@@ -102,7 +102,8 @@ impl Group {
         }
         // Where the group went on without what it has, its state has to be another one. All shall see that it says so.
         let says_so = progress.alarms.iter().any(|alarm| alarm.kind == AlarmKind::LeftBehind);
-        let disputed = report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported));
+        let disputed =
+            report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported, progress.had));
         if let Some(disputed) = disputed {
             // Either side may be the minority, and only this one may have a log long enough to notice.
             self.peers.forked_at(disputed.id.index).await;
@@ -241,7 +242,11 @@ impl Group {
 
     /// Ends this replica when enough of the others say so.
     pub(super) async fn heed(self) {
-        let others = || self.roster.fellows().into_iter().map(|member| member.replica).collect();
+        let others = |reason: &StopReason| {
+            // Learners on an abandoned fork must not outvote the working quorum.
+            let counts = |member: &Member| member.votes || *reason != StopReason::LeftBehind;
+            self.roster.fellows().into_iter().filter(counts).map(|member| member.replica).collect()
+        };
         // One whose log names nobody yet has nothing to lose, and others that lost their directories may be among the members.
         let needed = |others: usize| if self.roster.members().is_empty() { 1 } else { others / 2 + 1 };
         let keep_out = || {

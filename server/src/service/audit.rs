@@ -203,11 +203,13 @@ impl AuditLog {
                 "time_us": at_us, "user": user, "host": address, "statement": statement, "outcome": outcome, "message": message,
             }));
         }
-        let by_itself =
-            !is_refused || (by_itself_per_second > 0 && self.0.rates.take(address, by_itself_per_second, now).is_ok());
+        let is_done = entry.outcome == Outcome::Done;
+        let by_itself = is_done
+            || (by_itself_per_second > 0
+                && self.0.rates.take(&format!("{outcome} {address}"), by_itself_per_second, now).is_ok());
         let mut waiting = lock(&self.0.waiting);
         // Rejections must leave room for changes.
-        if by_itself && waiting.rows.len() < if is_refused { WAITING_MAX / 2 } else { WAITING_MAX } {
+        if by_itself && waiting.rows.len() < if is_done { WAITING_MAX } else { WAITING_MAX / 2 } {
             waiting.rows.push(row(at_us, 1, &entry));
             return;
         }
@@ -229,7 +231,9 @@ impl AuditLog {
     /// None that is expected: the table is legal.
     pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
         let mut waiting = lock(&self.0.waiting);
-        if waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL) {
+        if waiting.rows.len() < WAITING_MAX / 2
+            && waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL)
+        {
             waiting.since = None;
             let together = std::mem::take(&mut waiting.together);
             waiting

@@ -203,11 +203,13 @@ impl Inbound {
         disputed.or_else(|| log.fingerprint(entry::log_id(had.last.0, had.last.1)))
     }
 
-    /// Whether a reported entry belongs to another history than this replica's log.
-    pub(in crate::consensus) fn disputes(&self, reported: Fingerprint) -> bool {
+    /// Whether a reported entry belongs to another history than this replica's log. `had` is the reporter's: a
+    /// different term matters only if both replicas have committed that index.
+    pub(in crate::consensus) fn disputes(&self, reported: Fingerprint, had: Had) -> bool {
         let log = &self.known.logged_terms;
         let contradicted = |committed| log.contradicted_by(std::iter::once(reported.id), committed);
-        log.is_forked_at(reported) || self.last_committed().and_then(contradicted).is_some()
+        log.is_forked_at(reported)
+            || (reported.id.index <= had.last.1 && self.last_committed().and_then(contradicted).is_some())
     }
 
     /// The fingerprint of the entry at a read index.

@@ -327,21 +327,21 @@ impl Peers {
     /// without it, `keep_out` is called. Returns never.
     pub async fn heed(
         &self,
-        others: impl Fn() -> BTreeSet<ReplicaId>,
+        others: impl Fn(&StopReason) -> BTreeSet<ReplicaId>,
         needed: impl Fn(usize) -> usize,
         keep_out: impl Fn(),
     ) {
         let mut words = self.words.subscribe();
         while words.changed().await.is_ok() {
-            let others = others();
-            let said: Vec<Stop> = {
-                let words = words.borrow_and_update();
-                let counts =
-                    |(by, (_, at)): &(&ReplicaId, &(Stop, Instant))| at.elapsed() < WORD_COUNTS && others.contains(by);
-                words.iter().filter(counts).map(|(_, (stop, _))| stop.clone()).collect()
+            let mut said = words.borrow_and_update().clone();
+            said.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);
+            let is_confirmed = |stop: &&Stop| {
+                let others = others(&stop.reason);
+                let agree =
+                    others.iter().filter_map(|id| said.get(id)).filter(|(other, _)| other.reason.is_like(&stop.reason));
+                agree.count() >= needed(others.len())
             };
-            let say = |one: &Stop| said.iter().filter(|other| other.reason.is_like(&one.reason)).count();
-            if let Some(stop) = said.iter().find(|one| say(one) >= needed(others.len())) {
+            if let Some(stop) = said.values().map(|(stop, _)| stop).find(is_confirmed) {
                 match stop.reason {
                     StopReason::LeftBehind => {
                         keep_out();
