@@ -71,7 +71,7 @@ impl Fixture {
     /// Runs the replica of a level-1 fixture with a write, and verifies that the release could still open the directory.
     pub async fn verify_rollback_is_possible(&mut self) -> anyhow::Result<()> {
         self.cluster.start_all().await?;
-        self.unum(&["sql", "-e", "CREATE ROLE written_before_finalizing"])?;
+        self.unum(&["sql", "-e", "CREATE ROLE written; DROP ROLE written"])?;
         let level = self.cluster.client(1)?.upgrade_status().await?.feature_level;
         self.cluster.stop(1)?;
         let report = self.check()?;

@@ -84,3 +84,13 @@ async fn status_fails_before_bootstrap() -> anyhow::Result<()> {
     assert!(done.code == Some(1) && done.stderr.contains("`unum init`"), "{done:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn warnings_of_a_script_go_to_standard_error() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let done =
+        unum(&cluster.member(1).addr, &["sql", "--format", "csv", "-e", "CREATE USER u IDENTIFIED BY 'secret'"])?;
+    assert!(done.code == Some(0) && !done.stdout.contains("warning"), "{done:?}");
+    assert!(done.stderr.starts_with("warning: ") && done.stderr.contains("authentication"), "{done:?}");
+    Ok(())
+}

@@ -268,10 +268,7 @@ async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
     assert_eq!(pushed.code, Some(0), "{pushed:?}");
     let refused = push("second", "load", "name,speed\nload1,1.5\n")?;
     assert_eq!(refused.code, Some(1), "{refused:?}");
-    assert!(
-        refused.stderr.contains("load has no column speed; its columns are Unum's own: device_type"),
-        "{refused:?}"
-    );
+    assert!(refused.stderr.contains("load has no column speed; use its columns (device_type"), "{refused:?}");
 
     // Of several tables only the refused one is left out, and a row tells.
     let wrong = Table::new("load", &[("speed", DataType::Int64, "")])?.row([1i64.into()]).snapshot();

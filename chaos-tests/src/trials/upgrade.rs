@@ -35,9 +35,6 @@ const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
 
-/// After this many entries, the leader has purged what a stopped replica needs.
-const ENTRIES_MISSED: u64 = 150;
-
 const WORKLOAD: Workload =
     Workload { writers: 4, duplicating: 1, readers: 3, removed: 1, changers: 1, agents_die: true };
 
@@ -190,11 +187,10 @@ impl Upgrade {
         ensure!(self.cluster.stop(id)? == Some(0), "replica {id} did not stop cleanly");
         if id == 3 {
             let client = self.cluster.client_of_all()?;
-            let enough = client.query("SELECT 1").await?.revision + ENTRIES_MISSED;
-            until("the log is purged", async || {
-                client.query("SELECT 1").await.ok().filter(|now| now.revision > enough)
-            })
-            .await?;
+            let stopped_at = client.query("SELECT 1").await?.revision;
+            let purged = format!("SELECT replica FROM cluster_raft_status WHERE first_log > {stopped_at} + 20");
+            until("the log is purged", async || client.query(&purged).await.ok().filter(|rows| rows.row_count() == 2))
+                .await?;
         }
         self.install(version)?;
         self.cluster.spawn(id)?;

@@ -29,7 +29,7 @@ async fn no_push_takes_from_others_what_the_catalog_says_of_them() -> anyhow::Re
         let columns = [("a", DataType::Int64, ""), (name, DataType::Text, "")];
         let own = table("t", &columns, vec![vec![2i64.into(), "mine".into()]])?;
         let ack = publisher(&client, &format!("other_{number}")).push(vec![own]).await?;
-        assert!(ack.refused[0].why.contains(&format!("call it {name}_")), "{:?}", ack.refused);
+        assert!(ack.refused[0].why.contains(&format!("rename it to {name}_")), "{:?}", ack.refused);
     }
     let known =
         "SELECT node_id FROM cluster_t WHERE node_type = 'test' AND status = 'up' AND revision > 0 AND received_at > 0";
@@ -64,7 +64,7 @@ async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
         refused.extend(greedy.push(vec![large(&format!("t{number}"))?]).await?.refused);
     }
     assert!(
-        refused[0].why.contains("node test/greedy has") && refused[0].why.contains("node_bytes_max"),
+        refused[0].why.contains("node test/greedy already uses") && refused[0].why.contains("node_bytes_max"),
         "{refused:?}"
     );
     // What is there may be pushed again.

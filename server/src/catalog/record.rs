@@ -562,7 +562,7 @@ mod tests {
             (b"t/tikv/1", &[VERSION], "invalid node or table name"),
             (b"n/tikv/1", &[], "it is empty"),
             (b"n/tikv/1", &[VERSION, 3], "record n/tikv/1 does not decode"),
-            (b"n/tikv/1", &[9, 3], "has format version 9, this unumd knows 2; run the version that wrote it"),
+            (b"n/tikv/1", &[9, 3], "has format version 9, but this unumd supports 2; run the version that wrote it"),
         ] {
             let error = Record::read(key, bytes).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");

@@ -292,7 +292,10 @@ mod tests {
         let apart = BTreeMap::from([(&one, settings("100", "150")), (&two, settings("1000", "2000"))]);
         go_together(&apart, &["sql.queries_max"]).unwrap();
         let error = go_together(&apart, &[HEARTBEAT]).unwrap_err().to_string();
-        assert!(error.contains("1000 at unum/unum_2 and raft.election_timeout_min_ms = 150 at unum/unum_1"), "{error}");
+        assert!(
+            error.contains("1000 at unum/unum_2 must be less than raft.election_timeout_min_ms = 150 at unum/unum_1"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -29,6 +29,10 @@ pub const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, by
 struct OneReplica;
 
 impl Live for OneReplica {
+    fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
+        unum_server::service::published::comment(table, column)
+    }
+
     fn replicas(&self) -> Vec<ReplicaRow> {
         let replica = |id: u64, role| ReplicaRow {
             id: id.into(),

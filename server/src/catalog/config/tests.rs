@@ -162,7 +162,7 @@ fn what_cannot_be_changes_nothing() {
             "log.level",
             "loud",
             vec![1, 2],
-            "log.level of node tikv/tikv_1 is of type enum(debug,info,warn), and \"loud\" is not",
+            "\"loud\" is not a valid enum(debug,info,warn) value for log.level of node tikv/tikv_1",
         ),
         ("pool.size", "many", vec![3], "use an integer"),
         ("pool.size", "9", vec![1, 2], "is in progress and also sets pool.size of node tikv/tikv_1"),
