@@ -71,7 +71,9 @@ pub async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Cont
 /// Looks for the newest change; at which revision it looked.
 async fn look(client: &Client, context: &Context) -> Option<u64> {
     let begin_us = context.recorder.now_us();
-    let newest = match client.query("SELECT max(id) AS newest FROM config_changes").await {
+    // A trial may change the settings of other node types meanwhile.
+    let sql = format!("SELECT max(id) AS newest FROM config_changes WHERE statement LIKE '%{NODE_TYPE}/%'");
+    let newest = match client.query(&sql).await {
         Ok(result) => result
             .rows()
             .next()
