@@ -65,8 +65,10 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
     for value in 1..=LOST_WRITES {
         last_committed = lost.push(counter(value)).await?.revision;
     }
-    // A replica stores the commit index with the next entry.
-    lost.push(counter(LOST_WRITES)).await?;
+    // A follower learns the commit index with the next entry, and makes it durable with the one after that.
+    for value in [LOST_WRITES + 1, LOST_WRITES + 2] {
+        lost.push(counter(value)).await?;
+    }
     let lost_term = cluster.term().await?;
     [1, 2].into_iter().try_for_each(|id| cluster.kill(id))?;
     cluster.roll_back(2, &copy)?;
@@ -93,7 +95,7 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
         ensure!(read_counter(&cluster.client(id)?, "a").await? == 0, "{BROKEN}: replica {id} changed its history");
     }
     let (rescued, _) = cluster.client(1)?.backup(true, Vec::new()).await?;
-    ensure!(rescued.revision >= last_committed, "the lost writes cannot be rescued: {rescued:?}");
+    ensure!(rescued.revision >= last_committed, "revision {last_committed} is not in the backup: {rescued:?}");
     Ok(lost_term == new_term)
 }
 
