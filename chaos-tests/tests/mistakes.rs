@@ -76,12 +76,13 @@ async fn status_fails_without_a_leader() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn status_fails_before_bootstrap() -> anyhow::Result<()> {
+async fn status_suggests_init_before_bootstrap() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     cluster.spawn(1)?;
     let status = async || unum(&cluster.member(1).addr, &["status"]).ok().filter(|done| done.code != Some(3));
     let done = until("the replica responds", status).await?;
-    assert!(done.code == Some(1) && done.stderr.contains("`unum init`"), "{done:?}");
+    // Scripts written for 99fde63 wait for exit code 0 before they run `unum init`.
+    assert!(done.code == Some(0) && done.stdout.contains("`unum init`"), "{done:?}");
     Ok(())
 }
 
