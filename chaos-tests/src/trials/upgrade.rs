@@ -226,8 +226,8 @@ impl Upgrade {
         let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
         let started = std::time::Instant::now();
         ensure!(client.upgrade_status().await?.feature_level == FeatureLevel::V1, "finalized too early");
-        // Finalizing is the same probe, a read barrier and a commit.
-        let delay = started.elapsed().mul_f64((seed % 8 + 1) as f64 / 3.0);
+        // Finalizing is the same probe, a read barrier and a commit. The longest delays end after the commit.
+        let delay = started.elapsed() * (1 << (seed % 8)) / 4;
         let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
         tokio::time::sleep(delay).await;
         self.cluster.kill(leader)?;
