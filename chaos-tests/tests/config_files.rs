@@ -360,7 +360,7 @@ async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
             && (shipped.kind != "postgresql" || postgres.is_some())
             && (shipped.kind != "nginx" || has_crossplane);
         if !found {
-            skip(&format!("{} as {}, which is not there, or its program", shipped.path.display(), shipped.kind));
+            skip(&format!("{} ({}) or its validator is not installed", shipped.path.display(), shipped.kind));
         }
         found
     };

@@ -251,7 +251,7 @@ async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
     ];
     for (client, ways) in clients {
         if run(client, &["--version"], "").is_err() {
-            skip(&format!("{} is not there; .ci/clients gets it", client.display()));
+            skip(&format!("{} is not installed; run .ci/clients", client.display()));
             continue;
         }
         for way in ways {

@@ -153,7 +153,7 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
     assert_eq!(row.get::<String>("problem")?, "two publishers");
     assert!(row.get::<String>("message")?.contains("ip 10.0.0.1"), "{told:?}");
     let log =
-        until("it is told", async || Some(newer.log()).filter(|log| log.contains("holds the node's lease; waiting")))
+        until("agent waits", async || Some(newer.log()).filter(|log| log.contains("holds the node's lease; waiting")))
             .await?;
     assert!(log.contains("--take-over") && log.contains("unum node remove tikv/one"), "{log}");
     assert!(older.ended()?.is_none() && newer.ended()?.is_none(), "both live");

@@ -1,6 +1,6 @@
 //! Detects endpoints that are HTTP or MySQL ports, where gRPC fails with errors such as "broken pipe".
 //!
-//! The probe runs only after a call has failed for good, on a client that has never had a response from its cluster,
+//! The probe runs only after all retries have failed, on a client that has never had a response from its cluster,
 //! so it does not delay failover. It sends no credentials.
 
 use std::time::Duration;
