@@ -45,8 +45,12 @@ impl Requests {
 }
 
 /// The signals that end a daemon: SIGINT and SIGTERM. The future returns at the first of them, with its name.
+///
+/// From this call on, SIGUSR1 and SIGUSR2 do not terminate the process.
 #[cfg(unix)]
 pub fn end() -> impl Future<Output = &'static str> + Send {
+    // Tokio never uninstalls a handler.
+    drop([unix::USER_1, unix::USER_2].map(unix::register));
     unix::first_of([unix::INTERRUPT, unix::TERMINATE])
 }
 
@@ -81,6 +85,7 @@ mod unix {
     pub const TERMINATE: Named = (SignalKind::terminate, "SIGTERM");
     pub const HANGUP: Named = (SignalKind::hangup, "SIGHUP");
     pub const USER_1: Named = (SignalKind::user_defined1, "SIGUSR1");
+    pub const USER_2: Named = (SignalKind::user_defined2, "SIGUSR2");
 
     /// They are handled from this call on; the future returns at the first of them, with its name.
     pub fn first_of<const N: usize>(signals: [Named; N]) -> impl Future<Output = &'static str> + Send {
