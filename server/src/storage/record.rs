@@ -7,8 +7,8 @@
 use super::encrypted::ADDED_BYTES;
 use super::{Error, Pairs};
 
-/// Bytes of payload in one part, with room for its encryption. sled writes values past some 6 KiB into files that are never synced; measured in
-/// simulated power loss.
+/// Bytes of payload in one part, with room for its encryption. sled writes pages above about 128 KiB to blob files that it
+/// never syncs. Leaves split above 16 keys, so 6 KiB values keep pages below that size.
 pub const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTES;
 
 const HEADER_BYTES: usize = 6;

@@ -187,6 +187,19 @@ impl LogStore {
         lock(&self.shared)
     }
 
+    /// Like [`Self::read`], but reads uncached entries on a blocking thread.
+    async fn read_async(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
+        let is_cached = {
+            let shared = self.shared();
+            start >= shared.first_cached(shared.end())
+        };
+        if is_cached {
+            return self.read(start, end, bytes_max);
+        }
+        let log = self.clone();
+        tokio::task::spawn_blocking(move || log.read(start, end, bytes_max)).await?
+    }
+
     /// Entries in `[start, end)`, up to `bytes_max` but at least one.
     fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let (start, end, cached_from) = {
@@ -334,11 +347,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(&end) => end,
             Bound::Unbounded => u64::MAX,
         };
-        self.read(start, end, usize::MAX)
+        self.read_async(start, end, usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end.min(start + READ_ENTRIES_MAX), READ_BYTES_MAX)
+        self.read_async(start, end.min(start + READ_ENTRIES_MAX), READ_BYTES_MAX).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

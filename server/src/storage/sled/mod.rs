@@ -4,7 +4,8 @@
 //! reach the medium on Linux, so it is followed by a `sync_data` of sled's own file; sled's background flusher is
 //! off; nobody calls `flush_async`.
 //!
-//! sled never makes its file smaller. So a store is written anew now and then, beside the one in use (`successor`), and takes its place
+//! Without that flusher, sled only truncates free segments at the end of its file. So a store is
+//! periodically rewritten beside the one in use (`successor`), and takes its place
 //! when a file names it (`current`).
 
 mod current;
@@ -205,5 +206,20 @@ mod tests {
         let engine = SledEngine::open(dir.path()).unwrap();
         assert_eq!(engine.get(Tree::Meta, b"k").unwrap().unwrap(), b"kept");
         assert!(!half_made.exists());
+    }
+
+    #[test]
+    fn record_parts_never_become_unsynced_blob_files() {
+        let blobs_after = |value_bytes: usize| {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = SledEngine::open(dir.path()).unwrap();
+            let writes = (0..500u32).map(|key| (key.to_be_bytes().to_vec(), Some(vec![7; value_bytes])));
+            engine.write(Tree::Log, writes.collect()).unwrap();
+            engine.sync().unwrap();
+            std::fs::read_dir(dir.path().join("sled/blobs")).unwrap().count()
+        };
+        // With room for the header and the encryption tag.
+        assert_eq!(blobs_after(crate::storage::record::PAYLOAD_BYTES_MAX + 128), 0);
+        assert!(blobs_after(32 * 1024) > 0);
     }
 }

@@ -166,11 +166,7 @@ fn set_snapshots_aside(dir: &Path) -> Result<bool, Error> {
 /// sled's own threads give its lock up a moment after its last handle has gone, which a restart within one process
 /// can overtake. Other processes are kept away by the directory's own lock, before this.
 fn open_db(dir: &Path) -> Result<Trees, Error> {
-    let config = sled::Config::new()
-        .path(dir)
-        .cache_capacity(CACHE_BYTES as u64)
-        .mode(sled::Mode::HighThroughput)
-        .flush_every_ms(None);
+    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES as u64).flush_every_ms(None);
     let started = Instant::now();
     let db = loop {
         match config.open() {
