@@ -210,7 +210,7 @@ impl Transition<'_> {
         Ok(targets)
     }
 
-    fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
+    pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
         // Who has it already has nothing to do, unless something else is wanted of it.
         let wanted = self.state.config.desired_of(setting);
         let is_wanted = |wanted: &Desired| match (wanted.value.plain(), value.plain()) {

@@ -43,7 +43,9 @@ impl State {
                 (TargetState::Decided(ConfigOutcome::NeedsRestart), Some(true)) => {
                     TargetState::Decided(ConfigOutcome::Applied)
                 }
-                (TargetState::Decided(ConfigOutcome::Applied), Some(false)) if enforced() => TargetState::Pending,
+                (TargetState::Decided(ConfigOutcome::Applied), Some(false)) if enforced() || self.manages(node) => {
+                    TargetState::Pending
+                }
                 _ => return None,
             };
             Some((desired.change, setting, Target { state, ..target.as_ref().clone() }))
@@ -97,6 +99,7 @@ impl Transition<'_> {
         if before.is_none() && !self.state.config.since.contains_key(node) {
             let since = Since { revision: self.state.revision, at_us: self.at_us };
             self.put_config(ConfigRecordKey::Since(node.clone()), Some(ConfigRecord::Since(since)));
+            self.inherit_settings(node);
         }
         let rows = before.map(|before| parse(&table.schema, &before.rows)).unwrap_or_default();
         let now = parse(&table.schema, &after.rows);

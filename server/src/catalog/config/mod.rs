@@ -8,6 +8,7 @@
 //! - [`change`]: a change begins, goes on, is cancelled or rolled back.
 //! - [`converge`]: what nodes say of it, and what their pushes show.
 //! - [`forget`]: nothing is wanted of a setting any more.
+//! - [`inherit`]: a new replica gets the cluster-wide settings.
 //! - [`sealed`]: secrets, which only their node can read.
 //!
 //! It knows no SQL: which nodes a statement means was found out before, at a version of the configuration that the
@@ -16,6 +17,7 @@
 mod change;
 mod converge;
 mod forget;
+mod inherit;
 mod records;
 mod rows;
 mod sealed;
