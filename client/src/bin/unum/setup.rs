@@ -28,6 +28,9 @@ const PORTS: [u16; 4] = [0, 1, 2, 6];
 /// Where the keys are that sign, in what is made.
 const AUTHORITY: &str = "authority";
 
+const WAN_PRESET: &str =
+    "\n[raft]\nheartbeat_interval_ms = 500\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 3000\n";
+
 const UNIT: &str = "\
 [Unit]
 Description=Unum catalog replica
@@ -45,6 +48,28 @@ RestartSec=5
 RestartPreventExitStatus=64 78
 WatchdogSec=30
 LimitNOFILE=65536
+User=unum
+StateDirectory=unum
+StateDirectoryMode=0700
+ReadWritePaths=/etc/unum/certs
+UMask=0077
+CapabilityBoundingSet=
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectClock=yes
+ProtectControlGroups=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictSUIDSGID=yes
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+SystemCallErrorNumber=EPERM
 
 [Install]
 WantedBy=multi-user.target
@@ -66,6 +91,9 @@ pub struct SetupArgs {
     /// Certificate validity in days.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
     days: u16,
+    /// Use the WAN preset: Raft timeouts for round trips of up to 200 ms between replicas. Failover takes seconds.
+    #[arg(long)]
+    wan: bool,
 }
 
 fn replica(text: &str) -> Result<Address, String> {
@@ -162,9 +190,11 @@ fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
         let folder = args.out.join(format!("replica-{id}"));
         let (who, hosts) = (Who::Replica(ReplicaId::from(id)), vec![place.host.clone()]);
         cert::issue(who, &folder.join("certs"), hosts, &authority, args.days)?;
-        write(&folder, &[("unumd.toml", settings(id, place, &members.join(","))), ("unumd.service", UNIT.to_owned())])?;
+        let settings = settings(id, place, &members.join(",")) + if args.wan { WAN_PRESET } else { "" };
+        write(&folder, &[("unumd.toml", settings), ("unumd.service", UNIT.to_owned())])?;
         told.push(format!(
-            "{}: copy {} to {FOLDER} on this host, and run `systemctl enable --now {FOLDER}/unumd.service`",
+            "{}: copy {} to {FOLDER} on this host, and run `useradd --system unum && chown -R unum {FOLDER} && \
+             chown root:unum {FOLDER} {FOLDER}/unumd.service && chmod 750 {FOLDER} && systemctl enable --now {FOLDER}/unumd.service`",
             place.host,
             folder.display()
         ));
