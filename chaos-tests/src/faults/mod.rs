@@ -97,6 +97,10 @@ pub enum Fault {
     ReturnEmpty(Target),
     /// All die, one loses its directory, and a new group begins with what is left.
     BeginAnew,
+    /// A recovered cluster replaces the old one, whose majority then returns.
+    OldMajorityReturns,
+    /// Copies of running replicas are started at other addresses.
+    Clone(Target),
     /// A replica misses more than the log has, and gets it over a link of the leader that carries so many kbit/s.
     CatchUp(Target, u32),
     /// Another voter is asked to lead.
@@ -130,7 +134,8 @@ impl Fault {
             Self::Replace(_) => "replace",
             Self::GiveVote(_) => "replace in one step",
             Self::ReturnEmpty(_) => "return without its directory",
-            Self::BeginAnew => BEGIN_ANEW,
+            Self::BeginAnew | Self::OldMajorityReturns => BEGIN_ANEW,
+            Self::Clone(_) => "clone",
             Self::CatchUp(..) => "raft snapshot over a narrow link",
             Self::TransferLead => "transfer of the lead",
             Self::Lie => "a member that lies",
@@ -149,6 +154,7 @@ impl Fault {
             | Self::GiveVote(_)
             | Self::ReturnEmpty(_)
             | Self::BeginAnew
+            | Self::OldMajorityReturns
             | Self::TransferLead
             | Self::Lie => Group::Members,
             _ => Group::Replica,
@@ -230,6 +236,8 @@ impl Fault {
                 recovery::begin_anew(cluster, &hit, hit[random.random_range(0..hit.len())]).await?;
                 Undo::Nothing
             }
+            Self::OldMajorityReturns => recovery::return_old_majority(cluster, &hit).await.map(|()| Undo::Nothing)?,
+            Self::Clone(_) => recovery::start_clones(cluster, &hit).await.map(|()| Undo::Nothing)?,
             Self::CatchUp(_, kbit) => Undo::Network(recovery::catch_up(cluster, hit[0], kbit).await?),
             Self::TransferLead => match membership::transfer_lead(cluster).await? {
                 Ok(()) => Undo::Nothing,
@@ -258,11 +266,12 @@ impl Fault {
             | Self::FrozenDisk(target)
             | Self::FlippedBits(target)
             | Self::Clock(target, _)
+            | Self::Clone(target)
             | Self::GiveVote(target)
             | Self::ReturnEmpty(target)
             | Self::CatchUp(target, _)
             | Self::Replace(target) => target,
-            Self::BeginAnew => Target::All,
+            Self::BeginAnew | Self::OldMajorityReturns => Target::All,
             Self::Cut(link) | Self::Flap(link) => link.around(),
             Self::JoinAndLeave | Self::TransferLead | Self::Lie => Target::Leader,
         }

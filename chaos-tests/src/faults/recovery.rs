@@ -8,7 +8,7 @@ use unum_proto::model::ClusterId;
 
 use super::membership::{self, change};
 use super::network::{self, Setting};
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, Process, free_address, until};
 use crate::counter::{counter_with, publisher};
 
 /// What a raft snapshot has at the least in its way over a narrow link: so many nodes with so many bytes.
@@ -65,7 +65,60 @@ pub async fn begin_anew(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow
     let survivors: Vec<u64> = all.iter().copied().filter(|id| *id != lost).collect();
     let first = cluster.begin_anew(&survivors)?;
     cluster.wait_until_answers(first).await?;
-    for id in survivors[1..].iter().chain([&lost]) {
+    replace_all(cluster, &[&survivors[1..], &[lost]].concat()).await
+}
+
+/// Recovers a new cluster in place of the first replica and restarts the others, which clients still use. They must exit.
+pub async fn return_old_majority(cluster: &mut Cluster, all: &[u64]) -> anyhow::Result<()> {
+    all.iter().try_for_each(|id| cluster.kill(*id))?;
+    let first = cluster.begin_anew(all)?;
+    cluster.wait_until_answers(first).await?;
+    all[1..].iter().try_for_each(|id| cluster.spawn(*id))?;
+    for id in &all[1..] {
+        let (code, log) = cluster.wait_until_ended(*id).await?;
+        anyhow::ensure!(code == Some(78), "replica {id} of the old cluster exited with {code:?}:\n{log}");
+    }
+    replace_all(cluster, &all[1..]).await
+}
+
+/// Starts copies of running replicas that advertise new addresses. They must exit.
+pub async fn start_clones(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
+    let mut clones = Vec::new();
+    for &id in ids {
+        cluster.stop(id)?;
+        let copy = cluster.copy_directory(id)?;
+        cluster.spawn(id)?;
+        cluster.wait_until_answers(id).await?;
+        let (mut args, peer_addr) = (cluster.serve_args(id), free_address()?);
+        for at in 1..args.len() {
+            args[at] = match args[at - 1].as_str() {
+                "--data-dir" => copy.display().to_string(),
+                "--peer-listen" => peer_addr.clone(),
+                "--listen" | "--mysql-listen" | "--http-listen" => free_address()?,
+                _ => continue,
+            };
+        }
+        args.extend(["--advertise".to_owned(), peer_addr]);
+        clones.push((copy, args));
+    }
+    let mut running = Vec::new();
+    for (copy, args) in clones {
+        running.push((Process::spawn(&cluster.program()?, &args, &copy.with_extension("clone.log"))?, copy));
+    }
+    for (mut clone, copy) in running {
+        let (code, log) = until("the clone exits", async || clone.ended().ok().flatten()).await?;
+        anyhow::ensure!(
+            code == Some(78) && log.contains("is already running at"),
+            "a clone exited with {code:?}:\n{log}"
+        );
+        std::fs::remove_dir_all(copy)?;
+    }
+    Ok(())
+}
+
+/// Replaces stopped replicas of a former cluster with new voters.
+async fn replace_all(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
+    for id in ids {
         let new = cluster.succeed(*id)?;
         cluster.wait_until_answers(new).await?;
         change(cluster, Change::PromoteMember { id: new.into(), force: false }).await?;

@@ -233,6 +233,20 @@ pub const ALL: &[Scenario] = &[
         &[step(Fault::BeginAnew, 0)],
         &[Must::Happen(BEGIN_ANEW)],
     ),
+    scenario(
+        "old-majority",
+        "after `unumd recover`, a majority of the old cluster returns while clients still use it",
+        PLAIN,
+        &[step(Fault::OldMajorityReturns, 0)],
+        &[Must::Happen(BEGIN_ANEW)],
+    ),
+    scenario(
+        "clones",
+        "copies of one or all running replicas are started at new addresses",
+        PLAIN,
+        &[step(Fault::Clone(Follower), 0), step(Fault::Clone(All), 0)],
+        &[READ, Must::Happen("clone")],
+    ),
     Scenario {
         at_once: 2,
         ..scenario(

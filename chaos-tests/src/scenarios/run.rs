@@ -258,7 +258,7 @@ impl Run<'_> {
                     let silent = step.no_majority || !fault.cut_off().is_empty();
                     let since_us = if silent { self.traffic.recorder().now_us() } else { asked_us };
                     active.push((*step, since_us, fault));
-                    if step.fault == Fault::BeginAnew {
+                    if step.fault.kind() == BEGIN_ANEW {
                         self.traffic.follow();
                     }
                 }

@@ -6,10 +6,13 @@ use anyhow::{Context, ensure};
 use unum_client::{Address, Change};
 
 use super::trial::{Trial, case};
+use crate::check::{Verdict, check};
 use crate::cluster::{Cluster, binary, run, until};
 use crate::counter::{counter, publisher, read_counter};
 use crate::host::tell;
 use crate::promise::BROKEN;
+use crate::scenarios::run::until_written;
+use crate::traffic::{Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "split_brain",
@@ -24,6 +27,9 @@ pub(super) const TRIAL: Trial = Trial {
 
 /// Slow enough that a busy machine causes no extra elections, which would change the terms.
 const TIMING: &str = "[raft]\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1000\n";
+
+const WORKLOAD: Workload =
+    Workload { writers: 2, duplicating: 0, readers: 8, removed: 0, changers: 0, agents_die: false };
 
 const LOST_WRITES: i64 = 30;
 
@@ -80,6 +86,10 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
         kept.push(counter(value)).await?;
     }
 
+    // The lost writes are a documented loss, so the checked history starts after them.
+    let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
+    // Writers would soon make the majority's history the longer one, so every other short case has none.
+    let traffic = (seed % 4 != 3).then(|| Traffic::start(&replicas, None, WORKLOAD, seed)).transpose()?;
     cluster.spawn(1)?;
     let witness = cluster.client(1)?.with_timeout(Duration::from_millis(300));
     let detected = until("replica 1 raises left_behind", async || match read_counter(&witness, "a").await {
@@ -90,6 +100,11 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
         }
     });
     detected.await.flatten().with_context(|| format!("terms {lost_term} and {new_term}\n{}", cluster.log(1)))?;
+    if let Some(traffic) = traffic {
+        until_written(&traffic, traffic.recorder().now_us()).await?;
+        let verdict = check(&traffic.stop().await?);
+        ensure!(verdict == Verdict::Valid, "{BROKEN}: {verdict}");
+    }
     kept.push(counter(-1)).await?;
     for id in [2, 3] {
         ensure!(read_counter(&cluster.client(id)?, "a").await? == 0, "{BROKEN}: replica {id} changed its history");
