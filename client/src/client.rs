@@ -155,6 +155,22 @@ impl Client {
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await
     }
 
+    /// Adds the cluster's current members to the endpoints of this client, its clones and its publishers, and returns all
+    /// endpoints. Call it periodically in a program that must outlive the replicas that it was configured with.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] when no replica responds. The endpoints are unchanged then.
+    pub async fn discover_endpoints(&self) -> Result<Vec<String>, Error> {
+        let attempt =
+            |endpoint: Endpoint, time: Time| async move { transport::member_endpoints(&endpoint, time.share).await };
+        let discovered = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
+        // Version 0.1.0 reports none.
+        if !discovered.is_empty() {
+            self.endpoints.set_discovered(&discovered)?;
+        }
+        Ok(self.endpoints.addresses())
+    }
+
     /// How each endpoint sees the group, in the order in which they were named; all are asked at once, each only once.
     pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
         let ask = async |endpoint: &Endpoint| {
@@ -164,7 +180,8 @@ impl Client {
             };
             (endpoint.addr.clone(), status)
         };
-        futures::future::join_all(self.endpoints.all().iter().map(ask)).await
+        let endpoints = self.endpoints.all();
+        futures::future::join_all(endpoints.iter().map(ask)).await
     }
 
     /// Makes a change of the group or the catalog; says what was done. Any replica takes it to the leader.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use tokio::time::Instant;
+use unum_proto::tls::Certificates;
 
 use crate::Error;
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
@@ -111,7 +112,7 @@ where
     if let Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } =
         &mut error
     {
-        *last = explain_wrong_port(endpoints.all(), std::mem::take(last)).await;
+        *last = explain_wrong_port(&endpoints.all(), std::mem::take(last)).await;
     }
     Err(error)
 }
@@ -129,6 +130,14 @@ where
     let mut pause = PAUSE_MIN;
     let mut so_far = SoFar { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
+        // A replica rejects such a certificate by closing the connection, often before its TLS alert can be read.
+        match endpoints.certificates().map(Certificates::check_validity) {
+            Some(Err(invalid)) if so_far.unknown => {
+                return Err(Error::OutcomeUnknown { timeout, last: invalid.to_string() });
+            }
+            Some(Err(invalid)) => return Err(Error::NotPermitted(invalid.to_string())),
+            _ => {}
+        }
         let (mut busy_for, mut unsuitable) = (Duration::ZERO, None);
         let reached_before = so_far.reached;
         for _ in 0..endpoints.len() {

@@ -19,6 +19,9 @@ const DAYS_OF_NODE: u16 = 30;
 /// … and that of a replica as long as that of whoever signed it: `unum cert issue` renews both.
 const DAYS_OF_REPLICA: u16 = 3650;
 
+/// Validity of a replica's signing certificates. Until they expire, the replica renews its own certificate.
+pub const ISSUER_DAYS: u16 = 3650;
+
 /// Bytes of a key on P-256, uncompressed.
 const PUBLIC_KEY_BYTES: usize = 65;
 

@@ -32,7 +32,7 @@ use crate::service::log_in::LogInService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_log::QueryLog;
 use crate::service::upgrade::UpgradeService;
-use crate::service::{disk_use, health, liveness};
+use crate::service::{certificate_renewal, disk_use, health, liveness};
 use crate::service::{reaper, sweep, unfinished};
 use crate::storage::{Batch, DataDir, Tree};
 use unum_proto::model::NodeKey;
@@ -168,6 +168,7 @@ impl Replica {
         if let Some(certificates) = options.certificates.clone() {
             let state = group.state_reader();
             certificates.refuse(move |Shown { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
+            tasks.spawn("certificate renewal", certificate_renewal::run(certificates.clone()));
             tasks.spawn("certificates", unum_client::keep_up(certificates));
         }
         tasks.spawn("disk space", disk.clone().watch());
@@ -194,6 +195,8 @@ impl Replica {
         tasks.spawn("queries", query.oversee());
 
         let admin = AdminService::new(group.clone(), audit.clone());
+        let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());
+        tasks.spawn("peer monitor", admin.peers.clone().run(group.clone(), client_addr, heartbeat, certificates));
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
         tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
@@ -247,7 +250,14 @@ impl Replica {
         }
         let stop = tasks.stopping();
         let Telemetry { metrics, log } = telemetry;
-        let probes = Probes { group: group.clone(), query, disk: disk.clone(), metrics, log };
+        let probes = Probes {
+            group: group.clone(),
+            query,
+            disk: disk.clone(),
+            metrics,
+            log,
+            certificates: options.certificates.clone(),
+        };
         let trusted = Trusted::new(options.certificates.is_some(), &options.metrics_from);
         tasks.spawn_graceful("HTTP", async move {
             http::serve(http, (probes, of_http), trusted, revoked, stop).await;

@@ -166,6 +166,13 @@ impl Cluster {
         (self.initial_cluster, self.advertises) = (all.join(","), true);
     }
 
+    /// Makes the replicas of a cluster that has not started yet reach each other through these proxies.
+    pub fn route_peers_through(&mut self, proxies: &[String]) {
+        let all: Vec<_> =
+            self.members.iter().zip(proxies).map(|(member, proxy)| format!("{}={proxy}", member.id)).collect();
+        self.initial_cluster = all.join(",");
+    }
+
     /// Gives a replica that does not run another address for the others; returns it.
     pub fn move_one(&mut self, id: u64) -> anyhow::Result<String> {
         let (position, addr) = (self.position(id), free_address()?);

@@ -19,6 +19,7 @@ mod sandbox;
 mod split_brain;
 mod trial;
 mod upgrade;
+mod wan;
 
 pub use trial::{Case, Tally, Trial};
 
@@ -36,6 +37,7 @@ pub const ALL: &[Trial] = &[
     mysql::TRIAL,
     upgrade::TRIAL,
     split_brain::TRIAL,
+    wan::TRIAL,
 ];
 
 impl Trial {

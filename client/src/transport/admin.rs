@@ -33,6 +33,14 @@ pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<Replic
     Ok(reply.into_inner().into())
 }
 
+/// The client addresses of the members that the replica knows.
+pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Result<Vec<String>, Attempt> {
+    let mut client = client(endpoint);
+    let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    Ok(reply.into_inner().endpoints)
+}
+
 /// Asks the replica there for a change; returns what was done.
 pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: Duration) -> Result<String, Attempt> {
     let mut client = client(endpoint);

@@ -1,10 +1,15 @@
-//! The replicas that a client may ask, and which one it asks now.
+//! The replicas that a client can use, its connections to them, and which one it tries first.
+//!
+//! A replica allows 256 concurrent HTTP/2 streams per connection, and a publisher keeps two open. Publishers are therefore
+//! spread over several sets of connections.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tokio::runtime::Handle;
 use unum_proto::model::Address;
+use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::tls::Certificates;
 
 use super::arrow_result::Schemas;
@@ -23,67 +28,147 @@ pub(crate) struct Endpoint {
     pub(crate) lookups: Lookups,
 }
 
+/// Leaves each publisher a third stream for registration and reports, and 64 streams for queries.
+const PUBLISHERS_PER_CONNECTION: usize = 64;
+
+/// One connection to each endpoint.
+#[derive(Debug, Clone, Default)]
+struct Connections {
+    endpoints: Arc<Mutex<Vec<Endpoint>>>,
+}
+
+/// The state that a client shares with its publishers.
+#[derive(Debug)]
+struct Pool {
+    dialer: Dialer,
+    known: Known,
+    /// Publishers can be created outside the runtime that drives the connections.
+    runtime: Handle,
+    /// The addresses that the caller specified. They are never removed.
+    configured: Vec<Address>,
+    /// Each set, with a token that each of its publishers holds.
+    sets: Mutex<Vec<(Connections, Arc<()>)>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every update is a single assignment.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Pool {
+    /// Points a set at `addresses`, and keeps the connections that it already has.
+    fn connect(&self, set: &Connections, addresses: &[Address]) -> Result<(), Error> {
+        let _runtime = self.runtime.enter();
+        let mut endpoints = lock(&set.endpoints);
+        let endpoint = |(position, address): (usize, &Address)| -> Result<Endpoint, Error> {
+            let addr = address.to_string();
+            if let Some(existing) = endpoints.iter().find(|existing| existing.addr == addr) {
+                return Ok(Endpoint { position, ..existing.clone() });
+            }
+            let channel = Channel::new(self.dialer.channel(address)?, self.known.clone(), self.dialer.log_in.clone());
+            Ok(Endpoint { position, addr, channel, schemas: Schemas::default(), lookups: Lookups::default() })
+        };
+        *endpoints = addresses.iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;
+        Ok(())
+    }
+
+    /// A set with room for one more publisher, and that publisher's token.
+    fn reserve(&self) -> (Connections, Arc<()>) {
+        let mut sets = lock(&self.sets);
+        if let Some(free) = sets.iter().find(|(_, token)| Arc::strong_count(token) <= PUBLISHERS_PER_CONNECTION) {
+            return free.clone();
+        }
+        let addresses: Vec<_> = lock(&sets[0].0.endpoints).iter().flat_map(|one| Address::parse(&one.addr)).collect();
+        let new = (Connections::default(), Arc::new(()));
+        self.connect(&new.0, &addresses).expect("the first set accepted these addresses");
+        sets.push(new.clone());
+        new
+    }
+}
+
+/// Which endpoint a client or publisher tries first.
+#[derive(Debug, Default)]
+struct Cursor {
+    position: AtomicUsize,
+    /// Frees a publisher's slot when it and its subscription are dropped.
+    _token: Option<Arc<()>>,
+}
+
 /// All endpoints of a client. Clones share which one is current: what one call learns serves the next.
 #[derive(Debug, Clone)]
 pub(crate) struct Endpoints {
-    all: Arc<Vec<Endpoint>>,
-    current: Arc<AtomicUsize>,
-    certificates: Option<Certificates>,
+    pool: Arc<Pool>,
+    set: Connections,
+    cursor: Arc<Cursor>,
 }
 
 impl Endpoints {
     /// Endpoints from `host:port` texts.
     pub(crate) fn parse(addresses: Vec<String>, dialer: &Dialer) -> Result<Self, Error> {
-        let known = Known::new(dialer.cluster_id);
-        let endpoint = |(position, addr): (usize, String)| -> Result<Endpoint, Error> {
-            let address = Address::parse(&addr)?;
-            let (channel, addr) =
-                (Channel::new(dialer.channel(&address)?, known.clone(), dialer.log_in.clone()), address.to_string());
-            Ok(Endpoint { position, addr, channel, schemas: Schemas::default(), lookups: Lookups::default() })
-        };
-        let all: Vec<_> = addresses.into_iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;
-        if all.is_empty() {
+        let configured = addresses.into_iter().map(|addr| Address::parse(&addr)).collect::<Result<Vec<_>, _>>()?;
+        if configured.is_empty() {
             return Err(Error::Refused("no endpoints specified; use host:port, for example 127.0.0.1:7400".into()));
         }
-        Ok(Self { all: Arc::new(all), current: Arc::default(), certificates: dialer.certificates.clone() })
+        let (set, known) = (Connections::default(), Known::new(dialer.cluster_id));
+        let sets = Mutex::new(vec![(set.clone(), Arc::new(()))]);
+        let pool = Pool { dialer: dialer.clone(), known, runtime: Handle::current(), configured, sets };
+        pool.connect(&set, &pool.configured)?;
+        Ok(Self { pool: Arc::new(pool), set, cursor: Arc::default() })
     }
 
-    /// The same connections, but where one begins goes by its name: many who know the same endpoints spread over them.
+    /// Endpoints for one publisher. Its name selects the first configured one to try, which balances the replicas.
     pub(crate) fn spread(&self, name: &impl Hash) -> Self {
         let mut hasher = DefaultHasher::new();
         name.hash(&mut hasher);
-        let first = (hasher.finish() % self.all.len() as u64) as usize;
-        Self { current: Arc::new(first.into()), ..self.clone() }
+        let first = (hasher.finish() % self.pool.configured.len() as u64) as usize;
+        let (set, token) = self.pool.reserve();
+        let cursor = Arc::new(Cursor { position: first.into(), _token: Some(token) });
+        Self { pool: Arc::clone(&self.pool), set, cursor }
+    }
+
+    /// Uses these addresses after the configured ones, in place of those discovered earlier.
+    pub(crate) fn set_discovered(&self, discovered: &[String]) -> Result<(), Error> {
+        let mut addresses = self.pool.configured.clone();
+        for address in discovered.iter().take(MEMBERS_MAX) {
+            let address = Address::parse(address)?;
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        lock(&self.pool.sets).iter().try_for_each(|(set, _)| self.pool.connect(set, &addresses))
     }
 
     /// What their replicas are shown, if anything.
     pub(crate) fn certificates(&self) -> Option<&Certificates> {
-        self.certificates.as_ref()
+        self.pool.dialer.certificates.as_ref()
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.all.len()
+        lock(&self.set.endpoints).len()
     }
 
     /// The endpoint to ask now.
     pub(crate) fn current(&self) -> Endpoint {
-        self.all[self.current.load(Ordering::Relaxed) % self.all.len()].clone()
+        let endpoints = lock(&self.set.endpoints);
+        // Discovery can shorten the list.
+        let last = endpoints.len() - 1;
+        endpoints[self.cursor.position.fetch_min(last, Ordering::Relaxed).min(last)].clone()
     }
 
     /// All of them, in the order in which they were named.
-    pub(crate) fn all(&self) -> &[Endpoint] {
-        &self.all
+    pub(crate) fn all(&self) -> Vec<Endpoint> {
+        lock(&self.set.endpoints).clone()
     }
 
     /// After `failed` did not answer: the next one, unless another call has moved on already.
     pub(crate) fn advance_from(&self, failed: &Endpoint) {
-        let next = (failed.position + 1) % self.all.len();
+        let next = (failed.position + 1) % self.len();
         // Losing the race means that another call has moved on: that is as good.
-        let _ = self.current.compare_exchange(failed.position, next, Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self.cursor.position.compare_exchange(failed.position, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.all.iter().map(|endpoint| endpoint.addr.clone()).collect()
+        lock(&self.set.endpoints).iter().map(|endpoint| endpoint.addr.clone()).collect()
     }
 }
 

@@ -19,7 +19,7 @@ mod stub_server;
 mod wrong_port;
 
 pub(crate) use access::{Asked, certificate, token, token_request};
-pub(crate) use admin::{backup, change, finalize_upgrade, init, status, upgrade_status};
+pub(crate) use admin::{backup, change, finalize_upgrade, init, member_endpoints, status, upgrade_status};
 pub(crate) use config::{ConfigWatch, report_config};
 pub(crate) use dialer::Dialer;
 pub(crate) use endpoints::{Endpoint, Endpoints};

@@ -7,6 +7,7 @@
 mod believed;
 mod certificate;
 mod naming;
+mod validity;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 use self::believed::{Answerer, Believed, Caller, refused};
 pub use self::certificate::{HOLDS_BEFORE, certificates_in, fingerprint, holds, hosts_of, identity_of};
 pub use self::naming::{IDENTITIES_FILE, Naming, Shown};
+pub use self::validity::Validity;
 use crate::enrolment::{CertificateRequest, MadeCertificate};
 use crate::issuing::{Signer, SignsFor};
 use crate::model::{AuthorityId, Identity, Invalid, ReplicaId, Who};
@@ -111,6 +113,8 @@ struct Held {
     as_of: [Option<SystemTime>; 4],
     /// From when until when that of the owner's holds which ends first, since the epoch.
     holds: Option<(Duration, Duration)>,
+    /// The validity period of the owner's certificate chain.
+    validity: Option<Validity>,
 }
 
 /// A replica's certificate for signing for others, and the key to it, as they are in their files.
@@ -210,6 +214,7 @@ impl Certificates {
             verifier,
             as_of: Default::default(),
             holds: None,
+            validity: None,
         };
         let (held, revoked) = (Arc::new(Mutex::new(held)), Arc::default());
         Ok(Self { dir: PathBuf::new(), are_shown: false, held, revoked })
@@ -367,6 +372,17 @@ impl Certificates {
         }
     }
 
+    /// The identities in the certificate chain that replica `to` presents on `socket`: its own, then its signer's.
+    ///
+    /// # Errors
+    /// As of [`Certificates::connect`].
+    pub async fn chain_of<S>(&self, to: ReplicaId, socket: S) -> io::Result<Vec<Shown>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        Ok(self.answerer(&self.connect(Some(to), socket).await?).shown)
+    }
+
     fn refuse_revoked(&self, shown: &[Shown]) -> io::Result<()> {
         let is_revoked = |shown: &&Shown| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
         match shown.iter().find(is_revoked) {
@@ -485,6 +501,7 @@ impl Held {
                 issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
             }
         }
+        let validity = Validity::of_chain(&chain)?;
         let held = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
         let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
         let holds = all.min_by_key(|(_, until)| *until);
@@ -504,6 +521,7 @@ impl Held {
             verifier,
             as_of,
             holds,
+            validity,
         })
     }
 }

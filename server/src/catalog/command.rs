@@ -175,6 +175,14 @@ pub enum Command {
         /// The new level.
         level: FeatureLevel,
     },
+    /// A command that adds its own audit log entry if it succeeds.
+    #[serde(skip)]
+    Audited {
+        /// Who requested what.
+        entry: stored::AuditEntry,
+        /// A command of level 1.
+        command: Box<Command>,
+    },
 }
 
 impl Command {
@@ -194,7 +202,7 @@ impl Command {
             | Self::Abandon { at_us, .. }
             | Self::SetLevel { at_us, .. }
             | Self::Release { at_us, .. } => *at_us,
-            Self::By { command, .. } => command.at_us(),
+            Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
         }
     }
 }
@@ -295,7 +303,7 @@ impl Command {
             | Self::Abandon { at_us: at, .. }
             | Self::SetLevel { at_us: at, .. }
             | Self::Release { at_us: at, .. } => *at = now_us,
-            Self::By { command, .. } => command.stamp(now_us),
+            Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
         }
     }
 }
@@ -308,6 +316,7 @@ impl Command {
     pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
         match self {
             Self::By { command, .. } => command.check_level(current),
+            Self::Audited { .. } => current.require(FeatureLevel::V2, "the atomic audit log"),
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
@@ -331,7 +340,7 @@ impl Command {
     /// Whether it is within the limits that its types do not hold; a push is held to its own when it is applied.
     pub(super) fn check(&self) -> Result<(), Invalid> {
         let change_key = match self {
-            Self::By { command, .. } => return command.check(),
+            Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),
             Self::Change { change_key, .. }
             | Self::ProposeConfig { proposal: ConfigProposal { change_key, .. }, .. } => change_key,
             _ => return Ok(()),
@@ -398,6 +407,11 @@ impl Command {
             Self::SetLevel { at_us, level } => {
                 let kind = Some(stored::command::Kind::SetLevel(level.get()));
                 (version_of(*level), Ok(stored::Command { at_us: *at_us, kind }.encode_to_vec()))
+            }
+            Self::Audited { entry, command } => {
+                let audited = stored::Audited { entry: Some(entry.clone()), command: command.encode()? };
+                let kind = Some(stored::command::Kind::Audited(audited));
+                (VERSION_PROTOBUF, Ok(stored::Command { at_us: command.at_us(), kind }.encode_to_vec()))
             }
             other => (VERSION, postcard::to_stdvec(other)),
         };
@@ -491,6 +505,12 @@ impl Command {
                 match kind {
                     Some(stored::command::Kind::SetLevel(number)) if number == level.get() => {
                         Self::SetLevel { at_us, level }
+                    }
+                    // The level check also bounds the recursion.
+                    Some(stored::command::Kind::Audited(stored::Audited { entry: Some(entry), command }))
+                        if Self::level_of(&command) == FeatureLevel::V1 =>
+                    {
+                        Self::Audited { entry, command: Box::new(Self::decode(&command)?) }
                     }
                     _ => return Err(malformed(&format!("not a command of feature level {level}"))),
                 }

@@ -3,6 +3,7 @@
 use unum_proto::model::{
     ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,
 };
+use unum_proto::stored::AuditEntry;
 
 use super::access::{ActiveRoles, Denied};
 use super::change::{CatalogChange, Changed};
@@ -156,6 +157,13 @@ impl<O> Proposal<O> {
             }
             None => self,
         }
+    }
+
+    /// Commits `entry` to the audit log together with the change. Call it after [`Proposal::by`].
+    #[must_use]
+    pub fn audited(self, entry: Option<AuditEntry>) -> Self {
+        let Some(entry) = entry else { return self };
+        Self { command: Command::Audited { entry, command: Box::new(self.command) }, ..self }
     }
 
     /// What the log entry carries.

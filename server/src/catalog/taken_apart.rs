@@ -9,6 +9,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use unum_proto::model::TableName;
 
+use super::access::AUDIT_TABLE;
 use super::columnar::chunks::Chunks;
 use super::hashed::Part;
 use super::pieces::RestoredPieces;
@@ -120,7 +121,8 @@ impl State {
                 (RecordKey::Snapshot(node, name), Record::Snapshot(snapshot)) => {
                     let table =
                         tables.get_mut(&name).ok_or_else(|| format!("rows of table {name}, which has no schema"))?;
-                    if !state.nodes.contains_key(&node) {
+                    // Audit entries outlive their node.
+                    if !state.nodes.contains_key(&node) && name.as_str() != AUDIT_TABLE {
                         return Err(format!("rows of table {name} on node {node}, which is not known"));
                     }
                     let snapshot = Hashed::snapshot(&node, &name, snapshot);

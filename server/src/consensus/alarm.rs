@@ -29,11 +29,15 @@ pub enum AlarmKind {
     CertificateEnds,
     /// Two processes recently ran as one replica: its id.
     DuplicateReplica,
+    /// The round trip to a member is close to the heartbeat interval, or longer: its milliseconds.
+    PeerLatency,
+    /// No member has a key for signing certificates.
+    NoSigner,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -45,6 +49,8 @@ impl AlarmKind {
         Self::Insecure,
         Self::CertificateEnds,
         Self::DuplicateReplica,
+        Self::PeerLatency,
+        Self::NoSigner,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -61,6 +67,8 @@ impl AlarmKind {
             Self::Insecure => "insecure",
             Self::CertificateEnds => "certificate_ends",
             Self::DuplicateReplica => "duplicate_replica",
+            Self::PeerLatency => "peer_latency",
+            Self::NoSigner => "no_signer",
         }
     }
 }
@@ -130,6 +138,19 @@ impl fmt::Display for Alarm {
             ),
             AlarmKind::Insecure => {
                 write!(f, "started with --insecure: authentication is disabled and every client has full access")
+            }
+            AlarmKind::PeerLatency => write!(
+                f,
+                "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
+                 elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+            ),
+            AlarmKind::NoSigner => write!(
+                f,
+                "no member can sign certificates, so agents cannot enroll or renew; reissue a replica's certificates \
+                 with `unum cert issue`"
+            ),
+            AlarmKind::CertificateEnds if value == 0 => {
+                write!(f, "a certificate of this replica has expired or expires within an hour; run `unum cert issue`")
             }
             AlarmKind::CertificateEnds => write!(
                 f,

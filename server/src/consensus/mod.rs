@@ -44,6 +44,7 @@ mod propose;
 mod raft_snapshot;
 mod read_barrier;
 mod replica_progress;
+mod revocation;
 mod room;
 mod rounds;
 mod saved;

@@ -1,9 +1,10 @@
-//! Connections of those whose certificates were revoked: they end within a second or so, and no new one begins.
+//! Closes connections within about a second after their certificate is revoked or expires.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use unum_proto::model::Who;
+use unum_proto::tls::Validity;
 
 use super::connections::Ender;
 use crate::consensus::Group;
@@ -24,6 +25,7 @@ pub struct Revocations {
 struct Shown {
     who: Who,
     made_at_us: i64,
+    validity: Option<Validity>,
     connection: Ender,
 }
 
@@ -39,12 +41,12 @@ impl Revocations {
     }
 
     /// Somebody has shown a certificate that was made then; says whether it counts.
-    pub(super) fn believes(&self, who: &Who, made_at_us: i64, connection: Ender) -> bool {
+    pub(super) fn believes(&self, who: &Who, made_at_us: i64, validity: Option<Validity>, connection: Ender) -> bool {
         let Some(group) = &self.group else { return true };
         if group.state_reader().newest().is_revoked(who, made_at_us) {
             return false;
         }
-        self.lock().push(Shown { who: who.clone(), made_at_us, connection });
+        self.lock().push(Shown { who: who.clone(), made_at_us, validity, connection });
         true
     }
 
@@ -56,11 +58,13 @@ impl Revocations {
             let state = group.state_reader().newest();
             self.lock().retain(|shown| {
                 let is_revoked = state.is_revoked(&shown.who, shown.made_at_us);
-                if is_revoked {
-                    tracing::info!(who = %shown.who, "closing a connection: its certificate was revoked");
+                if is_revoked || shown.validity.is_some_and(Validity::has_expired) {
+                    let why = if is_revoked { "was revoked" } else { "has expired" };
+                    tracing::info!(who = %shown.who, "closing a connection: its certificate {why}");
                     shown.connection.end();
+                    return false;
                 }
-                !is_revoked && !shown.connection.has_ended()
+                !shown.connection.has_ended()
             });
         }
     }

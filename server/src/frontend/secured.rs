@@ -14,7 +14,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_proto::model::{Principal, Who};
-use unum_proto::tls::{Callers, Certificates, Naming, Shown};
+use unum_proto::tls::{Callers, Certificates, Naming, Shown, Validity};
 
 use super::connections::Connection;
 use super::revocations::Revocations;
@@ -170,7 +170,11 @@ impl Caller {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let shown = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
         let Some(Shown { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
-        let believes = |one: &Shown| self.revocations.believes(&one.who, one.made_at_us, stream.get_ref().0.ender());
+        // An external chain can contain expired certificates that verification did not use.
+        let validity =
+            Validity::of_chain(&chain[..shown.len()]).map_err(|invalid| Error::other(invalid.to_string()))?;
+        let believes =
+            |one: &Shown| self.revocations.believes(&one.who, one.made_at_us, validity, stream.get_ref().0.ender());
         // All are looked at: each may be revoked later.
         let is_believed = !shown.iter().map(believes).collect::<Vec<_>>().contains(&false);
         if is_believed {

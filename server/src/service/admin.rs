@@ -5,30 +5,37 @@
 use std::time::Duration;
 
 use unum_proto::model::{Change, ChangeRequest, MemberStatus, Principal, ReplicaStatus, Who};
+use unum_proto::stored::AuditEntry;
 
 use crate::base::clock;
 use crate::catalog::access::{ActiveRoles, Denied, Privilege};
 use crate::catalog::{Proposal, State};
 use crate::consensus::{Group, ProposeError, Route};
 use crate::service::asker::granted;
-use crate::service::audit::{AuditLog, Entry, Outcome};
+use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry};
 use crate::service::change::catalog::check_node;
+use crate::service::peer_monitor::PeerMonitor;
 use crate::service::reaper;
 
 /// How long a change may take, on its way to the leader included.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the audit log entry that precedes a change may take.
+const INTENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves administrators on one replica.
 #[derive(Debug, Clone)]
 pub struct AdminService {
     group: Group,
     audit: AuditLog,
+    /// What status replies report for endpoint discovery.
+    pub peers: PeerMonitor,
 }
 
 impl AdminService {
     /// A service of that replica.
     pub fn new(group: Group, audit: AuditLog) -> Self {
-        Self { group, audit }
+        Self { group, audit, peers: PeerMonitor::default() }
     }
 
     /// How this replica sees the group, without asking any other.
@@ -57,8 +64,8 @@ impl AdminService {
     pub async fn change(&self, request: ChangeRequest, address: String) -> Result<String, ProposeError> {
         let is_first = !request.forwarded;
         let (user, statement) = (request.user.clone(), request.change.to_string());
-        let pending = is_first.then(|| self.audit.begin(user, address, statement));
-        let changed = change(&self.group, request, &ActiveRoles::All).await;
+        let pending = is_first.then(|| self.audit.begin(user, address.clone(), statement));
+        let changed = change(&self.group, request, &address, &ActiveRoles::All).await;
         if let Some(pending) = pending {
             pending.ended(Outcome::of_proposal(&changed));
         }
@@ -77,16 +84,27 @@ impl AdminService {
 /// Makes a change of the group or the catalog, here or at the leader; says what was done.
 ///
 /// Whoever asks makes use of these of his roles.
-pub async fn change(group: &Group, request: ChangeRequest, roles: &ActiveRoles) -> Result<String, ProposeError> {
-    let changed = tokio::time::timeout(CHANGE_TIMEOUT, change_at_leader(group, request, roles)).await;
+pub async fn change(
+    group: &Group,
+    request: ChangeRequest,
+    address: &str,
+    roles: &ActiveRoles,
+) -> Result<String, ProposeError> {
+    let changed = tokio::time::timeout(CHANGE_TIMEOUT, change_at_leader(group, request, address, roles)).await;
     changed.unwrap_or_else(|_| {
         Err(ProposeError::OutcomeUnknown(format!("not committed within {} ms", CHANGE_TIMEOUT.as_millis())))
     })
 }
 
-async fn change_at_leader(group: &Group, request: ChangeRequest, roles: &ActiveRoles) -> Result<String, ProposeError> {
+async fn change_at_leader(
+    group: &Group,
+    request: ChangeRequest,
+    address: &str,
+    roles: &ActiveRoles,
+) -> Result<String, ProposeError> {
     // Here and again at the leader, which may know better.
     granted(group, &request.by, |state| permit(state, &request, roles)).await?;
+    record_intent(group, &request, address).await?;
     match group.route() {
         Route::Here => change_here(group, request.change, &request.by).await,
         Route::To(leader) if !request.forwarded => {
@@ -95,6 +113,23 @@ async fn change_at_leader(group: &Group, request: ChangeRequest, roles: &ActiveR
         }
         Route::To(_) | Route::Nowhere => Err(group.not_leader()),
     }
+}
+
+/// Commits an audit log entry ahead of a change that cannot carry its own, so that neither a crash nor the removal of this
+/// replica can hide the change.
+async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) -> Result<(), ProposeError> {
+    // A transfer changes no state, and must work while the leader's disk is stalled.
+    if request.forwarded || matches!(request.change, Change::TransferLeader { .. }) {
+        return Ok(());
+    }
+    let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {
+        return Ok(());
+    };
+    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(Some(AuditEntry { is_intent: true, ..entry }));
+    let recorded = tokio::time::timeout(INTENT_TIMEOUT, group.propose_anywhere(&no_op)).await;
+    let recorded = recorded.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())));
+    // The change itself has not been attempted, so the client can retry.
+    recorded.map(drop).map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))
 }
 
 /// Whether somebody may have a change made. A replica may have itself taken in.
@@ -140,6 +175,11 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
         }
         Change::TransferLeader { to } => {
             let leader = group.transfer_leader(to).await?;
+            if let Some(to) = to.filter(|to| *to != leader) {
+                let why =
+                    format!("replica {to} did not take over, and replica {leader} was elected; check replica {to}");
+                return Err(ProposeError::Refused(why));
+            }
             format!("replica {leader} is the leader")
         }
         Change::ReapNodes { node_type, down_for } => {

@@ -1,25 +1,27 @@
 //! The audit log: every statement and request that changes more than its own session, including rejected ones.
 //!
-//! An entry is queued for the append-only table `audit_log`, and written immediately to the copy, if one is configured.
-//! Each successful change gets its own row. Bursts of rejections are counted, so that they cannot displace other entries.
+//! A change of the catalog carries its entry in its own command (see [`atomic_entry`]). Other entries are queued and pushed
+//! to the append-only table `audit_log`. Bursts of rejections are counted. Every entry is also written to the copy, if one
+//! is configured.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use unum_client::Table;
-use unum_proto::model::{Invalid, Kept, Row, TableSnapshot};
+use unum_proto::model::{FeatureLevel, Invalid, Kept, Row, TableSnapshot};
+use unum_proto::stored::AuditEntry;
 use unum_proto::typed_rows;
 
 use crate::base::clock;
 use crate::base::journal::Journal;
 use crate::base::rates::Rates;
-use crate::consensus::ProposeError;
+use crate::consensus::{Group, ProposeError};
 
 /// The table.
 pub use crate::catalog::access::AUDIT_TABLE as TABLE;
 
-/// How long entries are kept, and how many bytes of those of one replica.
+/// Retention of one replica's entries at feature level 1.
 const KEPT: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
 
 /// Rejections per second from one address that get their own row immediately. Further ones are counted.
@@ -43,6 +45,18 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// The same of one that was refused: what costs nothing takes little of the log.
 const REFUSED_TEXT_BYTES_MAX: usize = 200;
 
+/// The entry to commit together with a change, if the cluster's feature level allows that.
+pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> Option<AuditEntry> {
+    let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
+    (group.state_reader().newest().level() >= FeatureLevel::V2).then(|| AuditEntry {
+        replica: group.replica().into(),
+        user: cut(user),
+        host: cut(address),
+        statement: cut(statement),
+        is_intent: false,
+    })
+}
+
 /// What somebody did.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
@@ -60,7 +74,7 @@ impl Entry {
     /// Stands for different entries with this address and kind of outcome, without attributing them to one user.
     fn anonymized(self) -> Self {
         let outcome = match self.outcome {
-            Outcome::Done => Outcome::Done,
+            done @ (Outcome::Done | Outcome::Committed) => done,
             Outcome::Refused(_) => Outcome::Refused(String::new()),
             Outcome::Unknown(_) => Outcome::Unknown(String::new()),
         };
@@ -73,6 +87,8 @@ impl Entry {
 pub enum Outcome {
     /// It was done.
     Done,
+    /// It was done, and its command has added the entry to the table.
+    Committed,
     /// It was not, and why.
     Refused(String),
     /// That is not known, and why.
@@ -91,7 +107,7 @@ impl Outcome {
 
     fn shown(&self) -> (&'static str, Option<&str>) {
         match self {
-            Self::Done => ("done", None),
+            Self::Done | Self::Committed => ("done", None),
             Self::Refused(why) => ("refused", Some(why)),
             Self::Unknown(why) => ("unknown", Some(why)),
         }
@@ -104,7 +120,7 @@ typed_rows! {
     fn row(at_us: i64, times: u64, entry: &Entry) {
         let (outcome, message) = entry.outcome.shown();
     }
-    "time": Timestamp, "Time of the event (replica clock)" => at_us;
+    "time": Timestamp, "Time of the event (clock of the leader or the serving replica)" => at_us;
     "user": Text, "User name; reported by the client if authentication is disabled" => entry.user.as_str();
     "host": Text, "Client address" => entry.address.as_str();
     "statement": Text, "Statement or operation, with secrets masked" => entry.statement.as_str();
@@ -202,6 +218,9 @@ impl AuditLog {
             copy.write(&serde_json::json!({
                 "time_us": at_us, "user": user, "host": address, "statement": statement, "outcome": outcome, "message": message,
             }));
+        }
+        if entry.outcome == Outcome::Committed {
+            return;
         }
         let is_done = entry.outcome == Outcome::Done;
         let by_itself = is_done

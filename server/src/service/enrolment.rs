@@ -17,7 +17,7 @@ use crate::catalog::access::{ActiveRoles, Denied, EnrolmentGrant, TokenHash};
 use crate::catalog::change::CatalogChange;
 use crate::catalog::{Proposal, State};
 use crate::consensus::{Group, ProposeError};
-use crate::service::audit::{AuditLog, Entry, Outcome};
+use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry};
 use crate::service::log_in::network_of;
 
 /// The longest that a token is good for.
@@ -84,9 +84,9 @@ impl EnrolmentService {
             grant: EnrolmentGrant { whom, uses, until_us, by: by.user().cloned(), used: BTreeMap::new() },
         };
         let proposal = Proposal::change(now_us, key_of("token", hash), change).by(by, &ActiveRoles::All);
-        let made = self.decided(&*self.fresh().await?, &proposal).await;
+        let made = self.decided(&*self.fresh().await?, proposal, [&by.to_string(), "", &statement]).await;
         self.note(by.to_string(), String::new(), statement, &made);
-        made.map(|()| EnrolmentToken { authority, secret })
+        made.map(|_| EnrolmentToken { authority, secret })
     }
 
     /// A first certificate, by a token. Asked again with the same key it is the same use.
@@ -114,9 +114,9 @@ impl EnrolmentService {
             }
         };
         let proposal = Proposal::change(clock::now_us(), format!("enroll {:032x}", rand::random::<u128>()), change);
-        let used = self.decided(&*self.fresh().await?, &proposal).await;
+        let used = self.decided(&*self.fresh().await?, proposal, [&who.to_string(), address, "enroll"]).await;
         match used {
-            Ok(()) => self.note(who.to_string(), address.to_owned(), "enroll".to_owned(), &used),
+            Ok(_) => self.note(who.to_string(), address.to_owned(), "enroll".to_owned(), &used),
             Err(_) => self.audit.note_of_stranger(Entry {
                 user: String::new(),
                 address: address.to_owned(),
@@ -124,7 +124,7 @@ impl EnrolmentService {
                 outcome: outcome_of(&used),
             }),
         }
-        used.map(|()| made)
+        used.map(|_| made)
     }
 
     /// Another certificate for the agent of a node, who has shown the one that he has, which was made then. Who revokes that one revokes the
@@ -179,27 +179,31 @@ impl EnrolmentService {
     async fn decided(
         &self,
         state: &State,
-        proposal: &Proposal<Result<crate::catalog::change::Changed, String>>,
-    ) -> Result<(), ProposeError> {
+        proposal: Proposal<Result<crate::catalog::change::Changed, String>>,
+        [user, address, statement]: [&str; 3],
+    ) -> Result<Outcome, ProposeError> {
+        let entry = atomic_entry(&self.group, user, address, statement);
+        let done = if entry.is_some() { Outcome::Committed } else { Outcome::Done };
+        let proposal = &proposal.audited(entry);
         if let Err(why) = state.draft(proposal)?.1 {
             return Err(ProposeError::Refused(why));
         }
         match tokio::time::timeout(TIMEOUT, self.group.propose_anywhere(proposal)).await {
-            Ok(Ok(Ok(_))) => Ok(()),
+            Ok(Ok(Ok(_))) => Ok(done),
             Ok(Ok(Err(why))) => Err(ProposeError::Refused(why)),
             Ok(Err(error)) => Err(error),
             Err(_) => Err(ProposeError::OutcomeUnknown(format!("not committed within {} s", TIMEOUT.as_secs()))),
         }
     }
 
-    fn note(&self, user: String, address: String, statement: String, done: &Result<(), ProposeError>) {
+    fn note(&self, user: String, address: String, statement: String, done: &Result<Outcome, ProposeError>) {
         self.audit.note(Entry { user, address, statement, outcome: outcome_of(done) });
     }
 }
 
-fn outcome_of(done: &Result<(), ProposeError>) -> Outcome {
+fn outcome_of(done: &Result<Outcome, ProposeError>) -> Outcome {
     match done {
-        Ok(()) => Outcome::Done,
+        Ok(done) => done.clone(),
         Err(error @ ProposeError::OutcomeUnknown(_)) => Outcome::Unknown(error.to_string()),
         Err(error) => Outcome::Refused(error.to_string()),
     }

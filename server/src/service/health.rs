@@ -30,8 +30,8 @@ const SLOW: Duration = Duration::from_millis(500);
 /// … when they do so for so many looks in a row.
 const SLOW_LOOKS: u32 = 10;
 
-/// The catalog is nearly full when it has so many percent of what it may.
-const FULL_PERCENT: u64 = 90;
+/// Quota usage that raises `catalog_full`. Pushes from a single address are already rejected at 75%.
+const FULL_PERCENT: u64 = 70;
 
 /// A certificate is to be renewed when it ends within that time. Somebody has to do it, who may be away.
 const ENDS_SOON: Duration = Duration::from_secs(30 * 24 * 3600);

@@ -36,6 +36,9 @@ const AT_ONCE_MAX: usize = 2;
 /// How long somebody may wait until his password is looked at.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a login waits for a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Tokens that need not be looked at again.
 const KNOWN_MAX: usize = 10_000;
 
@@ -158,7 +161,7 @@ impl LogInService {
     ) -> Result<Option<Principal>, LogInError> {
         let this = &self.0;
         this.take_turn(address).await;
-        let state = this.group.read_barrier(Instant::now() + TIMEOUT).await?;
+        let (state, no_quorum) = this.accounts().await;
         let Some((user, account)) = account(&state, user) else { return Ok(None) };
         let is_his = match &account.password {
             Some(Verifier::Native(known)) => scramble.is_of_native(known),
@@ -170,13 +173,14 @@ impl LogInService {
             None => return Ok(None),
         };
         let since = account.since;
-        let who = if is_his { Ok(Principal::LoggedIn { user: user.clone(), since }) } else { Err(LogInError::Wrong) };
+        let who =
+            if is_his { Ok(Principal::LoggedIn { user: user.clone(), since }) } else { Err(rejection(no_quorum)) };
         this.noted(user.as_str(), address, who).map(Some)
     }
 
     /// How a user's password is asked for, as MySQL's clients call it. Who is not there is asked as most are.
     pub async fn method(&self, user: &str) -> Result<&'static str, LogInError> {
-        let state = self.0.group.read_barrier(Instant::now() + TIMEOUT).await?;
+        let (state, _) = self.0.accounts().await;
         let password = account(&state, user).and_then(|(_, account)| account.password.as_ref());
         Ok(password.map_or(SHA2, Verifier::method))
     }
@@ -244,7 +248,22 @@ fn lock<T>(known: &Mutex<T>) -> MutexGuard<'_, T> {
     known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// A mismatch with stale accounts does not prove that the password is wrong: the client should try another replica.
+fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
+    no_quorum.map_or(LogInError::Wrong, LogInError::Barrier)
+}
+
 impl Inner {
+    /// The current accounts or, without a quorum, this replica's last known ones and the reason.
+    ///
+    /// A login names the password's revision, so one with a superseded password is rejected by any newer state.
+    async fn accounts(&self) -> (Arc<State>, Option<BarrierError>) {
+        match self.group.read_barrier(Instant::now() + QUORUM_TIMEOUT).await {
+            Ok(state) => (state, None),
+            Err(error) => (self.group.state_reader().newest(), Some(error)),
+        }
+    }
+
     /// Since which revision a password holds that somebody has said before. One wrong one, and all of it is looked at again: nobody tries many here.
     fn is_as_before(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
         let mut before = lock(&self.before);
@@ -281,7 +300,7 @@ impl Inner {
 
     async fn claims(&self, user: &str, password: String, address: &str) -> Result<Claims, LogInError> {
         self.take_turn(address).await;
-        let state = self.group.read_barrier(Instant::now() + TIMEOUT).await?;
+        let (state, no_quorum) = self.accounts().await;
         let known = account(&state, user);
         let verifier = known.as_ref().and_then(|(_, account)| account.password.clone());
         let place = self.places.acquire().await.map_err(|_| LogInError::Busy)?;
@@ -301,7 +320,7 @@ impl Inner {
                 let until_us = clock::now_us() + i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX);
                 Ok(Claims { user, since: account.since, seen_at: state.revision, until_us })
             }
-            _ => Err(LogInError::Wrong),
+            _ => Err(rejection(no_quorum)),
         }
     }
 }

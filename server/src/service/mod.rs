@@ -27,6 +27,7 @@ pub mod admin;
 pub mod asker;
 pub mod audit;
 pub mod backup;
+pub mod certificate_renewal;
 pub mod change;
 #[cfg(test)]
 mod compatibility;
@@ -39,6 +40,7 @@ pub mod ingest;
 pub mod limits;
 pub mod liveness;
 pub mod log_in;
+pub mod peer_monitor;
 pub mod published;
 pub mod publishers;
 pub mod query;

@@ -34,6 +34,22 @@ pub enum CertCommand {
         #[arg(long, default_value = "authority")]
         authority: PathBuf,
     },
+    /// Start a CA rotation: create a new CA for the same cluster. Certificate directories issued by either CA then trust
+    /// both. See docs/SECURITY.md.
+    Rotate {
+        /// Directory of the current CA.
+        #[arg(long, default_value = "authority")]
+        authority: PathBuf,
+        /// Directory to create for the new CA.
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+    },
+    /// Finish a CA rotation: certificate directories issued from now on trust only this CA.
+    FinishRotation {
+        /// Directory of the new CA.
+        #[arg(long)]
+        authority: PathBuf,
+    },
     /// Issue a certificate and write it to a directory with its key and the CA certificates, or renew the certificate
     /// in that directory.
     Issue {
@@ -58,6 +74,9 @@ pub enum CertCommand {
     Revoke {
         /// Identity: replica/ID, node/TYPE/ID or user/NAME.
         who: Who,
+        /// Revoke a replica's certificates even if the cluster would lose quorum.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -70,9 +89,11 @@ pub enum CertCommand {
 
 pub async fn run(command: CertCommand) -> Result<(), Error> {
     let done = match command {
-        CertCommand::Revoke { who, connection } => {
+        CertCommand::Revoke { who, force, connection } => {
+            let force = if force { " FORCE" } else { "" };
             // Its text has no quotes.
-            connection.open().await?.query(&format!("REVOKE CERTIFICATES OF '{who}'")).await?;
+            let result = connection.open().await?.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
+            result.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
             // Certificates say when they were made in whole seconds: one that is made from here on is a later one.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             Ok(format!(
@@ -81,6 +102,8 @@ pub async fn run(command: CertCommand) -> Result<(), Error> {
         }
         CertCommand::Init { authority } => init(&authority),
         CertCommand::Issue { who, out, hosts, authority, days } => issue(who, &out, hosts, &authority, days),
+        CertCommand::Rotate { authority, out } => rotate(&authority, &out),
+        CertCommand::FinishRotation { authority } => finish_rotation(&authority),
         CertCommand::Show { dir } => show(&dir),
     };
     print(&done.map_err(Error::Refused)?)
@@ -96,12 +119,49 @@ fn of_rcgen(error: rcgen::Error) -> String {
 
 /// Makes the authority of a new cluster.
 pub fn init(dir: &Path) -> Result<String, String> {
+    create(dir, AuthorityId::from(rand::random::<u64>()))
+}
+
+fn read_file(dir: &Path, name: &str) -> Result<String, String> {
+    fs::read_to_string(dir.join(name)).map_err(told(&dir.join(name)))
+}
+
+fn authority_id(dir: &Path) -> Result<AuthorityId, String> {
+    check_authority(dir)?;
+    read_file(dir, ID_FILE)?.trim().parse().map_err(|e: unum_client::Invalid| e.to_string())
+}
+
+/// The CA id identifies the cluster, so it stays. Each CA lists its own certificate first, because tokens refer to that one.
+fn rotate(old: &Path, new: &Path) -> Result<String, String> {
+    let created = create(new, authority_id(old)?)?;
+    for file in [REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE] {
+        let (of_old, of_new) = (read_file(old, file)?, read_file(new, file)?);
+        write(new, &[(file, format!("{of_new}{of_old}"))])?;
+        write(old, &[(file, format!("{of_old}{of_new}"))])?;
+    }
+    Ok(format!("{created}\nnext, distribute the .pem files of {} to all replicas and clients", old.display()))
+}
+
+fn finish_rotation(dir: &Path) -> Result<String, String> {
+    const END: &str = "-----END CERTIFICATE-----";
+    check_authority(dir)?;
+    for file in [REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE] {
+        let trusted = read_file(dir, file)?;
+        let (own, _) = trusted.split_once(END).ok_or_else(|| format!("{file} contains no certificate"))?;
+        write(dir, &[(file, format!("{own}{END}\n"))])?;
+    }
+    Ok(format!(
+        "to stop trusting the old CA, distribute the .pem files of {} to all replicas and clients",
+        dir.display()
+    ))
+}
+
+fn create(dir: &Path, id: AuthorityId) -> Result<String, String> {
     let id_file = dir.join(ID_FILE);
     if id_file.exists() {
-        return Err(format!("{} already contains a CA; choose a different directory with --authority", dir.display()));
+        return Err(format!("{} already contains a CA; choose a different directory", dir.display()));
     }
     make_dir(dir)?;
-    let id = AuthorityId::from(rand::random::<u64>());
     let mut files = Vec::new();
     for (signs_for, key_file, file) in [
         (SignsFor::Replicas, REPLICAS_KEY_FILE, REPLICAS_AUTHORITY_FILE),
@@ -122,9 +182,8 @@ pub fn init(dir: &Path) -> Result<String, String> {
 
 /// Makes the certificates of somebody, or renews them.
 pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16) -> Result<String, String> {
-    check_authority(dir)?;
-    let read = |name: &str| fs::read_to_string(dir.join(name)).map_err(told(&dir.join(name)));
-    let id: AuthorityId = read(ID_FILE)?.trim().parse().map_err(|e: unum_client::Invalid| e.to_string())?;
+    let id = authority_id(dir)?;
+    let read = |name: &str| read_file(dir, name);
     let is_replica = matches!(who, Who::Replica(_));
     if !is_replica && !hosts.is_empty() {
         return Err(format!("--host applies only to replica certificates; omit it for {who}"));
@@ -148,7 +207,9 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     };
     let (of_replicas, of_clients) =
         (signer(SignsFor::Replicas, REPLICAS_KEY_FILE)?, signer(SignsFor::Clients, CLIENTS_KEY_FILE)?);
-    let key = KeyPair::generate().map_err(of_rcgen)?;
+    // A replica renews its certificate with the same key, and replicas sign only P-256 keys.
+    let key = if is_replica { KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256) } else { KeyPair::generate() };
+    let key = key.map_err(of_rcgen)?;
     let mut params = issuing::owner(&identity, days).map_err(|e| e.to_string())?;
     issuing::add_hosts(&mut params, &hosts).map_err(|e| e.to_string())?;
     let certificate = params.signed_by(&key, if is_replica { &of_replicas } else { &of_clients }).map_err(of_rcgen)?;
@@ -160,7 +221,7 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
         for (signs_for, authority) in [(SignsFor::Replicas, &of_replicas), (SignsFor::Clients, &of_clients)] {
             let key = KeyPair::generate().map_err(of_rcgen)?;
             let issuer = issuing::issuer(&identity, signs_for).map_err(|e| e.to_string())?;
-            let issuer = issuing::holding(issuer, days).signed_by(&key, authority).map_err(of_rcgen)?;
+            let issuer = issuing::holding(issuer, issuing::ISSUER_DAYS).signed_by(&key, authority).map_err(of_rcgen)?;
             let [file, key_file] = signs_for.issuer_files();
             files.extend([(key_file, key.serialize_pem()), (file, issuer.pem())]);
         }

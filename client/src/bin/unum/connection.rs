@@ -158,16 +158,21 @@ impl Args for Connection {
 impl Connection {
     /// A client in the making: every command's begins here.
     pub fn builder(&self) -> Result<ClientBuilder, Error> {
-        self.showing(self.certificates()?)
+        let certificates = self.certificates()?;
+        let valid = certificates.iter().try_for_each(Certificates::check_validity);
+        valid.map_err(|invalid| Error::NotPermitted(invalid.to_string()))?;
+        self.showing(certificates)
     }
 
-    /// A client that goes on for long: its certificates are renewed meanwhile.
+    /// A client that goes on for long: it reloads its certificates and follows membership changes.
     pub fn lasting(&self) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
             tokio::spawn(unum_client::keep_up(certificates));
         }
-        self.showing(certificates)?.build()
+        let client = self.showing(certificates)?.build()?;
+        tokio::spawn(follow_members(client.clone()));
+        Ok(client)
     }
 
     fn showing(&self, certificates: Option<Certificates>) -> Result<ClientBuilder, Error> {
@@ -190,6 +195,24 @@ impl Connection {
     /// A client of which one replica is reachable now.
     pub async fn open(&self) -> Result<Client, Error> {
         self.builder()?.connect().await
+    }
+}
+
+/// Keeps the client's endpoints in line with the cluster's members.
+async fn follow_members(client: Client) {
+    const INTERVAL: Duration = Duration::from_secs(10);
+    let mut known = Vec::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        match client.discover_endpoints().await {
+            Ok(endpoints) if endpoints == known => {}
+            Ok(endpoints) => {
+                tracing::info!(endpoints = endpoints.join(","), "discovered the cluster's endpoints");
+                known = endpoints;
+            }
+            // Failed pushes already report an outage.
+            Err(error) => tracing::debug!(%error, "endpoint discovery failed"),
+        }
     }
 }
 

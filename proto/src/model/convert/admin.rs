@@ -95,6 +95,7 @@ impl From<&ReplicaStatus> for wire::StatusReply {
             members: status.members.iter().map(member).collect(),
             alarms: status.alarms.clone(),
             feature_level_max: FeatureLevel::NEWEST.get(),
+            ..Self::default()
         }
     }
 }

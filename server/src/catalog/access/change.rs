@@ -203,6 +203,9 @@ impl Transition<'_> {
             }
         }
         let names: Vec<&UserName> = names.iter().filter(|name| self.state.account(name, kind).is_some()).collect();
+        if kind == Kind::User {
+            self.revoke_dropped_users(&names)?;
+        }
         for name in &names {
             self.put_account((*name).clone(), None);
         }

@@ -57,6 +57,7 @@ impl State {
             | Command::Sweep { .. }
             | Command::Abandon { .. }
             | Command::SetLevel { .. }
+            | Command::Audited { .. }
             | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
         }
     }

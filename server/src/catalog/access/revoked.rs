@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{UserName, Who};
+use unum_proto::model::{FeatureLevel, UserName, Who};
 
 use super::privilege::Privilege;
 use super::rights::{Denied, Rights};
@@ -36,6 +36,19 @@ impl State {
 }
 
 impl Transition<'_> {
+    /// Keeps the certificates of dropped users from authenticating later users with the same names.
+    pub(super) fn revoke_dropped_users(&mut self, names: &[&UserName]) -> Result<(), String> {
+        if self.state.level() < FeatureLevel::V2 {
+            return Ok(());
+        }
+        if self.state.revoked.len() + names.len() > REVOKED_MAX {
+            return Err(format!(
+                "DROP USER would exceed the limit of {REVOKED_MAX} revoked identities; use REVOKE instead"
+            ));
+        }
+        names.iter().try_for_each(|name| self.revoke_certificates(Who::User((*name).clone())).map(drop))
+    }
+
     /// What was made for somebody until now counts no more; says whether there is anything new in that.
     pub(in crate::catalog) fn revoke_certificates(&mut self, of: Who) -> Result<bool, String> {
         let before = self.state.revoked.get(&of).cloned();

@@ -52,6 +52,9 @@ impl Transition<'_> {
             None => return Err(format!("unknown node {key}; see SELECT * FROM nodes")),
         };
         for name in self.state.tables_of(key) {
+            if self.state.is_audit_log(key, &name) {
+                continue;
+            }
             let pieces = self.take_pieces(key, &name);
             pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
             let table = self.table_mut(&name);
@@ -60,6 +63,7 @@ impl Transition<'_> {
             self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
         }
         self.abandon_all(|node, _| node == key);
+        self.redraw(key);
         self.config_node_removed(key);
         self.remove_publisher(key);
         let repeated = Vec::new();
@@ -98,7 +102,7 @@ impl Transition<'_> {
 
 impl State {
     /// Whether a node has pushed, and was not removed since.
-    pub(in crate::catalog) fn is_there(&self, key: &NodeKey) -> bool {
+    pub fn is_there(&self, key: &NodeKey) -> bool {
         self.nodes.get(key).is_some_and(|node| node.status != NodeStatus::Removed)
     }
 

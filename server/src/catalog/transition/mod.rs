@@ -8,12 +8,14 @@
 //! - [`unchanged`]: its tables that are as they were.
 //! - [`departure`]: nodes fall silent, are removed, and are forgotten.
 //! - [`registration`]: a publisher takes a node's name, or gives it back.
+//! - [`audit`]: a change adds its audit log entry.
 //! - [`level`]: the feature level is raised.
 //! - [`sweep`]: tables and columns that are unused for long go.
 //! - `change`: what a statement changes, once for its change key; [`drop_table`] and [`alter_table`] are such changes.
 //! - `config::change` and `config::converge`: changes of the nodes' configuration.
 
 mod alter_table;
+mod audit;
 mod departure;
 mod drop_table;
 mod level;
@@ -73,6 +75,10 @@ impl State {
         if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {
             return Applied { outcome: Outcome::Illegal(invalid.to_string()), wanted_changed: false };
         }
+        let (entry, command) = match command {
+            Command::Audited { entry, command } => ((!self.was_made(&command)).then_some(entry), *command),
+            command => (None, command),
+        };
         let (by, command) = match command {
             // What was done is done, also for somebody who has taken the right to it from himself.
             Command::By { command, .. } if self.was_made(&command) => (None, *command),
@@ -104,8 +110,11 @@ impl State {
                 Outcome::ConfigReported { new: transition.report_config(&node, reports) }
             }
             Command::SetLevel { level, .. } => Outcome::Changed(Ok(transition.set_level(level))),
-            Command::By { .. } => unreachable!("nobody may ask for what somebody asks for"),
+            Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
         };
+        if let Some(entry) = entry {
+            transition.audit(entry, &outcome);
+        }
         let wanted_changed = transition.wanted_changed;
         Applied { outcome, wanted_changed }
     }
@@ -115,6 +124,7 @@ impl State {
         match command {
             Command::Change { change_key, .. } => self.change_keys.revision_of(change_key).is_some(),
             Command::ProposeConfig { proposal, .. } => self.config.by_change_key.contains_key(&proposal.change_key),
+            Command::By { command, .. } => self.was_made(command),
             _ => false,
         }
     }

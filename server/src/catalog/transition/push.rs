@@ -100,7 +100,7 @@ impl Transition<'_> {
         }
     }
 
-    fn put_snapshot(&mut self, node: &NodeKey, pushed: TableSnapshot, grown: Option<KnownSchema>) {
+    pub(super) fn put_snapshot(&mut self, node: &NodeKey, pushed: TableSnapshot, grown: Option<KnownSchema>) {
         let name = pushed.schema.name.clone();
         let schema_before = self.state.tables.get(&name).map(|table| table.schema.part());
         if schema_before.is_none() {

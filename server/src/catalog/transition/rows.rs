@@ -29,6 +29,7 @@ impl Transition<'_> {
         if let Some(part @ Part { is_last: false, .. }) = part {
             return self.keep_part(node, name, part, rows);
         }
+        let added = if self.state.is_audit_log(node, name) { Some(super::audit::RETENTION) } else { added };
         let came = Came { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
         let parts = match part {
             Some(Part { number: 2.., .. }) => self.take_unfinished(node, name),

@@ -155,12 +155,18 @@ impl PeerClient {
 
     /// The binary that a member runs right now.
     pub async fn build(&self, to: To<'_>, timeout: Duration) -> Result<Build, PeerError> {
+        let reply = self.status(to, timeout).await?;
+        Ok(Build::new(reply.version, FeatureLevel::new(reply.feature_level_max)))
+    }
+
+    /// A member's own status.
+    pub async fn status(&self, to: To<'_>, timeout: Duration) -> Result<wire::StatusReply, PeerError> {
         let (mut client, addr) = self.admin_client(to)?;
         let reply = in_time(&addr, timeout, client.status(wire::StatusRequest {})).await?;
         if (reply.cluster_id, reply.replica) != (self.cluster_id.get(), to.replica.into()) {
             return Err(PeerError::NotReached(format!("{addr} is not replica {} of this cluster", to.replica)));
         }
-        Ok(Build::new(reply.version, FeatureLevel::new(reply.feature_level_max)))
+        Ok(reply)
     }
 
     /// Hands a change on to the leader; returns what was done.
@@ -343,6 +349,8 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::Insecure, wire::alarm::Kind::Insecure),
     (AlarmKind::CertificateEnds, wire::alarm::Kind::CertificateEnds),
     (AlarmKind::DuplicateReplica, wire::alarm::Kind::DuplicateReplica),
+    (AlarmKind::PeerLatency, wire::alarm::Kind::PeerLatency),
+    (AlarmKind::NoSigner, wire::alarm::Kind::NoSigner),
 ];
 
 impl From<Alarm> for wire::Alarm {

@@ -11,6 +11,7 @@ use super::permitted::principal;
 use super::status::{from_barrier, from_invalid, from_propose};
 use crate::service::admin::AdminService;
 use crate::service::backup::{Backup, BackupError, BackupService};
+use crate::service::peer_monitor::Advertised;
 
 /// The handler.
 #[derive(Debug)]
@@ -28,7 +29,8 @@ impl wire::admin_server::Admin for AdminApi {
     type BackupStream = BoxStream<'static, Result<wire::BackupPiece, Status>>;
 
     async fn status(&self, _: Request<wire::StatusRequest>) -> Result<Response<wire::StatusReply>, Status> {
-        Ok(Response::new((&self.admin.status()).into()))
+        let Advertised { listen, endpoints, cannot_sign } = self.admin.peers.advertised();
+        Ok(Response::new(wire::StatusReply { listen, endpoints, cannot_sign, ..(&self.admin.status()).into() }))
     }
 
     async fn change(&self, request: Request<wire::ChangeRequest>) -> Result<Response<wire::ChangeReply>, Status> {

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use metrics_exporter_prometheus::PrometheusHandle;
 use unum_client::logs::LogLines;
+use unum_proto::tls::Certificates;
 
 use super::caller::{Caller, not_for_all};
 use crate::base::disk::DiskSpace;
@@ -32,6 +33,8 @@ pub struct Probes {
     pub metrics: PrometheusHandle,
     /// … and its log.
     pub log: LogLines,
+    /// For their expiry.
+    pub certificates: Option<Certificates>,
 }
 
 /// `/readyz` and `/metrics`.
@@ -45,8 +48,10 @@ async fn ready(
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    let ready = probes.query.ready(READY_TIMEOUT).await;
-    let (status, last) = match &ready {
+    let ready = probes.query.ready(READY_TIMEOUT).await.map_err(|error| error.to_string());
+    let valid =
+        probes.certificates.iter().try_for_each(Certificates::check_validity).map_err(|error| error.to_string());
+    let (status, last) = match valid.clone().and(ready.clone()) {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {error}\n")),
     };
@@ -75,6 +80,7 @@ async fn ready(
         },
         format!("[+]version: {}", env!("CARGO_PKG_VERSION")),
     ];
+    parts.extend(valid.err().map(|error| format!("[-]certificate: {error}")));
     // Of the disk's room it is said above.
     let alarms = probes.group.own_alarms().into_iter().filter(|alarm| alarm.kind != AlarmKind::DiskFull);
     parts.extend(alarms.map(|alarm| format!("[!]{}: {alarm}", alarm.kind.as_str())));
@@ -98,6 +104,9 @@ async fn render(
     if let Some(own) = members.members.iter().find(|member| member.id == probes.group.replica()) {
         gauge("unum_lag_entries", own.lag.unwrap_or(0));
         gauge("unum_unapplied_entries", own.last_log.unwrap_or(0).saturating_sub(own.applied.unwrap_or(0)));
+    }
+    if let Some(validity) = probes.certificates.as_ref().and_then(Certificates::validity) {
+        gauge("unum_certificate_expiry_timestamp_seconds", validity.not_after.as_secs());
     }
     gauge("unum_revision", state.revision);
     gauge("unum_nodes", state.nodes.len() as u64);

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use unum_proto::model::Who;
+
 use super::{Attempt, Author, PAUSE, TRIES_MAX};
 use crate::base::clock;
 use crate::catalog::change::{CatalogChange, Changed};
@@ -12,10 +14,16 @@ use crate::service::published::replica_named;
 use crate::service::query::Error;
 use crate::sql;
 
-/// Makes the change of a statement, exactly once for its change key; gives a state that has it.
-pub async fn make(author: &Author<'_>, change: &CatalogChange, change_key: Option<&str>) -> Result<Arc<State>, Error> {
+/// Makes the change of a statement, exactly once for its change key; gives a state that has it. `force` skips the quorum
+/// check of a revocation.
+pub async fn make(
+    author: &Author<'_>,
+    change: &CatalogChange,
+    change_key: Option<&str>,
+    force: bool,
+) -> Result<Arc<State>, Error> {
     check(author.group, change)?;
-    attempts(author, change, &author.change_key(change_key)).await.map_err(|error| author.tries.told(error))
+    attempts(author, change, &author.change_key(change_key), force).await.map_err(|error| author.tries.told(error))
 }
 
 /// What the group itself says cannot be taken out of the catalog: it would be gone for good, or come back at once.
@@ -48,19 +56,31 @@ pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     }
 }
 
-async fn attempts(author: &Author<'_>, change: &CatalogChange, change_key: &str) -> Result<Arc<State>, Error> {
+async fn attempts(
+    author: &Author<'_>,
+    change: &CatalogChange,
+    change_key: &str,
+    force: bool,
+) -> Result<Arc<State>, Error> {
     let mut last = String::from("no attempt was made");
     for _ in 0..TRIES_MAX {
         let state = author.group.read_barrier(author.deadline).await?;
         let proposal = Proposal::change(clock::now_us(), change_key.to_owned(), change.clone())
             .by(&author.asker.who, &author.roles());
         match state.draft(&proposal).map_err(sql::Error::from)?.1 {
-            // An earlier attempt whose answer was lost has made it; or nobody has to.
-            Ok(Changed::Before | Changed::Nothing) => return Ok(state),
-            Ok(Changed::Made) => {}
+            Ok(Changed::Before) => {
+                author.was_made_before(&state);
+                return Ok(state);
+            }
+            Ok(Changed::Nothing) => return Ok(state),
+            Ok(Changed::Made) => {
+                if let (CatalogChange::RevokeCertificates { of: Who::Replica(id) }, false) = (change, force) {
+                    author.group.check_revocation(*id).await.map_err(Error::ChangeRefused)?;
+                }
+            }
             Err(why) => return Err(Error::ChangeRefused(why)),
         }
-        match author.propose(&proposal).await? {
+        match author.propose(proposal).await? {
             Attempt::Made(_) => return Ok(author.group.read_barrier(author.deadline).await?),
             Attempt::Refused(why) => return Err(Error::ChangeRefused(why)),
             Attempt::Unknown(why) => last = why,

@@ -63,6 +63,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
         let state = group.read_barrier(author.deadline).await?;
         if let Some(change) = state.config.by_change_key.get(&change_key) {
             // An earlier attempt whose answer was lost.
+            author.was_made_before(&state);
             let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
             return Ok(Made { revision: state.revision, change: *change, state, warnings });
         }
@@ -83,7 +84,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
             let revision = state.revision;
             return Ok(Made { state: Arc::new(draft), revision, change: drafted.change, warnings });
         }
-        match author.propose(&proposal).await? {
+        match author.propose(proposal).await? {
             Attempt::Made(ConfigDone { change, .. }) => {
                 let state = group.read_barrier(author.deadline).await?;
                 return Ok(Made { revision: state.revision, state, change, warnings });

@@ -17,14 +17,15 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
-use unum_proto::model::{Principal, Query};
+use unum_proto::model::{FeatureLevel, Principal, Query};
 
 use crate::base::clock;
 use crate::base::text::hex;
-use crate::catalog::Proposal;
 use crate::catalog::access::ActiveRoles;
+use crate::catalog::{Proposal, State};
 use crate::consensus::{Group, ProposeError};
 use crate::service::asker::Asker;
+use crate::service::audit;
 use crate::service::query::Error;
 use crate::service::query_log::QueryHandle;
 use crate::sql;
@@ -84,10 +85,19 @@ impl Author<'_> {
         sql::active_roles(&self.query.session)
     }
 
+    /// An earlier attempt has made the change, and from feature level 2 on also its audit log entry.
+    fn was_made_before(&self, state: &State) {
+        self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
+    }
+
     /// Asks Raft for it once.
-    async fn propose<T, R>(&self, proposal: &Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
-        self.tries.handle.set_may_have_changed();
-        let proposed = tokio::time::timeout_at(self.deadline, self.group.propose_anywhere(proposal)).await;
+    async fn propose<T, R>(&self, proposal: Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
+        let handle = self.tries.handle;
+        let entry = audit::atomic_entry(self.group, &self.query.user, handle.address(), &handle.audited());
+        handle.set_audit_committed(entry.is_some());
+        let proposal = proposal.audited(entry);
+        handle.set_may_have_changed();
+        let proposed = tokio::time::timeout_at(self.deadline, self.group.propose_anywhere(&proposal)).await;
         match proposed {
             Ok(Ok(Ok(made))) => Ok(Attempt::Made(made)),
             Ok(Ok(Err(refusal))) => {

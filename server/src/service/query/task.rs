@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
-use unum_proto::model::{Change, ChangeRequest, Principal, Query, ResultFooter, SqlSession};
+use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, Query, ROOT, ResultFooter, SqlSession, Who};
 
 use super::Error;
 use super::lookup::Known;
@@ -149,6 +149,7 @@ impl QueryTask {
     /// Notes in the audit log what came of it.
     fn note(&self, ran: Result<(), &Error>) {
         let outcome = match ran {
+            Ok(()) if self.handle.is_audit_committed() => Outcome::Committed,
             Ok(()) => Outcome::Done,
             Err(error) if self.handle.may_have_changed() => Outcome::Unknown(error.to_string()),
             Err(error) => Outcome::Refused(error.to_string()),
@@ -261,8 +262,8 @@ impl QueryTask {
                 self.done(Vec::new(), None).await
             }
             Action::Command(Command::Configure(configure)) => self.configure(&configure).await,
-            Action::Command(Command::Change { change, change_key }) => {
-                self.change(&change, change_key.as_deref()).await
+            Action::Command(Command::Change { change, change_key, force }) => {
+                self.change(&change, change_key.as_deref(), force).await
             }
             Action::Command(Command::Administer(change)) => self.administer(change).await,
         }
@@ -292,13 +293,21 @@ impl QueryTask {
     }
 
     /// Changes the catalog.
-    async fn change(&self, change: &CatalogChange, change_key: Option<&str>) -> Result<(), Error> {
+    async fn change(&self, change: &CatalogChange, change_key: Option<&str>, force: bool) -> Result<(), Error> {
         self.handle.set_stage("changing the catalog");
-        let changed = catalog::make(&self.author(), change, change_key).await?;
+        let changed = catalog::make(&self.author(), change, change_key, force).await?;
         let sets_password = matches!(change, CatalogChange::Account(account) if account.has_password());
         let mut warnings = Vec::new();
         if sets_password && self.asker.who == Principal::Anybody {
             warnings.push(PASSWORD_NOT_ENFORCED.to_owned());
+        }
+        if let CatalogChange::RevokeCertificates { of } = change {
+            let is_known = match of {
+                Who::Replica(id) => changed.nodes.contains_key(&NodeKey::of_replica(*id)),
+                Who::Node(node) => changed.nodes.contains_key(node),
+                Who::User(user) => user.as_str() == ROOT || changed.accounts.contains_key(user),
+            };
+            warnings.extend((!is_known).then(|| format!("{of} is unknown to this cluster; check the spelling")));
         }
         self.done_at(changed.revision, warnings, None).await
     }
@@ -309,7 +318,14 @@ impl QueryTask {
         self.handle.set_may_have_changed();
         let by = self.asker.who.clone();
         let request = ChangeRequest { change, user: self.query.user.clone(), forwarded: false, by };
-        match admin::change(&self.replica.group, request, &sql::active_roles(&self.query.session)).await {
+        match admin::change(
+            &self.replica.group,
+            request,
+            self.handle.address(),
+            &sql::active_roles(&self.query.session),
+        )
+        .await
+        {
             Ok(_) => self.done(Vec::new(), None).await,
             Err(ProposeError::Refused(why)) => {
                 self.handle.set_has_not_changed();

@@ -51,6 +51,7 @@ pub struct QueryHandle {
     stage: Mutex<&'static str>,
     rows: AtomicU64,
     may_have_changed: AtomicBool,
+    is_audit_committed: AtomicBool,
     times: Mutex<Times>,
 }
 
@@ -72,6 +73,7 @@ impl QueryHandle {
             started: Instant::now(),
             may_read,
             has_place: AtomicBool::new(false),
+            is_audit_committed: AtomicBool::new(false),
             statement: OnceLock::new(),
             audited: Mutex::default(),
             masked: OnceLock::new(),
@@ -156,6 +158,16 @@ impl QueryHandle {
     /// From now on its change is known by this text, which has no secret.
     pub fn set_audited(&self, statement: &str) {
         *lock(&self.audited) = Some(statement.to_owned());
+    }
+
+    /// Records whether its command carries the audit log entry.
+    pub fn set_audit_committed(&self, is_committed: bool) {
+        self.is_audit_committed.store(is_committed, Ordering::Release);
+    }
+
+    /// Whether the audit log has its entry if it succeeded.
+    pub fn is_audit_committed(&self) -> bool {
+        self.is_audit_committed.load(Ordering::Acquire)
     }
 
     /// What the audit log says of its text.

@@ -143,7 +143,7 @@ pub static HEADS: &[Head] = &[
     access(&["DROP ROLE"], "DROP ROLE [IF EXISTS] r", "Drops a role. Its members lose the role's privileges.", account::drop_role),
     access(&["GRANT"], "GRANT privilege TO u", "Grants a role or a privilege listed by `SHOW PRIVILEGES`, such as `SELECT ON cluster_t`, `SELECT (a, b) ON cluster_t` or `CONFIG ON TYPE tikv`.", account::grant),
     access(&["REVOKE"], "REVOKE privilege FROM u", "Revokes a role or a privilege.", account::revoke),
-    change(&["REVOKE CERTIFICATES"], "REVOKE CERTIFICATES OF 'identity'", "Revokes all certificates issued so far to `replica/ID`, `node/TYPE/ID` or `user/NAME`, and closes their connections.", revoke_certificates::parse),
+    change(&["REVOKE CERTIFICATES"], "REVOKE CERTIFICATES OF 'identity' [FORCE]", "Revokes all certificates issued so far to `replica/ID`, `node/TYPE/ID` or `user/NAME`, and closes their connections. `FORCE` skips the quorum check for a replica.", revoke_certificates::parse),
     change(&["REVOKE TOKENS"], "REVOKE TOKENS", "Revokes all enrollment tokens created by `unum token create`.", revoke_certificates::tokens),
     Head { words: &["SET ROLE"], usage: "SET ROLE ALL \\| NONE \\| r", about: "Selects the active roles of the session. All granted roles are active by default.", grammar: Grammar::Role },
     show(&["SHOW GRANTS"], "SHOW GRANTS [FOR u]", "Lists the privileges and roles granted to a user or role.", &show::GRANTS),

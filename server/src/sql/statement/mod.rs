@@ -73,6 +73,8 @@ pub enum Command {
         change: CatalogChange,
         /// What was typed to tell a repetition from another change.
         change_key: Option<String>,
+        /// Whether to revoke certificates even if the cluster loses quorum.
+        force: bool,
     },
     /// The group is to change.
     Administer(Change),
@@ -163,9 +165,10 @@ fn change(
     let mut statement = Cursor::new(tokens);
     statement.skip(words);
     let change = parse(&mut statement)?;
+    let force = matches!(change, CatalogChange::RevokeCertificates { .. }) && statement.take("FORCE");
     let change_key = statement.take("CHANGE").then(|| change_key::parse(&mut statement)).transpose()?;
     statement.end("end of statement or CHANGE KEY 'text'")?;
-    Ok(Statement::Command(Command::Change { change, change_key }))
+    Ok(Statement::Command(Command::Change { change, change_key, force }))
 }
 
 /// What is to be said of transactions.

@@ -10,6 +10,7 @@ use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, R
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::reader::Reader;
+use crate::catalog::access::AUDIT_TABLE;
 use crate::catalog::columnar::{self, chunks};
 use crate::catalog::{NodeStatus, State, Table};
 use crate::sql::Limits;
@@ -367,6 +368,10 @@ impl View {
         let mut nodes: BTreeSet<&NodeKey> = BTreeSet::new();
         for (schema, name) in tables {
             match self.source(schema, name) {
+                // The audit entries of a removed replica are final, not stale.
+                Some(Source::Cluster(table)) if table.schema.name.as_str() == AUDIT_TABLE => {
+                    nodes.extend(table.snapshots.keys().filter(|node| self.state.is_there(node)));
+                }
                 Some(Source::Cluster(table)) => nodes.extend(table.snapshots.keys()),
                 Some(Source::Local(table)) => {
                     nodes.extend(table.snapshots.get_key_value(&self.own).map(|(key, _)| key))
@@ -398,6 +403,7 @@ impl View {
     fn nodes_read(&self, tables: &[(&str, &str)]) -> (u32, u32) {
         if let [(schema, name)] = tables
             && let Some(Source::Cluster(table)) = self.source(schema, name)
+            && table.schema.name.as_str() != AUDIT_TABLE
         {
             let (up, all) = chunks::nodes(&self.state, table);
             return (up as u32, all as u32);

@@ -1,0 +1,103 @@
+//! Replicas with a round trip of 200 ms between them, behind delaying TCP proxies.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use super::trial::{Trial, case};
+use crate::cluster::{Cluster, Setup, until};
+use crate::counter::{counter, publisher, read_counter};
+use crate::host::tell;
+
+pub(super) const TRIAL: Trial = Trial {
+    name: "wan",
+    about: "a round trip of 200 ms between replicas",
+    cases: &[case!(slice 120 defaults_raise_an_alarm), case!(slice 180 preset_is_stable_and_fails_over)],
+};
+
+/// As in docs/CLUSTERING.md.
+const PRESET: &str =
+    "[raft]\nheartbeat_interval_ms = 500\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 3000\n";
+
+const ONE_WAY: Duration = Duration::from_millis(100);
+
+async fn defaults_raise_an_alarm(_: u64) -> anyhow::Result<()> {
+    let (cluster, delay) = start("", Duration::ZERO).await?;
+    delay.send_replace(ONE_WAY);
+    let client = cluster.client(1)?;
+    let names_preset = |alarm: &String| alarm.starts_with("peer_latency") && alarm.contains("WAN preset");
+    until("peer_latency is raised", async || client.status().await.ok()?.alarms.iter().any(names_preset).then_some(()))
+        .await
+}
+
+async fn preset_is_stable_and_fails_over(_: u64) -> anyhow::Result<()> {
+    let (mut cluster, _) = start(PRESET, ONE_WAY).await?;
+    let (client, term) = (cluster.client_of_all()?, cluster.term().await?);
+    let mut node = publisher(&client, "a");
+    for value in 0..30 {
+        node.push(counter(value)).await?;
+        ensure!(read_counter(&client, "a").await? == value);
+    }
+    let status = client.status().await?;
+    ensure!(status.term == term && !status.alarms.concat().contains("peer_latency"), "was term {term}: {status:?}");
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    let killed = Instant::now();
+    node.push(counter(-1)).await?;
+    tell(&format!("first push {} ms after the leader was killed", killed.elapsed().as_millis()));
+    Ok(())
+}
+
+/// Three replicas with mTLS, and the control for the one-way delay between them.
+async fn start(config: &str, delay: Duration) -> anyhow::Result<(Cluster, watch::Sender<Duration>)> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, config) })?;
+    let (control, mut proxies) = (watch::Sender::new(delay), Vec::new());
+    for peer in cluster.peers() {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        proxies.push(listener.local_addr()?.to_string());
+        tokio::spawn(proxy(listener, peer, control.subscribe()));
+    }
+    cluster.route_peers_through(&proxies);
+    cluster.start_all().await?;
+    Ok((cluster, control))
+}
+
+async fn proxy(listener: TcpListener, to: String, delay: watch::Receiver<Duration>) -> std::io::Result<()> {
+    loop {
+        let (client, _) = listener.accept().await?;
+        // The replica is down; closing the connection reports that.
+        let Ok(server) = TcpStream::connect(&to).await else { continue };
+        let ((requests, to_client), (replies, to_server)) = (client.into_split(), server.into_split());
+        tokio::spawn(forward(requests, to_server, delay.clone()));
+        tokio::spawn(forward(replies, to_client, delay.clone()));
+    }
+}
+
+/// Delays each chunk without limiting throughput.
+async fn forward(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    delay: watch::Receiver<Duration>,
+) -> std::io::Result<()> {
+    to.as_ref().set_nodelay(true)?;
+    let (sender, mut chunks) = mpsc::channel(1024);
+    tokio::spawn(async move {
+        let mut buffer = vec![0; 64 * 1024];
+        while let Ok(read @ 1..) = from.read(&mut buffer).await {
+            let due = Instant::now() + *delay.borrow();
+            if sender.send((due, buffer[..read].to_vec())).await.is_err() {
+                break;
+            }
+        }
+    });
+    while let Some((due, chunk)) = chunks.recv().await {
+        tokio::time::sleep_until(due).await;
+        to.write_all(&chunk).await?;
+    }
+    Ok(())
+}
