@@ -115,11 +115,10 @@ async fn change_at_leader(
     }
 }
 
-/// Commits an audit log entry ahead of a change that cannot carry its own, so that neither a crash nor the removal of this
-/// replica can hide the change.
+/// Commits an audit log entry before this replica removes itself, because it may exit before publishing the outcome.
 async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) -> Result<(), ProposeError> {
-    // A transfer changes no state, and must work while the leader's disk is stalled.
-    if request.forwarded || matches!(request.change, Change::TransferLeader { .. }) {
+    let removes_self = matches!(request.change, Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. } if id == group.replica());
+    if request.forwarded || !removes_self {
         return Ok(());
     }
     let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {
