@@ -161,12 +161,11 @@ impl Cluster {
 
     /// From their next start on replicas are told where all are, and say so themselves.
     pub fn name_places(&mut self) {
-        let all: Vec<String> =
-            self.members.iter().map(|member| format!("{}={}", member.id, member.peer_addr)).collect();
-        (self.initial_cluster, self.advertises) = (all.join(","), true);
+        self.route_peers_through(&self.peers());
+        self.advertises = true;
     }
 
-    /// Makes the replicas of a cluster that has not started yet reach each other through these proxies.
+    /// Sets the addresses in `--initial-cluster`, which can be those of proxies.
     pub fn route_peers_through(&mut self, proxies: &[String]) {
         let all: Vec<_> =
             self.members.iter().zip(proxies).map(|(member, proxy)| format!("{}={proxy}", member.id)).collect();

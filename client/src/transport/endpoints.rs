@@ -5,7 +5,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::runtime::Handle;
 use unum_proto::model::Address;
@@ -13,7 +13,7 @@ use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::tls::Certificates;
 
 use super::arrow_result::Schemas;
-use super::channel::{Channel, Known};
+use super::channel::{Channel, Known, lock};
 use super::dialer::Dialer;
 use super::lookups::Lookups;
 use crate::Error;
@@ -48,11 +48,6 @@ struct Pool {
     configured: Vec<Address>,
     /// Each set, with a token that each of its publishers holds.
     sets: Mutex<Vec<(Connections, Arc<()>)>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every update is a single assignment.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pool {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -79,4 +79,36 @@ pub fn holds(certificate: &CertificateDer<'_>) -> Result<(Duration, Duration), I
 /// What tells an authority from any other.
 pub fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
     Sha256::digest(certificate).into()
+}
+
+/// The period in which every certificate of a chain is valid, as time since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Validity {
+    /// Start of the period.
+    pub not_before: Duration,
+    /// End of the period.
+    pub not_after: Duration,
+}
+
+/// Time since the Unix epoch.
+pub(super) fn now() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
+
+impl Validity {
+    /// Returns `None` for an empty chain.
+    ///
+    /// # Errors
+    /// When a certificate cannot be parsed.
+    pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Option<Self>, Invalid> {
+        let periods = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
+        let common = periods.into_iter().reduce(|a, b| (a.0.max(b.0), a.1.min(b.1)));
+        Ok(common.map(|(not_before, not_after)| Self { not_before, not_after }))
+    }
+
+    /// Whether the period is over, by this host's clock.
+    pub fn has_expired(self) -> bool {
+        now() > self.not_after
+    }
 }

@@ -6,6 +6,7 @@
 
 mod believed;
 mod certificate;
+mod expiry;
 mod naming;
 
 use std::io;
@@ -23,10 +24,9 @@ use rustls::version::TLS13;
 use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
-use x509_cert::der::{DateTime, Decode};
 
 use self::believed::{Answerer, Believed, Caller, refused};
-pub use self::certificate::{HOLDS_BEFORE, certificates_in, fingerprint, holds, hosts_of, identity_of};
+pub use self::certificate::{HOLDS_BEFORE, Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
 pub use self::naming::{IDENTITIES_FILE, Naming, Shown};
 use crate::enrolment::{CertificateRequest, MadeCertificate};
 use crate::issuing::{Signer, SignsFor};
@@ -237,7 +237,7 @@ impl Certificates {
             }
         };
         let held = self.held();
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let now = certificate::now();
         let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == signs_for && issuer.until > now);
         let (Some(own), Some(issuer)) = (held.own, issuer) else { return Ok(None) };
         let certificate = Signer { replica: &own, key: &issuer.key, until: issuer.until }.sign(request, made_at_us)?;
@@ -446,107 +446,6 @@ impl StillBelieved {
         }
         self.looked = Instant::now();
         self.certificates.refuse_revoked(&self.shown)
-    }
-}
-
-const DAY: Duration = Duration::from_secs(86_400);
-
-/// Validity of a renewed replica certificate.
-const RENEWED_DAYS: u32 = 365;
-
-/// A replica renews this long before expiry, well before the `certificate_ends` alarm.
-const RENEW_BEFORE_DAYS: u32 = 60;
-
-/// The period in which every certificate of a chain is valid, as time since the Unix epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Validity {
-    /// Start of the period.
-    pub not_before: Duration,
-    /// End of the period.
-    pub not_after: Duration,
-}
-
-fn now() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
-}
-
-impl Validity {
-    /// Returns `None` for an empty chain.
-    ///
-    /// # Errors
-    /// When a certificate cannot be parsed.
-    pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Option<Self>, Invalid> {
-        let periods = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
-        let common = periods.into_iter().reduce(|a, b| (a.0.max(b.0), a.1.min(b.1)));
-        Ok(common.map(|(not_before, not_after)| Self { not_before, not_after }))
-    }
-
-    /// Whether the period is over, by this host's clock.
-    pub fn has_expired(self) -> bool {
-        now() > self.not_after
-    }
-}
-
-impl Certificates {
-    /// The validity period of the owner's certificate chain, if there is one.
-    pub fn validity(&self) -> Option<Validity> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner).validity
-    }
-
-    /// Checks the owner's certificate chain against this host's clock.
-    ///
-    /// # Errors
-    /// When it has expired or is not valid yet.
-    pub fn check_validity(&self) -> Result<(), Invalid> {
-        let (problem, time) = match self.validity() {
-            Some(validity) if validity.has_expired() => ("expired at", validity.not_after),
-            Some(validity) if now() < validity.not_before => ("is not valid before", validity.not_before),
-            _ => return Ok(()),
-        };
-        let time = DateTime::from_unix_duration(time).map_or_else(|e| e.to_string(), |time| time.to_string());
-        let remedy = "check the clock, then run `unum cert issue` or enroll with a new token";
-        Err(Invalid::new(format!("the certificate {problem} {time}"), remedy))
-    }
-
-    /// Whether the cluster uses the built-in CA, but this replica has no valid key for signing agent certificates.
-    pub fn cannot_sign(&self) -> bool {
-        let issuers = self.held().issuers;
-        matches!(*self.naming(), Naming::Own)
-            && !issuers.iter().any(|issuer| issuer.signs_for == SignsFor::Clients && issuer.until > now())
-    }
-
-    /// The directory that these were read from.
-    pub fn dir(&self) -> &Path {
-        &self.dir
-    }
-
-    /// New contents for a replica's certificate file, if renewal is due and its signing certificate allows a later expiry.
-    ///
-    /// The key stays, so that one atomic rename completes the renewal. So does the issue time, which revocations refer to.
-    ///
-    /// # Errors
-    /// When the current certificate or the signing key is unusable.
-    pub fn renewed(&self) -> Result<Option<String>, Invalid> {
-        let held = self.held();
-        let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == SignsFor::Replicas);
-        let (Naming::Own, Some(own), Some((chain, _)), Some(issuer), Some(validity)) =
-            (&*held.verifier.naming, &held.own, &held.signs, issuer, held.validity)
-        else {
-            return Ok(None);
-        };
-        let margin = (validity.not_after.saturating_sub(validity.not_before) / 3).min(RENEW_BEFORE_DAYS * DAY);
-        let until = issuer.until.min(now() + RENEWED_DAYS * DAY);
-        if now() + margin < validity.not_after || until < validity.not_after + DAY {
-            return Ok(None);
-        }
-        let parsed = x509_cert::Certificate::from_der(&chain[0]);
-        let parsed = parsed.map_err(|e| Invalid::new(e.to_string(), "issue a new certificate"))?.tbs_certificate;
-        let public_key = parsed.subject_public_key_info.subject_public_key.raw_bytes().to_vec();
-        let request = CertificateRequest { who: own.who.clone(), public_key, hosts: hosts_of(&chain[0])? };
-        let issued_at_us = Naming::Own.shown(&chain[..1])?[0].made_at_us;
-        let certificate = Signer { replica: own, key: &issuer.key, until }.sign(&request, Some(issued_at_us))?;
-        Ok(Some(certificate + &issuer.certificate))
     }
 }
 

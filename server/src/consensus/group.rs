@@ -138,9 +138,6 @@ pub struct Group {
     pub(super) store: Store,
     pub(super) channels: Channels,
     pub(super) advertise: Arc<Mutex<Option<Address>>>,
-    pub(super) certificates: Option<Certificates>,
-    /// For network I/O on behalf of query threads, which have no I/O driver.
-    pub(super) runtime: tokio::runtime::Handle,
     pub(super) alarms: Alarms,
     pub(super) room: Room,
     /// A member's address is being changed.
@@ -231,8 +228,6 @@ impl Group {
             store,
             channels,
             advertise: Arc::new(Mutex::new(options.advertise.clone())),
-            certificates: options.certificates.clone(),
-            runtime: tokio::runtime::Handle::current(),
             alarms: Alarms::default(),
             room: Room::default(),
             moves: Arc::new(Semaphore::new(1)),

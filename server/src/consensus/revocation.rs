@@ -21,11 +21,11 @@ impl Group {
     /// # Errors
     /// Names the affected and the unreachable voters.
     pub async fn check_revocation(&self, id: ReplicaId) -> Result<(), String> {
-        let Some(certificates) = &self.certificates else { return Ok(()) };
+        let Some(certificates) = self.channels.certificates() else { return Ok(()) };
         let mut voters = self.members_to_be().members;
         voters.retain(|member| member.role != Role::Learner);
         let probes: Vec<_> = voters.iter().map(|voter| depends_on(certificates.clone(), voter.clone(), id)).collect();
-        let results = self.runtime.spawn(join_all(probes)).await.map_err(|error| error.to_string())?;
+        let results = self.channels.runtime().spawn(join_all(probes)).await.map_err(|error| error.to_string())?;
         let with = |wanted: Option<bool>| -> Vec<ReplicaId> {
             voters.iter().zip(&results).filter(|(_, result)| **result == wanted).map(|(voter, _)| voter.id).collect()
         };

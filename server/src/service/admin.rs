@@ -117,8 +117,10 @@ async fn change_at_leader(
 
 /// Commits an audit log entry before this replica removes itself, because it may exit before publishing the outcome.
 async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) -> Result<(), ProposeError> {
-    let removes_self = matches!(request.change, Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. } if id == group.replica());
-    if request.forwarded || !removes_self {
+    let (Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. }) = request.change else {
+        return Ok(());
+    };
+    if request.forwarded || id != group.replica() {
         return Ok(());
     }
     let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {

@@ -202,9 +202,5 @@ impl EnrolmentService {
 }
 
 fn outcome_of(done: &Result<Outcome, ProposeError>) -> Outcome {
-    match done {
-        Ok(done) => done.clone(),
-        Err(error @ ProposeError::OutcomeUnknown(_)) => Outcome::Unknown(error.to_string()),
-        Err(error) => Outcome::Refused(error.to_string()),
-    }
+    done.as_ref().map_or_else(|_| Outcome::of_proposal(done), Outcome::clone)
 }

@@ -113,6 +113,16 @@ impl Places {
 }
 
 impl Channels {
+    /// This replica's certificates, if the cluster uses TLS.
+    pub fn certificates(&self) -> Option<&Certificates> {
+        self.dialer.certificates.as_ref()
+    }
+
+    /// The runtime for connections to peers. Query threads have no I/O driver.
+    pub fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
     /// No connections yet. They will run on that runtime, and both sides will show who they are if there are certificates.
     pub fn on(runtime: Handle, certificates: Option<Certificates>) -> Self {
         Self { shared: Arc::default(), dialer: Dialer { certificates }, runtime }
