@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use unum_chaos_tests::cluster::{Cluster, PATIENCE, Setup, run, until};
+use unum_chaos_tests::cluster::{Cluster, PATIENCE, Setup, binary, run, until};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::host::skip_unless;
 use unum_client::{Certificates, Client, Error};
@@ -122,6 +122,18 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     let bob = Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(Some(believed));
     let bob = bob.password("bob", "correct horse").build()?;
     assert_eq!(read_counter(&bob, "a").await?, 7);
+
+    // A chain can still carry the expired predecessor of its intermediate CA.
+    let expired = "-CA root.pem -CAkey root.key -days 0 -extfile between.ext -out expired.pem";
+    company.openssl(&["x509", "-req", "-in"], "between.csr", &expired.split(' ').collect::<Vec<_>>())?;
+    let (dir, read) = (cluster.dir().join("ann"), std::fs::read_to_string);
+    std::fs::write(
+        dir.join("certificate.pem"),
+        read(dir.join("certificate.pem"))? + &read(company.0.join("expired.pem"))?,
+    )?;
+    let args = ["sql", "-e", "SELECT 1", "--endpoints", &cluster.member(1).addr, "--certs", &dir.to_string_lossy()];
+    let done = run(&binary("unum")?, &args, "")?;
+    assert_eq!(done.code, Some(0), "{done:?}");
 
     // Whom no rule of the replicas names is nobody to them, whoever has signed for him, and whatever he says himself.
     let web = cluster.dir().join("web");

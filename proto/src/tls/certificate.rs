@@ -101,7 +101,7 @@ impl Validity {
     ///
     /// # Errors
     /// When a certificate cannot be parsed.
-    pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Option<Self>, Invalid> {
+    pub(super) fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Option<Self>, Invalid> {
         let periods = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
         let common = periods.into_iter().reduce(|a, b| (a.0.max(b.0), a.1.min(b.1)));
         Ok(common.map(|(not_before, not_after)| Self { not_before, not_after }))

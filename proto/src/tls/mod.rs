@@ -500,7 +500,7 @@ impl Held {
                 issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
             }
         }
-        let validity = Validity::of_chain(&chain)?;
+        let validity = naming.validity(&chain)?;
         let held = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
         let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
         let holds = all.min_by_key(|(_, until)| *until);

@@ -17,7 +17,7 @@ use x509_cert::der::asn1::{PrintableStringRef, Utf8StringRef};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use super::certificate::{HOLDS_BEFORE, fingerprint, holds, identity_of};
+use super::certificate::{HOLDS_BEFORE, Validity, fingerprint, holds, identity_of};
 
 use crate::model::{AuthorityId, Identity, Invalid, ROOT, Who, quoted};
 
@@ -126,9 +126,21 @@ impl Naming {
     /// # Errors
     /// As of [`Naming::identity_of`].
     pub fn shown(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Shown>, Invalid> {
-        // The authorities between a foreign one and somebody are nobody.
-        let of_somebody = if matches!(self, Self::Own) { chain } else { chain.get(..1).unwrap_or_default() };
-        of_somebody.iter().map(|certificate| self.one(certificate)).collect()
+        self.with_identity(chain).iter().map(|certificate| self.one(certificate)).collect()
+    }
+
+    /// The validity period of a chain; `None` if it is empty. External intermediate CAs are left to the TLS handshake,
+    /// because a chain can contain expired ones that verification does not use.
+    ///
+    /// # Errors
+    /// When a certificate cannot be parsed.
+    pub fn validity(&self, chain: &[CertificateDer<'_>]) -> Result<Option<Validity>, Invalid> {
+        Validity::of_chain(self.with_identity(chain))
+    }
+
+    /// The certificates of a chain that carry an identity. External intermediate CAs have none.
+    fn with_identity<'a, 'b>(&self, chain: &'a [CertificateDer<'b>]) -> &'a [CertificateDer<'b>] {
+        if matches!(self, Self::Own) { chain } else { chain.get(..1).unwrap_or_default() }
     }
 
     /// The same of whoever answers, who shows also the authority itself: it is nobody.

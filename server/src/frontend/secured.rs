@@ -14,7 +14,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_proto::model::{Principal, Who};
-use unum_proto::tls::{Callers, Certificates, Naming, Shown, Validity};
+use unum_proto::tls::{Callers, Certificates, Naming, Shown};
 
 use super::connections::Connection;
 use super::revocations::Revocations;
@@ -170,9 +170,7 @@ impl Caller {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let shown = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
         let Some(Shown { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
-        // An external chain can contain expired certificates that verification did not use.
-        let validity =
-            Validity::of_chain(&chain[..shown.len()]).map_err(|invalid| Error::other(invalid.to_string()))?;
+        let validity = naming.validity(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
         let believes =
             |one: &Shown| self.revocations.believes(&one.who, one.made_at_us, validity, stream.get_ref().0.ender());
         // All are looked at: each may be revoked later.
