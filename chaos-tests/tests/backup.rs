@@ -167,3 +167,32 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    let until_both_have = async |client: &unum_client::Client, value: &str, after: u64| {
+        let sql = format!(
+            "SELECT 1 FROM cluster_config WHERE `key` = 'sql.queries_max' AND value = '{value}' AND revision > {after}"
+        );
+        until("both replicas have the setting", async || {
+            client.query(&sql).await.ok().filter(|rows| rows.row_count() == 2)
+        })
+        .await
+    };
+    let client = cluster.client(1)?;
+    client.finalize_upgrade().await?;
+    until_both_have(&client, "512", 0).await?;
+    client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
+    let [file, first, second] =
+        ["backup", "first", "second"].map(|name| cluster.dir().join(name).display().to_string());
+    let (header, _) = client.backup(false, std::fs::File::create(&file)?).await?;
+    (1..=2).try_for_each(|id| cluster.kill(id))?;
+
+    let members = format!("1={}", cluster.member(1).peer_addr);
+    let restored = unumd(&["restore", &file, "--id", "1", "--data-dir", &first, "--initial-cluster", &members])?;
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    let _first = serve(&cluster, 1, "1", &first, ["--initial-cluster", &members])?;
+    let _second = serve(&cluster, 2, "2", &second, ["--join", &cluster.member(1).addr])?;
+    until_both_have(&cluster.client(1)?, "300", header.revision).await.map(drop)
+}

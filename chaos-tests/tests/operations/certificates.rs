@@ -139,6 +139,12 @@ async fn a_password_user_can_investigate_an_outage() -> anyhow::Result<()> {
     user.status().await?;
     user.backup(true, Vec::new()).await?;
     assert_eq!(count(&user.clone().with_consistency(Consistency::Stale), "SELECT 1 FROM replicas").await, Some(3));
+    if !skip_unless(&["curl", "--version"]) {
+        let url = format!("http://{}/v1/query?consistency=stale", cluster.member(1).http_addr);
+        let done =
+            run("curl".as_ref(), &["-s", "--noproxy", "*", "-u", "u:correct horse", &url, "-d", "SELECT 41 + 1"], "")?;
+        assert!(done.stdout.contains(":42}"), "{done:?}");
+    }
     let brief = Duration::from_secs(2);
     assert_eq!(count(&user.with_timeout(brief), "SELECT 1 FROM replicas").await, None);
     assert!(builder.password("u", "wrong").timeout(brief).build()?.status().await.is_err());

@@ -76,6 +76,8 @@ async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
     }
     // All are of one address, which leaves a quarter to others.
     assert!(why.contains("address") && why.contains("catalog_usage"), "{why}");
+    let is_raised = async || client.status().await.ok()?.alarms.concat().contains("catalog_full").then_some(());
+    until("catalog_full accompanies the rejections", is_raised).await?;
     let most = "SELECT name FROM catalog_usage WHERE holder = 'node' ORDER BY bytes DESC LIMIT 1";
     assert_eq!(texts(&client, most).await?, ["test/greedy"]);
     let wide: Vec<(String, DataType, &str)> =
