@@ -1,7 +1,7 @@
 //! The audit log is complete.
 
-use unum_chaos_tests::cluster::{Cluster, until};
-use unum_client::Change;
+use unum_chaos_tests::cluster::{Cluster, free_address, until};
+use unum_client::{Address, Change};
 
 use crate::count;
 
@@ -27,5 +27,17 @@ async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
     assert!(
         count(&client, "SELECT 1 FROM cluster_audit_log WHERE statement = 'begin member remove 3'").await > Some(0)
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acknowledged_membership_changes_have_an_entry() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.client(1)?.finalize_upgrade().await?;
+    cluster.make_leader(1).await?;
+    cluster.client(3)?.change(Change::AddMember { id: 9.into(), addr: Address::of_peer(&free_address()?)? }).await?;
+    cluster.kill(3)?;
+    let entry = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'member add 9%' AND outcome = 'done'";
+    assert_eq!(count(&cluster.client(1)?, entry).await, Some(1));
     Ok(())
 }

@@ -12,16 +12,13 @@ use crate::catalog::access::{ActiveRoles, Denied, Privilege};
 use crate::catalog::{Proposal, State};
 use crate::consensus::{Group, ProposeError, Route};
 use crate::service::asker::granted;
-use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry};
+use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry, commit_entry};
 use crate::service::change::catalog::check_node;
 use crate::service::peer_monitor::PeerMonitor;
 use crate::service::reaper;
 
 /// How long a change may take, on its way to the leader included.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long the audit log entry that precedes a change may take.
-const INTENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves administrators on one replica.
 #[derive(Debug, Clone)]
@@ -65,9 +62,12 @@ impl AdminService {
         let is_first = !request.forwarded;
         let (user, statement) = (request.user.clone(), request.change.to_string());
         let pending = is_first.then(|| self.audit.begin(user, address.clone(), statement));
+        let is_leaving = removes_self(&self.group, &request.change);
         let changed = change(&self.group, request, &address, &ActiveRoles::All).await;
-        if let Some(pending) = pending {
-            pending.ended(Outcome::of_proposal(&changed));
+        match pending {
+            Some(pending) if is_leaving => pending.ended(Outcome::of_proposal(&changed)),
+            Some(pending) => pending.commit(&self.group, &changed).await,
+            None => {}
         }
         changed
     }
@@ -115,22 +115,21 @@ async fn change_at_leader(
     }
 }
 
+fn removes_self(group: &Group, change: &Change) -> bool {
+    matches!(change, Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. } if *id == group.replica())
+}
+
 /// Commits an audit log entry before this replica removes itself, because it may exit before publishing the outcome.
 async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) -> Result<(), ProposeError> {
-    let (Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. }) = request.change else {
-        return Ok(());
-    };
-    if request.forwarded || id != group.replica() {
+    if request.forwarded || !removes_self(group, &request.change) {
         return Ok(());
     }
     let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {
         return Ok(());
     };
-    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(Some(AuditEntry { is_intent: true, ..entry }));
-    let recorded = tokio::time::timeout(INTENT_TIMEOUT, group.propose_anywhere(&no_op)).await;
-    let recorded = recorded.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())));
+    let recorded = commit_entry(group, AuditEntry { is_intent: true, ..entry }).await;
     // The change itself has not been attempted, so the client can retry.
-    recorded.map(drop).map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))
+    recorded.map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))
 }
 
 /// Whether somebody may have a change made. A replica may have itself taken in.

@@ -16,6 +16,7 @@ use unum_proto::typed_rows;
 use crate::base::clock;
 use crate::base::journal::Journal;
 use crate::base::rates::Rates;
+use crate::catalog::Proposal;
 use crate::consensus::{Group, ProposeError};
 
 /// The table.
@@ -45,6 +46,12 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// The same of one that was refused: what costs nothing takes little of the log.
 const REFUSED_TEXT_BYTES_MAX: usize = 200;
 
+/// How long committing an entry by itself may take.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause between attempts while there is no leader.
+const COMMIT_RETRY_PAUSE: Duration = Duration::from_millis(50);
+
 /// The entry to commit together with a change, if the cluster's feature level allows that.
 pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> Option<AuditEntry> {
     let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
@@ -55,6 +62,22 @@ pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -
         statement: cut(statement),
         is_intent: false,
     })
+}
+
+/// Commits an entry by itself, waiting briefly for a leader.
+pub(crate) async fn commit_entry(group: &Group, entry: AuditEntry) -> Result<(), ProposeError> {
+    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(Some(entry));
+    let committed = tokio::time::timeout(COMMIT_TIMEOUT, async {
+        loop {
+            match group.propose_anywhere(&no_op).await {
+                Err(ProposeError::NotLeader { .. } | ProposeError::Unavailable(_)) => {
+                    tokio::time::sleep(COMMIT_RETRY_PAUSE).await;
+                }
+                result => return result.map(drop),
+            }
+        }
+    });
+    committed.await.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())))
 }
 
 /// What somebody did.
@@ -137,6 +160,23 @@ pub struct Pending<'a> {
 }
 
 impl Pending<'_> {
+    /// Records the result of a change that cannot carry its own entry, such as a membership change.
+    ///
+    /// The entry of a successful change is committed before this returns, or queued if there is no quorum.
+    pub async fn commit<T>(mut self, group: &Group, result: &Result<T, ProposeError>) {
+        // Also recorded if the client disconnects while the entry is being committed.
+        let Some(entry) = &mut self.entry else { return };
+        entry.outcome = Outcome::of_proposal(result);
+        if result.is_ok()
+            && let Some(stored) = atomic_entry(group, &entry.user, &entry.address, &entry.statement)
+        {
+            match commit_entry(group, stored).await {
+                Ok(()) => entry.outcome = Outcome::Committed,
+                Err(error) => tracing::warn!(%error, "cannot commit an audit log entry; queueing it"),
+            }
+        }
+    }
+
     /// It has ended.
     pub fn ended(mut self, outcome: Outcome) {
         if let Some(entry) = self.entry.take() {

@@ -17,7 +17,7 @@ use crate::catalog::{Proposal, State};
 use crate::consensus::transport::To;
 use crate::consensus::{Group, Member, ProposeError};
 use crate::service::asker::granted;
-use crate::service::audit::{AuditLog, Outcome};
+use crate::service::audit::AuditLog;
 
 /// How long a member may take to report its version.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -63,7 +63,7 @@ impl UpgradeService {
     pub async fn finalize(&self, who: &Principal, user: String, address: String) -> Result<FeatureLevel, ProposeError> {
         let pending = self.audit.begin(user, address, "upgrade finalize".to_owned());
         let result = self.check_and_raise(who).await;
-        pending.ended(Outcome::of_proposal(&result));
+        pending.commit(&self.group, &result).await;
         result.map(|()| FeatureLevel::NEWEST)
     }
 
