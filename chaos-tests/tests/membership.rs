@@ -352,3 +352,18 @@ async fn a_leader_without_room_lets_another_one_lead() -> anyhow::Result<()> {
     assert_eq!(cluster.leader(1).await?, now);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.make_leader(1).await?;
+    cluster.kill(3)?;
+    for id in [3, 2] {
+        cluster.client(1)?.change(Change::RemoveMember { id: id.into(), force: true }).await?;
+    }
+    cluster.wait_until_ended(2).await?;
+    cluster.spawn(3)?;
+    let (_, log) = cluster.wait_until_ended(3).await?;
+    assert!(log.contains("was removed"), "{log}");
+    Ok(())
+}

@@ -24,6 +24,9 @@ use crate::storage::StoreId;
 /// Between two reports of a follower to the leader.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A replica exits after this many consecutive rounds in which every reachable peer reports its removal.
+const REMOVAL_ROUNDS: u32 = 5;
+
 /// Why a progress report has no answer.
 #[derive(Debug)]
 pub enum ReportError {
@@ -164,6 +167,7 @@ impl Group {
     pub(super) async fn report_progress(self) {
         let mut ticks = tokio::time::interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut rounds_removed = 0;
         for turn in 0.. {
             let met_stranger = tokio::select! {
                 _ = ticks.tick() => false,
@@ -180,7 +184,16 @@ impl Group {
             let leader = self.leader().map(|leader| leader.replica);
             // What one says of this replica the others have to confirm, and a stranger may be known to any.
             if met_stranger || self.peers.is_doubted() {
-                futures::future::join_all(others.iter().map(|other| self.report_to(other, REPORT_INTERVAL))).await;
+                let answers =
+                    futures::future::join_all(others.iter().map(|other| self.report_to(other, REPORT_INTERVAL))).await;
+                // Peers that were removed as well never answer, so a majority may be out of reach.
+                let reachable: Vec<_> =
+                    others.iter().zip(answers).filter_map(|(other, answer)| answer.map(|_| other.replica)).collect();
+                let is_removed = !reachable.is_empty() && reachable.iter().all(|id| self.peers.reports_removal(*id));
+                rounds_removed = if is_removed { rounds_removed + 1 } else { 0 };
+                if rounds_removed >= REMOVAL_ROUNDS {
+                    self.peers.stop(removed(self.replica()));
+                }
                 // Whoever makes this replica ask cannot make it ask all the time.
                 tokio::time::sleep(REPORT_INTERVAL / 4).await;
                 continue;

@@ -316,7 +316,13 @@ impl Peers {
         });
     }
 
-    /// Whether anybody has said so lately.
+    /// Whether `peer` recently reported that this replica was removed.
+    pub(crate) fn reports_removal(&self, peer: ReplicaId) -> bool {
+        let reports = self.words.borrow();
+        reports.get(&peer).is_some_and(|(stop, at)| stop.reason == StopReason::Removed && at.elapsed() < WORD_COUNTS)
+    }
+
+    /// Whether any peer recently reported that this replica must stop.
     pub fn is_doubted(&self) -> bool {
         let doubted = *self.doubted.lock().unwrap_or_else(PoisonError::into_inner);
         let told = self.words.borrow().values().map(|(_, at)| *at).max();
