@@ -20,17 +20,25 @@ use crate::service::{founding, query};
 use crate::sql;
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
-const MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// How an error of this program begins.
-const INTERNAL: &str = "internal error";
+/// Prefixes of the messages with which tonic reports an undecodable request as INTERNAL.
+const DECODE_ERRORS: [&str; 6] = [
+    "failed to decode Protobuf message",
+    "protocol error",
+    "h2 protocol error",
+    "Error decompressing",
+    "Unexpected EOF decoding stream",
+    "Missing request message",
+];
 
-/// What does not parse as a message is wrong, and no bug of ours, as tonic has it.
+fn is_decode_error(status: &Status) -> bool {
+    status.code() == Code::Internal && DECODE_ERRORS.iter().any(|prefix| status.message().starts_with(prefix))
+}
+
+/// Reports an undecodable request as INVALID_ARGUMENT. Other INTERNAL errors are bugs and keep their code.
 pub fn of_malformed<B>(mut response: Response<B>) -> Response<B> {
     let headers = response.headers_mut();
-    let is_internal = headers.get(STATUS).is_some_and(|status| status.as_bytes() == b"13");
-    let is_ours = |message: &HeaderValue| message.as_bytes().starts_with(b"internal%20error");
-    if is_internal && !headers.get(MESSAGE).is_some_and(is_ours) {
+    if Status::from_header_map(headers).is_some_and(|status| is_decode_error(&status)) {
         headers.insert(STATUS, HeaderValue::from_static("3"));
     }
     response
@@ -41,12 +49,9 @@ pub fn is_unimplemented<B>(response: &Response<B>) -> bool {
     response.headers().get(STATUS).is_some_and(|status| status.as_bytes() == b"12")
 }
 
-/// The same of a stream of messages.
+/// Like [`of_malformed`], for an error in a request stream.
 pub fn of_stream(status: Status) -> Status {
-    match status.code() {
-        Code::Internal if !status.message().starts_with(INTERNAL) => Status::invalid_argument(status.message()),
-        _ => status,
-    }
+    if is_decode_error(&status) { Status::invalid_argument(status.message()) } else { status }
 }
 
 pub fn from_founding(error: founding::Error) -> Status {
@@ -147,5 +152,22 @@ pub fn from_inbound(error: InboundError) -> Status {
         InboundError::Wiped(who) | InboundError::Superseded(who) => stop::to_status(&who),
         InboundError::Snapshot(_) => Status::data_loss(error.to_string()),
         InboundError::Raft(_) => Status::unavailable(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn only_decode_errors_are_blamed_on_the_client() {
+        let undecodable = unum_proto::wire::QueryRequest::decode(&[0xff][..]).unwrap_err().to_string();
+        for (message, code) in [(undecodable.as_str(), Code::InvalidArgument), ("Error encoding", Code::Internal)] {
+            let response = of_malformed(Status::internal(message).into_http::<()>());
+            assert_eq!(Status::from_header_map(response.headers()).unwrap().code(), code);
+            assert_eq!(of_stream(Status::internal(message)).code(), code);
+        }
     }
 }
