@@ -3,7 +3,7 @@
 use anyhow::bail;
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot};
 
-use crate::cluster::until;
+use crate::harness::cluster::until;
 
 /// A publisher for the node `test/<id>`.
 pub fn publisher(client: &Client, id: &str) -> Publisher {

@@ -12,25 +12,19 @@
 //! - `terminal` types, and reads a screen.
 //! - `counter`, `foreign`, `load`, `promise`, `host`, `namespace` and `hung_mount` serve them, and the tests that look at one promise each.
 
-pub mod check;
-pub mod cluster;
+pub mod byzantine;
+pub mod checker;
 pub mod counter;
-pub mod databases;
 pub mod faults;
-pub mod foreign;
+pub mod harness;
 pub mod history;
-pub mod host;
-pub mod hung_mount;
-pub mod judge;
-pub mod liar;
 pub mod load;
-pub mod namespace;
-pub mod packets;
-pub mod promise;
-pub mod release;
 pub mod report;
-pub mod sandbox;
 pub mod scenarios;
-pub mod terminal;
-pub mod traffic;
+pub mod sql_diff;
 pub mod trials;
+pub mod violation;
+pub mod workload;
+
+// The programs in `tests/releases` use this path and must not change.
+pub use harness::cluster;

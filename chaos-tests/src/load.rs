@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use unum_client::Client;
 
 use crate::counter::{counter, counter_with, publisher, read_counter};
-use crate::promise::Promise;
+use crate::violation::Promise;
 
 /// What one writer or reader saw.
 #[derive(Debug, Default, Clone)]

@@ -29,57 +29,26 @@
 //! - [`collect`] reads this host's facts, and [`rows`] reads CSV, TSV and NDJSON; [`repl`] is the SQL prompt of the `unum`
 //!   command.
 
-pub mod backup;
-mod builder;
-mod certificates;
-mod client;
-pub mod collect;
-mod compression;
-pub mod config;
-mod deprecated;
-mod enrolled;
-mod enrolment;
-mod error;
-mod helper;
-pub mod logs;
-pub mod own_files;
-mod process;
-mod publisher;
-pub mod repl;
-mod result;
-mod retry;
-pub mod rows;
-mod session;
-mod shared_file;
-pub mod signal;
-pub mod sources;
-mod table;
-pub mod terminal;
-mod this_program;
-mod transport;
-mod user_path;
+#[cfg(feature = "cli")]
+mod bench_support;
 
-pub use builder::ClientBuilder;
-pub use certificates::keep_up;
-pub use client::Client;
+#[cfg(feature = "cli")]
 #[doc(hidden)]
-#[allow(deprecated)]
-pub use deprecated::serve_stand_in;
-pub use enrolled::{Newcomer, keep_renewed};
-pub use error::Error;
-pub use helper::Program;
-pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
-pub use result::{Found, FromValue, QueryResult, Row};
-pub use shared_file::{Contents, SharedFile, Stamp};
-pub use table::Table;
-pub use this_program::this_program;
-#[doc(hidden)]
-pub use transport::{FlightClient, serve_stub};
-pub use unum_proto::enrolment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
-pub use unum_proto::model::{
-    Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, FeatureLevel, Invalid,
-    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
-    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
+pub use bench_support::{FlightClient, serve_stand_in, serve_stub};
+#[cfg(feature = "agent")]
+pub use unum_agent::{parsers as rows, sources};
+#[cfg(feature = "host")]
+pub use unum_host::{
+    Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
-pub use unum_proto::tls::Certificates;
-pub use user_path::user_path;
+#[cfg(feature = "repl")]
+pub use unum_repl as repl;
+pub use unum_sdk::certs::private_files as own_files;
+pub use unum_sdk::*;
+
+/// Publishing a node's configuration and applying `SET CONFIG`.
+pub mod config {
+    #[cfg(feature = "agent")]
+    pub use unum_agent::config::*;
+    pub use unum_sdk::config::*;
+}

@@ -9,14 +9,23 @@
 //!
 //! It knows nothing of Raft, storage or SQL.
 
-pub mod enrolment;
-pub mod issuing;
 pub mod model;
-pub mod names;
-pub mod sealing;
-pub mod socket;
+pub mod net;
+pub mod pki;
+pub mod schemas;
 #[doc(hidden)]
 pub mod stored;
-pub mod tls;
-pub mod token;
 pub mod wire;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    net::resolver as names,
+    pki::{enrollment as enrolment, issuer as issuing, sealed_secret as sealing, tls, token},
+};
+
+#[doc(hidden)]
+pub mod socket {
+    pub use crate::net::connector::*;
+    pub use crate::net::write_coalescing::CoalescingStream as Together;
+}

@@ -13,18 +13,17 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use unum_client::Table;
+use unum_catalog::columnar::chunks;
+use unum_catalog::rbac::Rights;
+use unum_catalog::{Command, StampedPush, State};
+use unum_common::tunable::Tunable;
 use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, Row, SqlSession, TableSnapshot, Value};
-use unum_server::base::tunable::Tunable;
-use unum_server::catalog::access::Rights;
-use unum_server::catalog::columnar::chunks;
-use unum_server::catalog::{Command, StampedPush, State};
-use unum_server::consensus::{ReadBarrier, RoundError, RoundSource};
-use unum_server::sql::Reader;
-use unum_server::sql::{
-    Action, AlarmRow, Engine, Limits, Live, QueryMemory, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
+use unum_raft::{ReadBarrier, RoundError, RoundSource};
+use unum_sdk::Table;
+use unum_sql::{
+    Action, AlarmRow, Engine, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
 };
-use unum_server::storage::{Batch, Durability, MemoryEngine, SledEngine, Store, Tree};
+use unum_storage::{Batch, Durability, MemoryEngine, SledEngine, Store, Tree};
 
 const NODES: u64 = 10_000;
 const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };

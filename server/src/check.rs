@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::restore::{Inspected, inspect};
+use crate::bootstrap::restore::{Inspected, inspect};
 
 /// What is in the directory, one fact a line.
 pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {

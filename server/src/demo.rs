@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::FutureExt;
-use unum_client::repl::{self, Format, Script};
-use unum_client::signal;
-use unum_client::{Client, Program};
+use unum_host::{Program, signal};
 use unum_proto::model::ReplicaId;
+use unum_repl::{Format, Script};
+use unum_sdk::Client;
 
-use crate::base::telemetry::Telemetry;
 use crate::config::{self, Entry, File, Flags, Options};
-use crate::node::{Listeners, Replica};
+use crate::replica::{Listeners, Replica};
+use crate::telemetry::Telemetry;
 
 const REPLICAS: u64 = 3;
 
@@ -74,18 +74,18 @@ async fn use_cluster(
     let mut out = std::io::stdout();
     let script = Script { format, bail: true, output: None, file: None };
     if !statements.is_empty() {
-        repl::run_script(client, &statements.join(";\n"), script, &mut out).await?;
+        unum_repl::run_script(client, &statements.join(";\n"), script, &mut out).await?;
     } else if std::io::stdin().is_terminal() {
         tracing::info!(
             endpoints = addresses.join(","),
             "three replicas are running; connect with `unum sql --endpoints …`"
         );
-        repl::run_interactive(client, format, true).await?;
+        unum_repl::run_interactive(client, format, true).await?;
     } else {
         // On a thread of its own: it may wait for ever, and the replicas must run meanwhile.
         let read = tokio::task::spawn_blocking(|| std::io::read_to_string(std::io::stdin())).await?;
         let text = read.context("standard input cannot be read")?;
-        repl::run_script(client, &text, script, &mut out).await?;
+        unum_repl::run_script(client, &text, script, &mut out).await?;
     }
     Ok(())
 }

@@ -4,19 +4,17 @@
 //! see each other), [`consensus`] and [`sql`] 2 (nor do these), [`service`] 3, [`frontend`] 4, [`config`], [`node`],
 //! [`check`], [`demo`], [`restore`], [`serve`], `admission`, `join`, `publish` and `main` 5. A test holds it.
 
-mod admission;
-pub mod base;
-pub mod catalog;
+pub mod bootstrap;
 pub mod check;
 pub mod config;
-pub mod consensus;
 pub mod demo;
+mod deprecated;
 pub mod frontend;
-mod join;
-pub mod node;
-mod publish;
-pub mod restore;
+pub mod replica;
+mod self_report;
 pub mod serve;
 pub mod service;
-pub mod sql;
-pub mod storage;
+pub mod telemetry;
+
+#[doc(hidden)]
+pub use deprecated::*;

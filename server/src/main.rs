@@ -14,16 +14,18 @@ use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use ipnet::IpNet;
 use rustix::fs::Mode;
-use unum_client::logs::LogLines;
-use unum_client::repl::Format;
-use unum_client::{Invalid, Program, terminal};
+use unum_host::log_writer::LogLines;
+use unum_host::{Program, terminal};
 use unum_proto::model::ReplicaId;
-use unum_server::base::telemetry::{self, LogFormat, Telemetry};
+use unum_raft::{Failure, StopReason};
+use unum_repl::Format;
+use unum_sdk::Invalid;
+use unum_server::bootstrap::restore;
+use unum_server::bootstrap::restore::NewReplica;
 use unum_server::config::{File, Flags, Served};
-use unum_server::consensus::{Failure, StopReason};
-use unum_server::restore::{self, NewReplica};
-use unum_server::service::founding;
-use unum_server::{check, demo, serve, storage};
+use unum_server::service::cluster::init;
+use unum_server::telemetry::{LogFormat, Telemetry};
+use unum_server::{check, demo, serve, telemetry};
 
 /// Many small and short-lived values on several threads: the system's allocator takes a third of a small query for them.
 #[global_allocator]
@@ -255,7 +257,7 @@ fn arguments() -> Result<Cli, clap::Error> {
 }
 
 pub(crate) fn main() -> ExitCode {
-    let program = unum_client::this_program();
+    let program = unum_host::this_program();
     let cli = match arguments() {
         Ok(cli) => cli,
         Err(asked_or_wrong) => {
@@ -309,21 +311,21 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
             )
             .then_some(CONFIGURATION);
         }
-        if let Some(founding::Error::Refused(_)) = cause.downcast_ref() {
+        if let Some(init::Error::Refused(_)) = cause.downcast_ref() {
             return Some(CONFIGURATION);
         }
-        if let Some(storage) = cause.downcast_ref::<storage::Error>() {
+        if let Some(storage) = cause.downcast_ref::<unum_storage::Error>() {
             return match storage {
-                storage::Error::InUse(_) => Some(TRY_AGAIN),
-                storage::Error::Refused(_) => Some(CONFIGURATION),
-                storage::Error::Io(_) | storage::Error::Corrupt(_) => None,
+                unum_storage::Error::InUse(_) => Some(TRY_AGAIN),
+                unum_storage::Error::Refused(_) => Some(CONFIGURATION),
+                unum_storage::Error::Io(_) | unum_storage::Error::Corrupt(_) => None,
             };
         }
-        if let Some(client) = cause.downcast_ref::<unum_client::Error>() {
+        if let Some(client) = cause.downcast_ref::<unum_sdk::Error>() {
             return match client {
-                unum_client::Error::Unreachable { .. } | unum_client::Error::Deadline { .. } => Some(TRY_AGAIN),
+                unum_sdk::Error::Unreachable { .. } | unum_sdk::Error::Deadline { .. } => Some(TRY_AGAIN),
                 // The group does not take it in.
-                unum_client::Error::Refused(_) | unum_client::Error::NotPermitted(_) if serves => Some(CONFIGURATION),
+                unum_sdk::Error::Refused(_) | unum_sdk::Error::NotPermitted(_) if serves => Some(CONFIGURATION),
                 _ => None,
             };
         }

@@ -9,14 +9,15 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
 use sd_notify::NotifyState;
-use unum_client::logs::LogLines;
-use unum_client::{Invalid, Program, signal};
+use unum_common::process;
+use unum_host::log_writer::LogLines;
+use unum_host::{Program, signal};
+use unum_sdk::Invalid;
 
-use crate::base::process;
-use crate::base::telemetry::Telemetry;
+use crate::bootstrap::join;
 use crate::config::{self, File, Flags, Options};
-use crate::join;
-use crate::node::{Listeners, Replica};
+use crate::replica::{Listeners, Replica};
+use crate::telemetry::Telemetry;
 
 /// Between two words to the service manager on how the replica is.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
@@ -32,7 +33,7 @@ const END_TIMEOUT: Duration = Duration::from_millis(200);
 /// # Errors
 /// Why it did not start, or did not go on.
 pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
-    crate::restore::reject_format_1(&flags)?;
+    crate::bootstrap::restore::reject_format_1(&flags)?;
     let (enrolment, file) = (config::enrolment(&flags)?, read(config.as_deref())?);
     // From here on: before, a signal ends the process by itself.
     let (mut end, mut hangups, mut questions) = (pin!(signal::end()), signal::hangups(), signal::questions());

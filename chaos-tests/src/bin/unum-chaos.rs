@@ -9,12 +9,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
+use unum_chaos_tests::checker;
+use unum_chaos_tests::checker::Verdict;
+use unum_chaos_tests::faults::packets;
+use unum_chaos_tests::harness::host::tell;
+use unum_chaos_tests::harness::sandbox;
 use unum_chaos_tests::history::{self, Operation};
-use unum_chaos_tests::host::tell;
 use unum_chaos_tests::report::{self, Report};
 use unum_chaos_tests::scenarios::planted::{PLANTED, Planted, control};
 use unum_chaos_tests::scenarios::{ALL, Options, Scenario};
-use unum_chaos_tests::{check, check::Verdict, packets, sandbox};
 
 const HISTORY: &str = "history.ndjson";
 const REPORT: &str = "report.json";
@@ -295,7 +298,7 @@ fn check_again(dir: &Path) -> anyhow::Result<bool> {
         good &= report.valid;
         reports.push(report);
         if dir.join(HISTORY).is_file() {
-            let verdict = check::check(&history::load(&dir.join(HISTORY))?);
+            let verdict = checker::check(&history::load(&dir.join(HISTORY))?);
             say(&format!("{}: {verdict}", dir.file_name().unwrap_or_default().to_string_lossy()))?;
             good &= verdict == Verdict::Valid;
         }

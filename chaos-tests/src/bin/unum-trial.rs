@@ -8,10 +8,11 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use unum_chaos_tests::host::tell;
-use unum_chaos_tests::judge::court::{Court, Word};
-use unum_chaos_tests::judge::generate::Kind;
-use unum_chaos_tests::judge::{self, corpus, mariadb};
+use unum_chaos_tests::harness::host::tell;
+use unum_chaos_tests::sql_diff;
+use unum_chaos_tests::sql_diff::generate::Kind;
+use unum_chaos_tests::sql_diff::runner::{Runner, Word};
+use unum_chaos_tests::sql_diff::{corpus, mariadb};
 use unum_chaos_tests::trials::{ALL, Case, Trial};
 
 /// The exit code that no second try may hide.
@@ -98,7 +99,7 @@ impl Judge {
         if let Some(why) = mariadb::unavailable() {
             anyhow::bail!("not run: {why}");
         }
-        let mut court = Court::open(&self.unumd, self.nodes as usize).await?;
+        let mut court = Runner::open(&self.unumd, self.nodes as usize).await?;
         if let Some(socket) = &self.mysql {
             let word = if self.mysql_alone { Word::MySql } else { Word::MariaDb };
             court.call(socket, word, self.nodes as usize).await?;
@@ -116,20 +117,20 @@ impl Judge {
             JudgedKind::Expression => Kind::Expression,
             JudgedKind::Select => Kind::Select,
             JudgedKind::Matrix => {
-                let matrix = judge::matrix::run(&court, self.seed).await?;
+                let matrix = sql_diff::matrix::run(&court, self.seed).await?;
                 self.write(&matrix.text)?;
                 say(&matrix.summary())?;
                 return Ok(if matrix.broken() == 0 { ExitCode::SUCCESS } else { ExitCode::from(PROMISE_BROKEN) });
             }
         };
-        let report = judge::run(&court, &judge::Options { cases: self.cases, seed: self.seed, kind }).await?;
+        let report = sql_diff::run(&court, &sql_diff::Options { cases: self.cases, seed: self.seed, kind }).await?;
         self.write(&report.text())?;
         say(&report.counts.to_string())?;
         let is_kept = report.counts.wrong + report.counts.broken == 0;
         Ok(if is_kept { ExitCode::SUCCESS } else { ExitCode::from(PROMISE_BROKEN) })
     }
 
-    async fn run_corpus(&self, court: &Court, path: &std::path::Path) -> anyhow::Result<ExitCode> {
+    async fn run_corpus(&self, court: &Runner, path: &std::path::Path) -> anyhow::Result<ExitCode> {
         let mut tally = corpus::Tally::default();
         for (number, file) in corpus::files(path)?.iter().enumerate() {
             corpus::run(court, file, number, self.cases, &mut tally).await?;

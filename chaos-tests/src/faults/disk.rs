@@ -8,11 +8,10 @@ use anyhow::{Context, bail};
 use rand::Rng;
 use rand::rngs::SmallRng;
 
-use crate::cluster::{Cluster, Frozen, PATIENCE, Process, until, until_in};
-use crate::host::ToolFailed;
-
 use super::membership;
 use super::process::Paused;
+use crate::harness::cluster::{Cluster, Frozen, PATIENCE, Process, until, until_in};
+use crate::harness::host::ToolFailed;
 
 /// Time that the process has to end after a failed sync. It is syncing all the time.
 const ENDS_WITHIN: Duration = Duration::from_secs(20);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unum_client::{Change, Client, Error, ReplicaId};
 
-use crate::cluster::{Cluster, PATIENCE, until};
+use crate::harness::cluster::{Cluster, PATIENCE, until};
 
 /// One change may take so long: a raft snapshot, an election, or both.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);

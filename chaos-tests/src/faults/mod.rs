@@ -10,6 +10,7 @@
 pub mod disk;
 pub mod membership;
 pub mod network;
+pub mod packets;
 pub mod process;
 pub mod recovery;
 mod target;
@@ -18,15 +19,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rand::Rng;
-use rand::rngs::SmallRng;
-
-use crate::cluster::{Cluster, Filter, Frozen};
-use crate::liar::Lies;
-
 pub use network::Link;
 pub use process::Paused;
+use rand::Rng;
+use rand::rngs::SmallRng;
 pub use target::Target;
+
+use crate::byzantine::Lies;
+use crate::harness::cluster::{Cluster, Filter, Frozen};
 
 /// What a slow sync takes more.
 const SLOW_SYNC: Duration = Duration::from_millis(200);

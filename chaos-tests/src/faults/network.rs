@@ -12,10 +12,9 @@ use anyhow::{Context, bail};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use crate::cluster::{Cluster, Filter, Host, Process, binary, filter_clients, until};
-use crate::host::ToolFailed;
-
 use super::target::Target;
+use crate::harness::cluster::{Cluster, Filter, Host, Process, binary, filter_clients, until};
+use crate::harness::host::ToolFailed;
 
 /// Shortest and longest time of a link that flaps to be there, or away.
 const FLAP_MS: std::ops::Range<u64> = 50..500;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 
-use crate::cluster::Cluster;
-use crate::host::ToolFailed;
+use crate::harness::cluster::Cluster;
+use crate::harness::host::ToolFailed;
 
 /// How long a thread that waits for a core may take to see that it is to stop.
 const STOPS_WITHIN: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ impl Paused {
     pub(super) fn all(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<Self>> {
         let stop = |id: &u64| {
             let process = cluster.process(*id)?.id();
-            crate::cluster::signal(process, "STOP")?;
+            crate::harness::cluster::signal(process, "STOP")?;
             Ok(Self(process))
         };
         let paused = hit.iter().map(stop).collect::<anyhow::Result<Vec<_>>>()?;
@@ -77,6 +77,6 @@ impl Paused {
 impl Drop for Paused {
     fn drop(&mut self) {
         // A process that is gone needs no SIGCONT.
-        let _ = crate::cluster::signal(self.0, "CONT");
+        let _ = crate::harness::cluster::signal(self.0, "CONT");
     }
 }

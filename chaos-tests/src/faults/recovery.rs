@@ -8,8 +8,8 @@ use unum_proto::model::ClusterId;
 
 use super::membership::{self, change};
 use super::network::{self, Setting};
-use crate::cluster::{Cluster, Process, free_address, until};
 use crate::counter::{counter_with, publisher};
+use crate::harness::cluster::{Cluster, Process, free_address, until};
 
 /// What a raft snapshot has at the least in its way over a narrow link: so many nodes with so many bytes.
 const NODES: usize = 20;

@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 
-use crate::cluster::{Cluster, until_in};
+use crate::harness::cluster::{Cluster, until_in};
 
 /// Nobody is hit if nobody leads for so long: another fault may be the cause.
 const LEADER_PATIENCE: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{Action, Operation, Outcome};
-use crate::traffic::is_removable;
+use crate::workload::is_removable;
 
 /// Counts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

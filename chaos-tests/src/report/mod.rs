@@ -4,9 +4,8 @@ mod covered;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 pub use covered::Covered;
+use serde::{Deserialize, Serialize};
 
 /// One run of one scenario.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::scenario::{Must, Rig, Scenario, Step};
 use crate::faults::Target::{All, Follower, Leader, Learner, Majority};
 use crate::faults::{BEGIN_ANEW, Fault, Link};
-use crate::traffic::Workload;
+use crate::workload::Workload;
 
 /// Bounds so small that raft snapshots, purges and followers that need one are part of every run.
 const SMALL_LOG: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n";

@@ -6,9 +6,9 @@
 use std::time::{Duration, Instant};
 
 use super::{Options, Scenario};
-use crate::check::INVALID;
-use crate::cluster::binary;
-use crate::promise::BROKEN;
+use crate::checker::INVALID;
+use crate::harness::cluster::binary;
+use crate::violation::BROKEN;
 
 /// The build of the server.
 pub const UNUMD: &str = "unumd-planted";

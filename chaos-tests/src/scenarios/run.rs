@@ -10,13 +10,14 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
 use super::scenario::{Scenario, Step};
-use crate::check::{self, Verdict};
-use crate::cluster::{Cluster, PATIENCE, Setup, until};
+use crate::checker;
+use crate::checker::Verdict;
 use crate::faults::{Active, BEGIN_ANEW, Fault, Group, Installed};
+use crate::harness::cluster::{Cluster, PATIENCE, Setup, until};
+use crate::harness::host::ToolFailed;
 use crate::history::{Action, Operation, Outcome};
-use crate::host::ToolFailed;
 use crate::report::{Covered, Report};
-use crate::traffic::{Traffic, User};
+use crate::workload::{Traffic, User};
 
 /// Writes must succeed again so long after the last fault is over (invariant I10).
 const HEALED_WITHIN: Duration = Duration::from_secs(10);
@@ -128,7 +129,7 @@ impl Scenario {
 
     /// What clients saw, what the run found beside that, and whether it was enough to count.
     fn judge(&self, history: &[Operation], covered: &Covered, found: &mut Found) -> Verdict {
-        let mut verdict = check::check(history);
+        let mut verdict = checker::check(history);
         if !found.wrong.is_empty() {
             verdict = verdict.and(Verdict::Invalid(std::mem::take(&mut found.wrong)));
         }

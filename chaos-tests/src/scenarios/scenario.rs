@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::cluster::Setup;
 use crate::faults::Fault;
-use crate::host::{is_root, is_there};
+use crate::harness::cluster::Setup;
+use crate::harness::host::{is_root, is_there};
+use crate::harness::sandbox;
 use crate::report::Covered;
-use crate::sandbox;
-use crate::traffic::Workload;
+use crate::workload::Workload;
 
 /// A named run.
 #[derive(Debug)]

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::trial::{Trial, case};
-use crate::check::INVALID;
-use crate::promise::BROKEN;
+use crate::checker::INVALID;
 use crate::scenarios::{Options, Scenario};
+use crate::violation::BROKEN;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "chaos",

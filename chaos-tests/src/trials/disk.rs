@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::trial::{Trial, cannot_run, case};
-use crate::cluster::{Cluster, until};
 use crate::counter::{counter, publisher, read_counter};
 use crate::faults::disk::{hold_syncs, traced};
-use crate::host::{Mount, missing};
+use crate::harness::cluster::{Cluster, until};
+use crate::harness::host::{Mount, missing};
 use crate::load::Load;
-use crate::promise::Promise;
+use crate::violation::Promise;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk",

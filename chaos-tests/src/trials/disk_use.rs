@@ -5,13 +5,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::trial::{Trial, case};
-use crate::cluster::{Cluster, until_in};
-use crate::counter::{counter_with, publisher};
-use crate::host::tell;
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt};
 use unum_client::{Change, Client};
+
+use super::trial::{Trial, case};
+use crate::counter::{counter_with, publisher};
+use crate::harness::cluster::{Cluster, until_in};
+use crate::harness::host::tell;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk-use",

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::trial::{Trial, case};
-use crate::cluster::{Cluster, until};
-use crate::counter::{counter, publisher, read_counter};
-use crate::host::tell;
-use crate::load::Load;
 use unum_client::{Change, Client};
+
+use super::trial::{Trial, case};
+use crate::counter::{counter, publisher, read_counter};
+use crate::harness::cluster::{Cluster, until};
+use crate::harness::host::tell;
+use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "failover",

@@ -6,9 +6,9 @@ use anyhow::Context;
 use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Error, Newcomers, NodeKey};
 
 use super::trial::{Trial, case};
-use crate::cluster::{Authority, Cluster, PATIENCE, Setup, until};
 use crate::counter::{counter, publisher};
-use crate::host::tell;
+use crate::harness::cluster::{Authority, Cluster, PATIENCE, Setup, until};
+use crate::harness::host::tell;
 use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::trial::{Trial, case};
-use crate::cluster::{Cluster, binary, run};
-use crate::counter::{counter, publisher, read_counter};
-use crate::host::tell;
-use crate::promise::Promise;
 use unum_client::{Client, Error};
+
+use super::trial::{Trial, case};
+use crate::counter::{counter, publisher, read_counter};
+use crate::harness::cluster::{Cluster, binary, run};
+use crate::harness::host::tell;
+use crate::violation::Promise;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "load",

@@ -4,11 +4,12 @@
 //! has a report by construct.
 
 use super::trial::{Trial, cannot_run, case};
-use crate::host::tell;
-use crate::judge::court::Court;
-use crate::judge::generate::Kind;
-use crate::judge::{self, Options, mariadb};
-use crate::promise::Promise;
+use crate::harness::host::tell;
+use crate::sql_diff;
+use crate::sql_diff::generate::Kind;
+use crate::sql_diff::runner::Runner;
+use crate::sql_diff::{Options, mariadb};
+use crate::violation::Promise;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "mysql",
@@ -26,13 +27,13 @@ pub(super) const TRIAL: Trial = Trial {
 const SLICE: usize = 1000;
 const MANY: usize = 100_000;
 
-/// How many of a thousand statements Unum may refuse that MariaDB takes; `judge::differences` has what does not count.
+/// How many of a thousand statements Unum may refuse that MariaDB takes; `sql_diff::differences` has what does not count.
 const REFUSED_MAX: usize = 10;
 
 async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Result<()> {
     cannot_run(mariadb::unavailable())?;
-    let court = Court::open("unumd", nodes).await?;
-    let report = judge::run(&court, &Options { cases, seed, kind }).await?;
+    let court = Runner::open("unumd", nodes).await?;
+    let report = sql_diff::run(&court, &Options { cases, seed, kind }).await?;
     let counts = &report.counts;
     tell(&counts.to_string());
     let is_at_most = |count: usize, of_a_thousand: usize| count * 1000 <= of_a_thousand * counts.total();

@@ -9,12 +9,12 @@
 use std::time::Duration;
 
 use super::trial::{Trial, cannot_run, case};
-use crate::cluster::{Cluster, Setup, until};
 use crate::counter::read_counter;
 use crate::faults::disk::cut_power;
-use crate::host::{missing, tell};
+use crate::harness::cluster::{Cluster, Setup, until};
+use crate::harness::host::{missing, tell};
 use crate::load::Load;
-use crate::promise::Promise;
+use crate::violation::Promise;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "power-cut",

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::trial::{Trial, cannot_run, case};
-use crate::cluster::{Process, binary, signal, until};
-use crate::sandbox;
+use crate::harness::cluster::{Process, binary, signal, until};
+use crate::harness::sandbox;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "sandbox",

@@ -6,13 +6,13 @@ use anyhow::{Context, ensure};
 use unum_client::{Address, Change};
 
 use super::trial::{Trial, case};
-use crate::check::{Verdict, check};
-use crate::cluster::{Cluster, binary, run, until};
+use crate::checker::{Verdict, check};
 use crate::counter::{counter, publisher, read_counter};
-use crate::host::tell;
-use crate::promise::BROKEN;
+use crate::harness::cluster::{Cluster, binary, run, until};
+use crate::harness::host::tell;
 use crate::scenarios::run::until_written;
-use crate::traffic::{Traffic, Workload};
+use crate::violation::BROKEN;
+use crate::workload::{Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "split_brain",

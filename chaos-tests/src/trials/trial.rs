@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use crate::promise::BROKEN;
+use crate::violation::BROKEN;
 
 /// Cases that have something in common.
 #[derive(Debug)]
@@ -137,7 +137,7 @@ impl Case {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::promise::Promise;
+    use crate::violation::Promise;
 
     async fn holds(_: u64) -> anyhow::Result<()> {
         Ok(())

@@ -9,15 +9,15 @@ use anyhow::{Context, ensure};
 use unum_client::FeatureLevel;
 
 use super::trial::{Trial, cannot_run, case};
-use crate::check::{Verdict, check};
-use crate::cluster::{Cluster, Process, Setup, binary, until};
-use crate::host::tell;
-use crate::promise::BROKEN;
-use crate::release::{Fixture, connection_flags, succeed};
+use crate::checker::{Verdict, check};
+use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
+use crate::harness::host::tell;
+use crate::harness::release::{Fixture, connection_flags, succeed};
 use crate::report::Covered;
 use crate::scenarios::planted;
 use crate::scenarios::run::{until_written, user};
-use crate::traffic::{Traffic, Workload};
+use crate::violation::BROKEN;
+use crate::workload::{Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",

@@ -10,9 +10,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::trial::{Trial, case};
-use crate::cluster::{Cluster, Setup, until};
 use crate::counter::{counter, publisher, read_counter};
-use crate::host::tell;
+use crate::harness::cluster::{Cluster, Setup, until};
+use crate::harness::host::tell;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "wan",

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use unum_chaos_tests::release::{Fixture, RELEASES};
+use unum_chaos_tests::harness::release::{Fixture, RELEASES};
 use unum_client::Client;
 
 /// Serves the directory of every release that has this kind, then its backup.

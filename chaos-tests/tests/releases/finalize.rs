@@ -1,7 +1,7 @@
 //! Feature levels with current binaries. The `upgrade` trial mixes them with a release's.
 
-use unum_chaos_tests::cluster::{Cluster, until};
-use unum_chaos_tests::release::Fixture;
+use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::release::Fixture;
 use unum_client::FeatureLevel;
 
 use crate::directories::restore;

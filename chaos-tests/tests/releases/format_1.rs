@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use unum_chaos_tests::cluster::{Cluster, Finished};
-use unum_chaos_tests::release::Fixture;
+use unum_chaos_tests::harness::cluster::{Cluster, Finished};
+use unum_chaos_tests::harness::release::Fixture;
 
 fn files(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     match path.read_dir() {

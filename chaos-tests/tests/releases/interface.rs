@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde_json::Value as Json;
-use unum_chaos_tests::cluster::{Cluster, Finished, Process, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 
 type Items = BTreeSet<String>;
 

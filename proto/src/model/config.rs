@@ -13,7 +13,7 @@ use super::invalid::{at_most, quoted};
 use super::limits::{CONFIG_ERROR_BYTES_MAX, CONFIG_KEY_BYTES_MAX, CONFIG_VALUE_BYTES_MAX};
 pub use super::secrets::MASK;
 use super::{ChangeId, DataType, Invalid, NodeKey};
-use crate::sealing::Sealed;
+use crate::pki::sealed_secret::Sealed;
 
 /// The table that a node publishes its configuration as.
 pub const CONFIG_TABLE: &str = "config";

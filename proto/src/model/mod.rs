@@ -22,7 +22,7 @@ mod placement;
 mod push;
 mod query;
 mod schema;
-mod schemas;
+mod schema_cache;
 pub mod secrets;
 pub mod typed;
 mod upgrade;
@@ -52,6 +52,6 @@ pub use push::{
 };
 pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession};
 pub use schema::{Column, TableSchema};
-pub use schemas::{SchemasSeen, SchemasSent};
+pub use schema_cache::{SchemasSeen, SchemasSent};
 pub use upgrade::{Build, FeatureLevel, MemberVersion, UpgradeStatus};
 pub use value::{Row, Value};

@@ -2,15 +2,15 @@
 
 use std::sync::LazyLock;
 
+use unum_catalog::change::{CatalogChange, Nodes};
+use unum_catalog::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
+use unum_catalog::{Command, NodeStatus, Place, Silence, StampedPush, State};
 use unum_client::Table;
 use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_proto::model::{
     ConfigOutcome, ConfigReport, DataType, Evidence, Instance, Kept, NodeDescription, NodeKey, Part, Placement, Push,
     Registration, TableSnapshot, Value,
 };
-use unum_server::catalog::change::{CatalogChange, Nodes};
-use unum_server::catalog::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
-use unum_server::catalog::{Command, NodeStatus, Place, Silence, StampedPush, State};
 
 /// A wall clock.
 const AT_US: i64 = 1_700_000_000_000_000;

@@ -1,6 +1,6 @@
 //! Log entries. Whatever they are, applying them panics nowhere, and what is kept on disk of it gives the same state again.
 
-use unum_server::catalog::{Record, State};
+use unum_catalog::{Record, State};
 
 use crate::everything;
 use crate::pieces::{joined, pieces};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use unum_catalog::{Record, State};
 use unum_proto::wire::{SnapshotPart, SnapshotPiece};
-use unum_server::catalog::{Record, State};
 
 use crate::pieces::pieces;
 use crate::replica::{Replica, block_on, encoded, message};

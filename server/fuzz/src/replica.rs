@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use serde::Serialize;
+use unum_common::tunable::Tunable;
 use unum_proto::model::ClusterId;
 use unum_proto::wire::RaftMessage;
-use unum_server::base::tunable::Tunable;
-use unum_server::consensus::{CompactionBounds, Group, Options, Timing};
-use unum_server::storage::{Batch, Durability, Identity, MemoryEngine, Store, StoreId, Tree, keys};
+use unum_raft::{CompactionBounds, Group, Options, Timing};
+use unum_storage::{Batch, Durability, Identity, MemoryEngine, Store, StoreId, Tree, keys};
 
 const CLUSTER: u64 = 7;
 

@@ -8,27 +8,27 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
+use unum_common::disk::DiskSpace;
 use unum_proto::model::ClusterId;
-use unum_server::base::disk::DiskSpace;
+use unum_raft::Group;
 use unum_server::config::settings::{go_together, would_take};
 use unum_server::config::{self, File, Flags};
-use unum_server::consensus::Group;
 use unum_server::frontend::grpc::{self, Services};
 use unum_server::frontend::listener::Listener;
-use unum_server::frontend::mysql::{self, Doorkeeper};
+use unum_server::frontend::mysql::{self, Authenticator};
 use unum_server::frontend::revocations::Revocations;
-use unum_server::service::admin::AdminService;
 use unum_server::service::audit::AuditLog;
-use unum_server::service::backup::BackupService;
-use unum_server::service::change::own::Own;
-use unum_server::service::configure::ConfigService;
-use unum_server::service::enrolment::EnrolmentService;
+use unum_server::service::auth::enrollment::EnrolmentService;
+use unum_server::service::auth::login::LogInService;
+use unum_server::service::cluster::admin::AdminService;
+use unum_server::service::cluster::backup::BackupService;
+use unum_server::service::cluster::upgrade::UpgradeService;
 use unum_server::service::ingest::IngestService;
-use unum_server::service::log_in::LogInService;
+use unum_server::service::mutation::replica_settings::Own;
+use unum_server::service::node_config::ConfigService;
 use unum_server::service::query::{QueryService, Threads};
 use unum_server::service::query_log::QueryLog;
-use unum_server::service::upgrade::UpgradeService;
-use unum_server::storage::{Identity, MemoryEngine, Store, StoreId};
+use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 
 pub const CLUSTER: u64 = 7;
 
@@ -74,7 +74,7 @@ impl Served {
         let config = ConfigService::new(group.clone());
         let backups = BackupService::new(group.clone(), std::env::temp_dir());
         let doorkeeper =
-            Doorkeeper { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
+            Authenticator { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };
         let services = Services {
             upgrades: UpgradeService::new(group.clone(), audit, None),

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
+use unum_catalog::State;
+use unum_catalog::rbac::Rights;
+use unum_common::tunable::Tunable;
 use unum_proto::model::{NodeKey, Row, SqlSession, Value};
-use unum_server::base::tunable::Tunable;
-use unum_server::catalog::State;
-use unum_server::catalog::access::Rights;
-use unum_server::sql::Reader;
-use unum_server::sql::running::{Running, scope};
-use unum_server::sql::{
-    Action, AlarmRow, Engine, Error, Limits, Live, QueryMemory, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
+use unum_sql::running::{Running, scope};
+use unum_sql::{
+    Action, AlarmRow, Engine, Error, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
 };
 
 use crate::everything;

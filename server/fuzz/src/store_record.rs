@@ -1,6 +1,6 @@
 //! Records of a store: what checks of disks let through is read, or refused, and a state of it is one that can go on.
 
-use unum_server::catalog::{Record, State};
+use unum_catalog::{Record, State};
 
 use crate::everything;
 use crate::pieces::{joined, pieces};

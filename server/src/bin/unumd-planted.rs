@@ -1,4 +1,4 @@
-//! `unumd` with the one bug that `UNUM_PLANTED_BUG` names: see `unum_server::base::planted`.
+//! `unumd` with the one bug that `UNUM_PLANTED_BUG` names: see `unum_common::fault_injection`.
 
 #[path = "../main.rs"]
 mod unumd;

@@ -4,10 +4,9 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-
-use crate::catalog::{NODES_MAX, TABLES_MAX};
 
 /// One setting, as the configuration of a replica shows it.
 pub(super) struct Setting {

@@ -7,17 +7,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use unum_proto::enrolment::EnrolmentToken;
+use unum_common::tunable::Tunable;
+use unum_host::memory;
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{Address, ClusterId, Invalid, NodeKey, ReplicaId, Who};
-use unum_proto::tls::Certificates;
+use unum_proto::pki::enrollment::EnrolmentToken;
+use unum_proto::pki::tls::Certificates;
+use unum_raft::CompactionBounds;
 
 use super::file::File;
-use crate::base::memory;
-use crate::base::tunable::Tunable;
-use crate::consensus::{self, CompactionBounds};
-use crate::service::{limits, query_log};
-use crate::sql;
+use crate::service::ingest::quota;
+use crate::service::query_log;
 
 /// What a replica is started with, checked.
 #[derive(Debug, Clone)]
@@ -37,7 +37,7 @@ pub struct Options {
     /// Where it serves `/healthz`, `/readyz` and `/metrics`.
     pub http_listen: SocketAddr,
     /// Its part in the group.
-    pub consensus: consensus::Options,
+    pub consensus: unum_raft::Options,
     /// How it comes into its group.
     pub entry: Entry,
     /// What changes while it runs.
@@ -237,7 +237,7 @@ pub fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
         mysql_listen,
         http_listen: flags.http_listen,
         entry,
-        consensus: consensus::Options {
+        consensus: unum_raft::Options {
             founders: BTreeMap::new(),
             timing: timing(&file),
             compaction: tunables.compaction.clone(),
@@ -257,9 +257,9 @@ pub fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
     })
 }
 
-pub(super) fn timing(file: &File) -> consensus::Timing {
+pub(super) fn timing(file: &File) -> unum_raft::Timing {
     let ms = Duration::from_millis;
-    consensus::Timing {
+    unum_raft::Timing {
         heartbeat_interval: ms(file.raft.heartbeat_interval_ms),
         election_timeout_min: ms(file.raft.election_timeout_min_ms),
         election_timeout_max: ms(file.raft.election_timeout_max_ms),
@@ -274,13 +274,13 @@ pub struct Tunables {
     /// Of the disk the store may take so much for nothing, beside twice what it needs.
     pub disk_spare_bytes: Tunable<u64>,
     /// How much the catalog may hold.
-    pub limits: Tunable<limits::Limits>,
+    pub limits: Tunable<quota::Limits>,
     /// How long tables without rows and columns without values stay; 0: for ever.
     pub unused_kept: Tunable<Duration>,
     /// Nodes that are down for so long leave the catalog; 0: never.
     pub reap_after: Tunable<Duration>,
     /// The limits of its queries.
-    pub sql: Tunable<sql::Limits>,
+    pub sql: Tunable<unum_sql::Limits>,
     /// What it remembers of its queries, and how many run at a time.
     pub query_log: Tunable<query_log::Options>,
     /// Between two pushes of its own tables.
@@ -317,9 +317,9 @@ impl Tunables {
     }
 }
 
-fn limits(file: &File) -> limits::Limits {
+fn limits(file: &File) -> quota::Limits {
     let limits = &file.limits;
-    limits::Limits {
+    quota::Limits {
         nodes: limits.nodes_max,
         tables: limits.tables_max,
         columns: limits.columns_max,
@@ -336,8 +336,8 @@ fn limits(file: &File) -> limits::Limits {
     }
 }
 
-fn sql_limits(file: &File) -> sql::Limits {
-    sql::Limits {
+fn sql_limits(file: &File) -> unum_sql::Limits {
+    unum_sql::Limits {
         memory_bytes: file.sql.query_memory_bytes_max,
         rows: file.sql.result_rows_max,
         bytes: file.sql.result_bytes_max,

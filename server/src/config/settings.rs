@@ -5,12 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
 use unum_proto::model::{Invalid, NodeKey};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigType};
 
 use super::file::{ELECTION_TIMEOUT_MIN, File, HEARTBEAT, NUMBER_MAX, SETTINGS, Setting};
 use super::options::{Options, timing};
-use crate::consensus;
 
 fn find(key: &str) -> Result<&'static Setting, Invalid> {
     let found = SETTINGS.iter().find(|setting| setting.key == key);
@@ -102,7 +101,7 @@ pub fn apply_setting(options: &Options, key: &str, value: &str) -> Result<Option
 /// The options with that file, whose tunables hold at once.
 fn applied(options: &Options, file: File) -> Options {
     options.tunables.set(&file);
-    let consensus = consensus::Options { timing: timing(&file), ..options.consensus.clone() };
+    let consensus = unum_raft::Options { timing: timing(&file), ..options.consensus.clone() };
     Options { consensus, file, ..options.clone() }
 }
 

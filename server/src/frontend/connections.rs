@@ -22,9 +22,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::{Connected, TcpConnectInfo};
-
-use crate::base::fair::share;
-use crate::base::seldom::Seldom;
+use unum_common::fair_share::share;
+use unum_common::log_throttle::LogThrottle;
 
 /// How long a connection may take to say what it wants.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -273,15 +272,15 @@ pub enum Came {
 pub struct Connections {
     socket: TcpListener,
     places: Arc<Places>,
-    refusals: Seldom,
-    failures: Seldom,
+    refusals: LogThrottle,
+    failures: LogThrottle,
 }
 
 impl Connections {
     /// Those of a socket.
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
         let places = Arc::new(Places { bounds, members, began: Instant::now(), taken: Mutex::default() });
-        Self { socket, places, refusals: Seldom::new(), failures: Seldom::new() }
+        Self { socket, places, refusals: LogThrottle::new(), failures: LogThrottle::new() }
     }
 
     /// The next one. It waits while the system has no room.

@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 
 use anyhow::Context;
 use tokio::net::{TcpListener, TcpSocket};
-use unum_proto::tls::Certificates;
+use unum_proto::pki::tls::Certificates;
 
 use super::connections::{Bounds, Connections, MemberAddresses};
 

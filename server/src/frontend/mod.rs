@@ -6,14 +6,18 @@
 //! - [`listener`]: the sockets of all.
 //! - [`connections`]: who is accepted there; [`places`]: how many; [`secured`]: who shows who it is.
 
-mod claim;
+mod connection_limits;
 pub mod connections;
+mod credentials;
 mod flight;
 pub mod grpc;
 pub mod http;
-mod in_utc;
 pub mod listener;
 pub mod mysql;
-mod places;
 pub mod revocations;
-pub mod secured;
+pub mod tls;
+mod utc;
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use tls as secured;

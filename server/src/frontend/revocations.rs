@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use unum_proto::model::Who;
-use unum_proto::tls::Validity;
+use unum_proto::pki::tls::Validity;
+use unum_raft::Group;
 
 use super::connections::Ender;
-use crate::consensus::Group;
 
 /// Between two looks at what was revoked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

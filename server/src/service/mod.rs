@@ -23,32 +23,27 @@
 //!
 //! It knows nothing of gRPC.
 
-pub mod admin;
-pub mod asker;
 pub mod audit;
-pub mod backup;
-pub mod certificate_renewal;
-pub mod change;
-#[cfg(test)]
-mod compatibility;
-pub mod configure;
-pub mod disk_use;
-pub mod enrolment;
-pub mod founding;
-pub mod health;
+pub mod auth;
+pub mod builtin_tables;
+pub mod cluster;
+pub(crate) mod error;
 pub mod ingest;
-pub mod limits;
-pub mod liveness;
-pub mod log_in;
-pub mod peer_monitor;
-pub mod published;
-pub mod publishers;
+pub mod maintenance;
+pub mod mutation;
+pub mod node_config;
 pub mod query;
 pub mod query_log;
-pub mod raft_status;
-pub mod reaper;
-pub mod scramble;
-pub mod sweep;
-pub mod times;
-pub mod unfinished;
-pub mod upgrade;
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use self::{
+    auth::{enrollment as enrolment, login as log_in, mysql_scramble as scramble, principal as asker},
+    builtin_tables::{self as published, raft_status},
+    cluster::{admin, backup, init as founding},
+    ingest::{quota as limits, registration as publishers, timestamps as times},
+    maintenance::{
+        defrag as disk_use, health, liveness, node_gc as reaper, table_gc as sweep, upload_gc as unfinished,
+    },
+    mutation as change, node_config as configure,
+};

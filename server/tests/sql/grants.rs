@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use unum_catalog::rbac::ActiveRoles;
 use unum_client::DataType;
 use unum_client::sources::tables;
-use unum_server::catalog::access::ActiveRoles;
-use unum_server::sql::{Error, SYSTEM_TABLES};
+use unum_sql::{Error, SYSTEM_TABLES};
 
 use super::fixture::{Fixture, LIMITS};
-use super::show;
+use crate::statements::show;
 
 /// Statements that read a table, in every place where one can stand.
 const WAYS: [&str; 12] = [

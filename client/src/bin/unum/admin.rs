@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
-use unum_client::repl;
-use unum_client::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
+use unum_sdk::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
 
-use super::{Connection, print};
+use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
@@ -193,7 +192,7 @@ fn added(member: &str) -> Result<(ReplicaId, Change), Error> {
 }
 
 async fn table(connection: Connection, sql: &str) -> Result<(), Error> {
-    repl::show(&connection.open().await?, sql, &mut std::io::stdout().lock()).await
+    unum_repl::show(&connection.open().await?, sql, &mut std::io::stdout().lock()).await
 }
 
 pub async fn member(command: MemberCommand) -> Result<(), Error> {

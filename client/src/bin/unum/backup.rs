@@ -5,10 +5,10 @@ use std::io::{BufReader, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use unum_client::Error;
-use unum_client::backup::{Header, Reader};
+use unum_sdk::Error;
+use unum_sdk::backup::{Header, Reader};
 
-use super::{Connection, print};
+use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {

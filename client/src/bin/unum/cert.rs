@@ -8,16 +8,17 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use rcgen::{Issuer, KeyPair};
-use unum_client::own_files::{make_dir, write};
-use unum_client::{Certificates, Error};
-use unum_proto::issuing::{self, SignsFor};
 use unum_proto::model::{AuthorityId, Identity, Who};
-use unum_proto::tls::{
+use unum_proto::pki::issuer;
+use unum_proto::pki::issuer::SignsFor;
+use unum_proto::pki::tls::{
     CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, KEY_FILE, REPLICAS_AUTHORITY_FILE, certificates_in, hosts_of, identity_of,
 };
+use unum_sdk::certs::private_files::{make_dir, write};
+use unum_sdk::{Certificates, Error};
 use x509_cert::der::Decode;
 
-use super::{Connection, print};
+use crate::{Connection, print};
 
 /// Which authority a directory is.
 const ID_FILE: &str = "authority";
@@ -128,7 +129,7 @@ fn read_file(dir: &Path, name: &str) -> Result<String, String> {
 
 fn authority_id(dir: &Path) -> Result<AuthorityId, String> {
     check_authority(dir)?;
-    read_file(dir, ID_FILE)?.trim().parse().map_err(|e: unum_client::Invalid| e.to_string())
+    read_file(dir, ID_FILE)?.trim().parse().map_err(|e: unum_sdk::Invalid| e.to_string())
 }
 
 /// The CA id identifies the cluster, so it stays. Each CA lists its own certificate first, because tokens refer to that one.
@@ -168,7 +169,7 @@ fn create(dir: &Path, id: AuthorityId) -> Result<String, String> {
         (SignsFor::Clients, CLIENTS_KEY_FILE, CLIENTS_AUTHORITY_FILE),
     ] {
         let key = KeyPair::generate().map_err(of_rcgen)?;
-        let certificate = issuing::authority(signs_for, id).self_signed(&key).map_err(of_rcgen)?;
+        let certificate = issuer::authority(signs_for, id).self_signed(&key).map_err(of_rcgen)?;
         files.extend([(key_file, key.serialize_pem()), (file, certificate.pem())]);
     }
     // Last: without it there is none.
@@ -203,15 +204,15 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
         }
     }
     let signer = |signs_for: SignsFor, key_file: &str| -> Result<_, String> {
-        Ok(Issuer::new(issuing::authority(signs_for, id), KeyPair::from_pem(&read(key_file)?).map_err(of_rcgen)?))
+        Ok(Issuer::new(issuer::authority(signs_for, id), KeyPair::from_pem(&read(key_file)?).map_err(of_rcgen)?))
     };
     let (of_replicas, of_clients) =
         (signer(SignsFor::Replicas, REPLICAS_KEY_FILE)?, signer(SignsFor::Clients, CLIENTS_KEY_FILE)?);
     // A replica renews its certificate with the same key, and replicas sign only P-256 keys.
     let key = if is_replica { KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256) } else { KeyPair::generate() };
     let key = key.map_err(of_rcgen)?;
-    let mut params = issuing::owner(&identity, days).map_err(|e| e.to_string())?;
-    issuing::add_hosts(&mut params, &hosts).map_err(|e| e.to_string())?;
+    let mut params = issuer::owner(&identity, days).map_err(|e| e.to_string())?;
+    issuer::add_hosts(&mut params, &hosts).map_err(|e| e.to_string())?;
     let certificate = params.signed_by(&key, if is_replica { &of_replicas } else { &of_clients }).map_err(of_rcgen)?;
 
     make_dir(out)?;
@@ -220,8 +221,8 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
         files.push((CLIENTS_AUTHORITY_FILE, read(CLIENTS_AUTHORITY_FILE)?));
         for (signs_for, authority) in [(SignsFor::Replicas, &of_replicas), (SignsFor::Clients, &of_clients)] {
             let key = KeyPair::generate().map_err(of_rcgen)?;
-            let issuer = issuing::issuer(&identity, signs_for).map_err(|e| e.to_string())?;
-            let issuer = issuing::holding(issuer, issuing::ISSUER_DAYS).signed_by(&key, authority).map_err(of_rcgen)?;
+            let issuer = issuer::issuer(&identity, signs_for).map_err(|e| e.to_string())?;
+            let issuer = issuer::holding(issuer, issuer::ISSUER_DAYS).signed_by(&key, authority).map_err(of_rcgen)?;
             let [file, key_file] = signs_for.issuer_files();
             files.extend([(key_file, key.serialize_pem()), (file, issuer.pem())]);
         }

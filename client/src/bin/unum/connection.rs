@@ -8,8 +8,9 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use serde::{Deserialize, Serialize};
-use unum_client::{Certificates, Client, ClientBuilder, ClusterId, Error, user_path};
-use unum_proto::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
+use unum_host::user_path;
+use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
+use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error};
 
 /// What is asked where nothing is said.
 const ENDPOINT: &str = "127.0.0.1:7400";
@@ -168,7 +169,7 @@ impl Connection {
     pub fn lasting(&self) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
-            tokio::spawn(unum_client::keep_up(certificates));
+            tokio::spawn(unum_sdk::keep_up(certificates));
         }
         let client = self.showing(certificates)?.build()?;
         tokio::spawn(follow_members(client.clone()));

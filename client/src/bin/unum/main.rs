@@ -9,9 +9,9 @@ mod backup;
 mod bench;
 mod cert;
 mod connection;
-#[cfg(unix)]
-mod first_process;
 mod identity;
+#[cfg(unix)]
+mod pid1;
 mod push;
 mod push_log;
 mod setup;
@@ -26,8 +26,9 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
-use unum_client::logs::LogLines;
-use unum_client::{Error, Program, terminal};
+use unum_host::log_writer::LogLines;
+use unum_host::{Program, terminal};
+use unum_sdk::Error;
 
 use self::connection::Connection;
 
@@ -91,7 +92,7 @@ const END_LIMIT: Duration = Duration::from_millis(200);
 const LOG_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn main() -> ExitCode {
-    let program = unum_client::this_program();
+    let program = unum_host::this_program();
     // Half of the cores: a task that wakes another one on a second thread costs more than most tasks here do.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
@@ -148,8 +149,8 @@ async fn start(program: Program) -> ExitCode {
     // What others said may stand in any field.
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(writer).init();
     #[cfg(unix)]
-    if matches!(command, Command::Agent(_)) && first_process::is_first() {
-        return first_process::run().await.unwrap_or_else(|error| {
+    if matches!(command, Command::Agent(_)) && pid1::is_first() {
+        return pid1::run().await.unwrap_or_else(|error| {
             let _ = writeln!(std::io::stderr(), "error: cannot start the agent: {error}");
             ExitCode::FAILURE
         });

@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::error::ErrorKind;
-use unum_client::collect::host_ip;
-use unum_client::rows::{Columns, Format, LinePattern, Reading, RowsPath, TEXT_BYTES_MAX};
-use unum_client::{Ack, Error, Program, Publisher, SharedFile, Stamp, TableName, TableSnapshot, signal};
+use unum_agent::parsers::{Columns, Format, LinePattern, Reading, RowsPath};
+use unum_agent::runtime::lease::{Kind, LIVE_TTL_MIN, release};
+use unum_host::collect::host_ip;
+use unum_host::{Program, SharedFile, Stamp, TEXT_BYTES_MAX, signal};
 use unum_proto::model::limits::TTL_MS_MAX;
+use unum_sdk::{Ack, Error, Publisher, TableName, TableSnapshot};
 
-use super::identity::{Identity, Kind, LIVE_TTL_MIN, release};
-use super::push_log::{Log, LogArgs};
-use super::{Connection, print};
+use crate::identity::Identity;
+use crate::push_log::{Log, LogArgs};
+use crate::{Connection, print};
 
 /// Publish a file or standard input as a table of a node.
 ///

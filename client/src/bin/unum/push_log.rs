@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use unum_client::{Kept, TableSnapshot};
+use unum_sdk::{Kept, TableSnapshot};
 
 #[derive(Debug, Args)]
 pub struct LogArgs {
@@ -90,7 +90,7 @@ fn hash_of(text: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use unum_client::rows::{Format, parse};
+    use unum_agent::parsers::{Format, parse};
 
     use super::*;
 

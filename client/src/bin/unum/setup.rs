@@ -8,14 +8,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use toml_edit::{DocumentMut, Item, Table, value};
-use unum_client::own_files::{make_dir, write};
-use unum_client::{Address, Error};
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{ReplicaId, Who};
+use unum_sdk::certs::private_files::{make_dir, write};
+use unum_sdk::{Address, Error};
 
-use super::cert;
-use super::connection::{DEFAULT_PROFILE, PROFILE_FILE, Profile, profile_directory};
-use super::print;
+use crate::connection::{DEFAULT_PROFILE, PROFILE_FILE, Profile, profile_directory};
+use crate::{cert, print};
 
 /// Where a replica's folder lies on its host, and what it keeps.
 const FOLDER: &str = "/etc/unum";
@@ -208,7 +207,7 @@ fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String>
     let text = toml::to_string(&profile).map_err(|e| e.to_string())?;
     make_dir(dir)?;
     write(dir, &[(PROFILE_FILE, text)])?;
-    let root = "user/root".parse().map_err(|e: unum_client::Invalid| e.to_string())?;
+    let root = "user/root".parse().map_err(|e: unum_sdk::Invalid| e.to_string())?;
     cert::issue(root, dir, Vec::new(), &args.out.join(AUTHORITY), args.days).map(drop)
 }
 

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use unum_client::repl::{self, Format, Script, Verdict};
-use unum_client::{Consistency, Error, Invalid};
+use unum_repl::{Format, Script, Verdict};
+use unum_sdk::{Consistency, Error, Invalid};
 
-use super::Connection;
+use crate::Connection;
 
 #[derive(Debug, Args)]
 pub struct SqlArgs {
@@ -65,7 +65,7 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         // Each -e is a statement of its own, with or without its semicolon.
         args.execute.join(";\n")
     } else if std::io::stdin().is_terminal() {
-        return repl::run_interactive(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
+        return unum_repl::run_interactive(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
         let mut text = String::new();
         std::io::stdin()
@@ -74,7 +74,7 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         text
     };
     let script = Script { format, bail: args.bail, output: args.output.as_deref(), file: args.file.as_deref() };
-    Ok(match repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
+    Ok(match unum_repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
-use unum_client::{Error, Invalid, NodeKey, ReplicaId};
-use unum_proto::enrolment::Newcomers;
+use unum_proto::pki::enrollment::Newcomers;
+use unum_sdk::{Error, Invalid, NodeKey, ReplicaId};
 
-use super::{Connection, print};
+use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {

@@ -1,10 +1,10 @@
 //! `unum upgrade`: the status of a rolling upgrade, and its final step.
 
 use clap::Subcommand;
-use unum_client::{Error, MemberVersion, UpgradeStatus};
+use unum_sdk::{Error, MemberVersion, UpgradeStatus};
 
-use super::admin::user;
-use super::{Connection, print};
+use crate::admin::user;
+use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
 pub enum UpgradeCommand {

@@ -364,8 +364,8 @@ impl From<wire::PushUnavailableReason> for RetryReason {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::limits::EPOCH_MAX;
     use super::*;
+    use crate::model::limits::EPOCH_MAX;
 
     fn value() -> impl Strategy<Value = Value> {
         prop_oneof![

@@ -9,15 +9,15 @@ use arrow_flight::sql::Command;
 use arrow_flight::sql::metadata::GetCatalogsBuilder;
 use tonic::Status;
 use unum_proto::model::{Consistency, Query};
+use unum_sql::Named;
+use unum_sql::values::BatchValues;
 
-use super::facts;
 use super::session::Options;
+use super::sql_info;
 use crate::frontend::grpc::status::from_query;
-use crate::frontend::in_utc::in_utc;
-use crate::service::asker::Asker;
+use crate::frontend::utc::in_utc;
+use crate::service::auth::principal::Asker;
 use crate::service::query::{Error, Part, QueryService};
-use crate::sql::values::BatchValues;
-use crate::sql::{self, Named};
 
 fn of_flight(error: FlightError) -> Status {
     match error {
@@ -46,8 +46,8 @@ pub fn columns(command: &Command) -> Option<SchemaRef> {
         Command::CommandGetDbSchemas(asked) => asked.clone().into_builder().schema(),
         Command::CommandGetTables(asked) => asked.clone().into_builder().schema(),
         Command::CommandGetTableTypes(asked) => (*asked).into_builder().schema(),
-        Command::CommandGetSqlInfo(_) => facts::of_server().schema(),
-        Command::CommandGetXdbcTypeInfo(_) => facts::of_types().schema(),
+        Command::CommandGetSqlInfo(_) => sql_info::of_server().schema(),
+        Command::CommandGetXdbcTypeInfo(_) => sql_info::of_types().schema(),
         Command::CommandGetPrimaryKeys(_) => Arc::new(Schema::new(vec![
             text("catalog_name", true),
             text("db_schema_name", true),
@@ -124,9 +124,9 @@ impl Browser<'_> {
                 }
                 types.build().map_err(of_flight)
             }
-            Command::CommandGetSqlInfo(asked) => facts::of_server().record_batch(asked.info).map_err(of_flight),
+            Command::CommandGetSqlInfo(asked) => sql_info::of_server().record_batch(asked.info).map_err(of_flight),
             Command::CommandGetXdbcTypeInfo(asked) => {
-                facts::of_types().record_batch(asked.data_type).map_err(of_flight)
+                sql_info::of_types().record_batch(asked.data_type).map_err(of_flight)
             }
             // There are no keys.
             other => Ok(RecordBatch::new_empty(columns(&other).unwrap_or_else(|| Arc::new(Schema::empty())))),
@@ -141,7 +141,7 @@ impl Browser<'_> {
         query.consistency = Consistency::Stale;
         match self.queries.describe(query, self.asker.clone()).await {
             Ok(columns) => Ok(Some(in_utc(&columns.schema))),
-            Err(Error::Sql(sql::Error::Unknown(Named::Table, _))) => Ok(None),
+            Err(Error::Sql(unum_sql::Error::Unknown(Named::Table, _))) => Ok(None),
             Err(error) => Err(from_query(error)),
         }
     }
@@ -168,7 +168,7 @@ impl Browser<'_> {
 }
 
 /// The first columns of some rows as texts.
-fn texts<const N: usize>(batch: &RecordBatch) -> Result<Vec<[String; N]>, sql::Error> {
+fn texts<const N: usize>(batch: &RecordBatch) -> Result<Vec<[String; N]>, unum_sql::Error> {
     let values = BatchValues::of(batch)?;
     let columns = values.columns()?;
     let text = |row: usize, column: usize| {

@@ -4,13 +4,13 @@
 //! [`crate::service::query`]. Nothing is kept here from one request to the next: what was prepared ([`carried`]) and what a session wants
 //! ([`session`]) travels with the client. [`catalog`] and [`facts`] answer browsers of schemas, [`results`] is rows and values.
 
-mod carried;
 mod catalog;
-mod facts;
 mod options_wire;
 mod results;
 mod running;
 mod session;
+mod sql_info;
+mod ticket;
 
 use std::sync::Arc;
 
@@ -33,19 +33,19 @@ use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::Query;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
+use unum_sql::Bound;
 
 use self::options_wire::{CloseResult, NotSet, Of, OptionValue, SessionOptions, SetResult, Why};
 use self::running::Running;
 use self::session::{Options, Wrong};
-use super::claim::Claim;
-use super::grpc::permitted::asker;
+use super::credentials::Claim;
+use super::grpc::authorization::asker;
 use super::grpc::replies::replies;
 use super::grpc::status::{from_log_in, from_query};
-use crate::frontend::in_utc::in_utc;
-use crate::service::asker::Asker;
-use crate::service::log_in::LogInService;
+use crate::frontend::utc::in_utc;
+use crate::service::auth::login::LogInService;
+use crate::service::auth::principal::Asker;
 use crate::service::query::{Part, QueryService};
-use crate::sql::{self, Bound};
 
 /// What a client may have done besides asking, each with what it is.
 const ACTIONS: [(&str, &str); 7] = [
@@ -91,7 +91,7 @@ fn command(bytes: &[u8]) -> Result<Command, Status> {
 
 /// A prepared statement with the values of a row.
 fn with_values(query: &Query, bound: Vec<Bound>) -> Result<Query, Status> {
-    let (sql, parameters) = sql::with_literals(&query.sql, bound).map_err(|error| from_query(error.into()))?;
+    let (sql, parameters) = unum_sql::with_literals(&query.sql, bound).map_err(|error| from_query(error.into()))?;
     Ok(Query { sql, parameters, ..query.clone() })
 }
 
@@ -119,7 +119,7 @@ impl FlightApi {
         let query = match &command {
             Command::CommandStatementQuery(statement) => options.ask(statement.query.clone(), &asker)?,
             Command::CommandPreparedStatementQuery(prepared) => {
-                carried::opened(&prepared.prepared_statement_handle, &asker)?
+                ticket::opened(&prepared.prepared_statement_handle, &asker)?
             }
             other => {
                 let columns = catalog::columns(other).ok_or_else(|| not_served(other))?;
@@ -127,7 +127,7 @@ impl FlightApi {
             }
         };
         let columns = self.queries.describe(query.clone(), asker.clone()).await.map_err(from_query)?.schema;
-        let ticket = TicketStatementQuery { statement_handle: carried::ticket(query, &asker) };
+        let ticket = TicketStatementQuery { statement_handle: ticket::ticket(query, &asker) };
         // Of a change nothing is said: so clients wait until it is made, and hear of which columns its answer is.
         let columns = match columns.fields().is_empty() {
             true => Bytes::new(),
@@ -150,8 +150,8 @@ impl FlightApi {
 
     async fn prepare(&self, sql: String, asker: &Asker, options: &Options) -> Result<Vec<u8>, Status> {
         let query = options.ask(sql, asker)?;
-        let values = sql::parameters(&query.sql).map_err(|error| from_query(error.into()))?;
-        let handle = carried::prepared(&query, asker);
+        let values = unum_sql::parameters(&query.sql).map_err(|error| from_query(error.into()))?;
+        let handle = ticket::prepared(&query, asker);
         let columns = self.queries.describe_prepared(query, values, asker.clone()).await.map_err(from_query)?;
         let columns = in_utc(&columns.schema);
         // Of any type, and clients that want to know one before send texts, which are read as what they are compared with.
@@ -170,7 +170,7 @@ impl FlightApi {
         let mut cancelled = CancelStatus::NotCancellable;
         for ticket in tickets {
             if let Command::TicketStatementQuery(ticket) = command(&ticket.ticket)?
-                && let (query, _) = carried::of_any_age(&ticket.statement_handle, asker)?
+                && let (query, _) = ticket::of_any_age(&ticket.statement_handle, asker)?
                 && self.running.cancel(&(asker.who.to_string(), query.change_key))
             {
                 cancelled = CancelStatus::Cancelled;
@@ -254,7 +254,7 @@ impl FlightService for FlightApi {
     async fn do_get(&self, request: Request<Ticket>) -> Result<Response<Self::DoGetStream>, Status> {
         let (asker, options) = (asker(&request)?, Options::of(request.metadata())?);
         let query = match command(&request.get_ref().ticket)? {
-            Command::TicketStatementQuery(ticket) => carried::opened(&ticket.statement_handle, &asker)?,
+            Command::TicketStatementQuery(ticket) => ticket::opened(&ticket.statement_handle, &asker)?,
             other if catalog::columns(&other).is_none() => return Err(not_served(&other)),
             other => {
                 let browser = catalog::Browser { queries: &self.queries, asker: &asker, options: &options };
@@ -298,7 +298,7 @@ impl FlightService for FlightApi {
                 DoPutUpdateResult { record_count }.encode_to_vec()
             }
             Command::CommandPreparedStatementUpdate(update) => {
-                let query = carried::unbound(&update.prepared_statement_handle, &asker)?;
+                let query = ticket::unbound(&update.prepared_statement_handle, &asker)?;
                 let as_it_is = || vec![query.parameters.iter().cloned().map(Bound::Value).collect()];
                 let rows = results::bound(first, messages).await?.unwrap_or_else(as_it_is);
                 let (mut record_count, all) = (0, rows.len());
@@ -320,13 +320,13 @@ impl FlightService for FlightApi {
                 DoPutUpdateResult { record_count }.encode_to_vec()
             }
             Command::CommandPreparedStatementQuery(bind) => {
-                let query = carried::unbound(&bind.prepared_statement_handle, &asker)?;
+                let query = ticket::unbound(&bind.prepared_statement_handle, &asker)?;
                 let mut rows = results::bound(first, messages).await?.unwrap_or_else(|| vec![Vec::new()]);
                 let (Some(bound), true) = (rows.pop(), rows.is_empty()) else {
                     return Err(Status::invalid_argument("a query accepts only one row of parameters"));
                 };
                 let bound = with_values(&query, bound)?;
-                let prepared_statement_handle = Some(carried::bound(&bound, &asker, query.sql));
+                let prepared_statement_handle = Some(ticket::bound(&bound, &asker, query.sql));
                 DoPutPreparedStatementResult { prepared_statement_handle }.encode_to_vec()
             }
             Command::CommandStatementIngest(_) => {

@@ -13,13 +13,13 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tonic::{Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{ResultFooter, Value};
+use unum_sql::Bound;
+use unum_sql::values::{BatchValues, Value as Cell};
 
 use crate::frontend::grpc::replies::Outbox;
 use crate::frontend::grpc::status::from_query;
-use crate::frontend::in_utc::in_utc;
+use crate::frontend::utc::in_utc;
 use crate::service::query::{Part, Parts};
-use crate::sql::values::{BatchValues, Value as Cell};
-use crate::sql::{self, Bound};
 
 /// Bytes of rows in one message, about: clients take 4 MiB and more.
 const MESSAGE_BYTES: usize = 1024 * 1024;
@@ -207,7 +207,7 @@ fn plain(message: &FlightData) -> Result<(), Status> {
     }
 }
 
-fn values(batch: &RecordBatch) -> Result<Vec<Vec<Bound>>, sql::Error> {
+fn values(batch: &RecordBatch) -> Result<Vec<Vec<Bound>>, unum_sql::Error> {
     let (cells, rows) = (BatchValues::of(batch)?, 0..batch.num_rows());
     let columns = cells.columns()?;
     let value = |cell: Cell<'_>| {

@@ -9,7 +9,7 @@ use tonic::metadata::MetadataMap;
 use unum_proto::model::{Consistency, Invalid, Query, SqlSession};
 use url::form_urlencoded;
 
-use crate::service::asker::Asker;
+use crate::service::auth::principal::Asker;
 
 /// The cookie that has the session.
 const COOKIE: &str = "unum_session";

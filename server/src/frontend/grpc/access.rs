@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::{Request, Response, Status};
-use unum_proto::enrolment::{CertificateRequest, MadeCertificate, Newcomers};
 use unum_proto::model::{Invalid, NodeKey, Who};
+use unum_proto::pki::enrollment::{CertificateRequest, MadeCertificate, Newcomers};
 use unum_proto::wire;
 
-use super::permitted::{denied, principal};
+use super::authorization::{denied, principal};
 use super::status::{from_invalid, from_log_in, from_propose};
-use crate::frontend::secured::MadeAt;
-use crate::service::enrolment::EnrolmentService;
-use crate::service::log_in::LogInService;
+use crate::frontend::tls::MadeAt;
+use crate::service::auth::enrollment::EnrolmentService;
+use crate::service::auth::login::LogInService;
 
 /// Hosts that stand in the certificate of a replica that comes by a token.
 const HOSTS_MAX: usize = 8;

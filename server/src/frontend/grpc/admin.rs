@@ -6,12 +6,12 @@ use tonic::{Request, Response, Status};
 use unum_proto::model::{ChangeRequest, Principal};
 use unum_proto::wire;
 
-use super::limited::Asks;
-use super::permitted::principal;
+use super::authorization::principal;
+use super::limits::Asks;
 use super::status::{from_barrier, from_invalid, from_propose};
-use crate::service::admin::AdminService;
-use crate::service::backup::{Backup, BackupError, BackupService};
-use crate::service::peer_monitor::Advertised;
+use crate::service::cluster::admin::AdminService;
+use crate::service::cluster::backup::{Backup, BackupError, BackupService};
+use crate::service::cluster::peer_monitor::Advertised;
 
 /// The handler.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use lru::LruCache;
 use tonic::Status;
 
-use crate::frontend::in_utc::in_utc;
+use crate::frontend::utc::in_utc;
 
 /// What buffers are padded to: the least that Arrow allows. A row of many columns would be mostly padding otherwise.
 const ALIGNMENT: usize = 8;

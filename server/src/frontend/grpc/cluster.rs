@@ -6,7 +6,7 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 use unum_proto::model::ClusterId;
-use unum_proto::socket::CLUSTER;
+use unum_proto::net::connector::CLUSTER;
 
 /// The cluster of a replica, as headers have it.
 #[derive(Debug, Clone)]

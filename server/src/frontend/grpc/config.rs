@@ -5,12 +5,12 @@ use futures::stream::{self, BoxStream};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use unum_proto::model::{ConfigReports, NodeKey};
-use unum_proto::sealing::SealingKey;
+use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 
-use super::permitted::principal;
+use super::authorization::principal;
 use super::status::{from_invalid, from_propose};
-use crate::service::configure::{ConfigService, WatchCursor};
+use crate::service::node_config::{ConfigService, WatchCursor};
 
 /// The handler.
 #[derive(Debug)]

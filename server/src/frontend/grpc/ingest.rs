@@ -9,10 +9,10 @@ use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::{Invalid, NodeKey, Push, PushOutcome, Registration, SchemasSeen};
 use unum_proto::wire;
 
-use super::permitted::principal;
+use super::authorization::principal;
 use super::status::{from_invalid, from_propose, of_stream};
+use crate::service::ingest::registration::PublisherService;
 use crate::service::ingest::{IngestService, Outcome};
-use crate::service::publishers::PublisherService;
 
 /// Pushes of one stream that are being decided at a time. A node's pushes are applied in order, and two batches in
 /// flight could swap them; more pushes of a stream wait in its flow-control window.

@@ -22,8 +22,8 @@ use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, SentBack};
 
 use super::arrow_stream::EncodedSchemas;
-use super::{asked, status};
-use crate::service::asker::Asker;
+use super::{request, status};
+use crate::service::auth::principal::Asker;
 use crate::service::query::{Answer, Error, Found, QueryService};
 
 /// Statements of one stream at a time. The others wait where they are.
@@ -78,7 +78,7 @@ struct Asked {
 impl Asked {
     fn of(request: LookUpRequest, asker: &Asker) -> Self {
         let small = request.query.filter(|query| query.encoded_len() <= LOOKUP_BYTES_MAX);
-        let query = small.map(|query| asked::query(query, asker));
+        let query = small.map(|query| request::query(query, asker));
         Self { id: request.id, query }
     }
 }

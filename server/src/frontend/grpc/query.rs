@@ -11,11 +11,9 @@ use tonic::{Request, Response, Status, Streaming};
 use unum_proto::wire::{self, LookUpReply, LookUpRequest, QueryReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
-use super::asked;
-use super::lookups;
-use super::permitted::asker;
+use super::authorization::asker;
 use super::replies::{Outbox, replies};
-use super::{status, uncopied};
+use super::{lookups, request, status, zero_copy};
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
 
 /// Rows that go together: a client takes no more, since columns of NULL have any number of them in no bytes.
@@ -63,7 +61,7 @@ impl wire::query_server::Query for QueryApi {
 
     async fn execute(&self, request: Request<wire::QueryRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         let asker = asker(&request)?;
-        let query = asked::query(request.into_inner(), &asker)?;
+        let query = request::query(request.into_inner(), &asker)?;
         let result = self.service.execute(query, asker).await.map_err(status::from_query)?;
         let (schemas, time) = (Arc::clone(&self.schemas), result.time());
         let (outbox, replies) = replies();
@@ -84,7 +82,7 @@ impl wire::query_server::Query for QueryApi {
                 outbox.ended(sent);
             });
         }
-        Ok(uncopied::response(replies))
+        Ok(zero_copy::response(replies))
     }
 }
 

@@ -7,12 +7,12 @@ use futures::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::{Address, Principal, Push, SchemasSeen, Who};
 use unum_proto::wire;
+use unum_raft::transport::error::InboundError;
+use unum_raft::transport::{Kill, Report, ReportAnswer, stores_from_wire, stores_to_wire};
+use unum_raft::{Group, ReportError};
 
-use super::permitted::principal;
+use super::authorization::principal;
 use super::status::{from_inbound, from_invalid, from_propose};
-use crate::consensus::transport::error::InboundError;
-use crate::consensus::transport::{Kill, Report, ReportAnswer, stores_from_wire, stores_to_wire};
-use crate::consensus::{Group, ReportError};
 use crate::frontend::connections::MemberAddresses;
 use crate::service::ingest::IngestService;
 use crate::service::query::QueryService;

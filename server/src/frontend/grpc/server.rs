@@ -17,36 +17,36 @@ use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::replica_server::ReplicaServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
+use unum_raft::Group;
+use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
 
 use super::access::AccessApi;
 use super::admin::AdminApi;
+use super::authorization::Authorization;
+use super::bootstrap::{Founded, FoundingApi};
 use super::cluster::OfCluster;
 use super::config::ConfigApi;
-use super::founding::{Founded, FoundingApi};
 use super::ingest::IngestApi;
-use super::limited::{Asks, connections, limited};
-use super::permitted::{self, Permitted};
+use super::limits::{Asks, connections, limited};
 use super::query::QueryApi;
 use super::replica::ReplicaApi;
 use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
-use super::{status, uncopied};
-use crate::consensus::Group;
-use crate::consensus::transport::REPLICA_MESSAGE_BYTES_MAX;
+use super::{authorization, status, zero_copy};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::flight;
 use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
-use crate::frontend::secured::Caller;
-use crate::service::admin::AdminService;
-use crate::service::backup::BackupService;
-use crate::service::configure::ConfigService;
-use crate::service::enrolment::EnrolmentService;
+use crate::frontend::tls::Caller;
+use crate::service::auth::enrollment::EnrolmentService;
+use crate::service::auth::login::LogInService;
+use crate::service::cluster::admin::AdminService;
+use crate::service::cluster::backup::BackupService;
+use crate::service::cluster::upgrade::UpgradeService;
 use crate::service::ingest::IngestService;
-use crate::service::log_in::LogInService;
-use crate::service::publishers::PublisherService;
+use crate::service::ingest::registration::PublisherService;
+use crate::service::node_config::ConfigService;
 use crate::service::query::QueryService;
-use crate::service::upgrade::UpgradeService;
 
 /// Bytes of a request of somebody who has not shown who he is: a name, a password, a key.
 const ACCESS_MESSAGE_BYTES_MAX: usize = 4 * 1024;
@@ -124,14 +124,14 @@ pub async fn serve(
     let publishers = PublisherService::new(group, ingest.limits());
     let (health, health_service) = tonic_health::server::health_reporter();
     // The server as a whole has no name.
-    for service in std::iter::once("").chain(permitted::services()) {
+    for service in std::iter::once("").chain(authorization::services()) {
         health.set_service_status(service, tonic_health::ServingStatus::Serving).await;
     }
     let reflection = || {
         let all =
             tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(wire::DESCRIPTORS);
         // That of the replicas is not served here.
-        permitted::services()
+        authorization::services()
             .into_iter()
             .filter(|name| name.starts_with("unum."))
             .fold(all, |of, name| of.with_service_name(name))
@@ -154,9 +154,9 @@ pub async fn serve(
     let access = AccessServer::new(access).max_decoding_message_size(ACCESS_MESSAGE_BYTES_MAX);
     let (of_cluster, permitted) = (cluster.clone(), log_ins.clone());
     limited()
-        .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(uncopied::filled(answer)))))
+        .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::introduced(request))))
-        .layer(layer_fn(move |service| Permitted::new(service, permitted.clone())))
+        .layer(layer_fn(move |service| Authorization::new(service, permitted.clone())))
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))
         .add_service(cluster.only(config))

@@ -9,15 +9,15 @@
 use hyper::Response;
 use hyper::header::{HeaderName, HeaderValue};
 use tonic::{Code, Status};
+use unum_common::log_throttle::LogThrottle;
 use unum_proto::model::Invalid;
+use unum_raft::transport::error::InboundError;
+use unum_raft::transport::stop;
+use unum_raft::{BarrierError, ProposeError};
 
-use crate::base::seldom::Seldom;
-use crate::consensus::transport::error::InboundError;
-use crate::consensus::transport::stop;
-use crate::consensus::{BarrierError, ProposeError};
-use crate::service::log_in::LogInError;
-use crate::service::{founding, query};
-use crate::sql;
+use crate::service::auth::login::LogInError;
+use crate::service::cluster::init;
+use crate::service::query;
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -54,10 +54,10 @@ pub fn of_stream(status: Status) -> Status {
     if is_decode_error(&status) { Status::invalid_argument(status.message()) } else { status }
 }
 
-pub fn from_founding(error: founding::Error) -> Status {
+pub fn from_founding(error: init::Error) -> Status {
     match &error {
-        founding::Error::Refused(_) => Status::invalid_argument(error.to_string()),
-        founding::Error::NotYet(_) => Status::unavailable(error.to_string()),
+        init::Error::Refused(_) => Status::invalid_argument(error.to_string()),
+        init::Error::NotYet(_) => Status::unavailable(error.to_string()),
     }
 }
 
@@ -82,16 +82,16 @@ pub fn from_query(error: query::Error) -> Status {
         | query::Error::ChangeRefused(_) => Code::Aborted,
         query::Error::NoQuery(_) => Code::InvalidArgument,
         query::Error::Sql(
-            sql::Error::Invalid(_)
-            | sql::Error::Wrong(..)
-            | sql::Error::Syntax(_)
-            | sql::Error::Empty
-            | sql::Error::Unknown(..)
-            | sql::Error::ReadsOnly(_),
+            unum_sql::Error::Invalid(_)
+            | unum_sql::Error::Wrong(..)
+            | unum_sql::Error::Syntax(_)
+            | unum_sql::Error::Empty
+            | unum_sql::Error::Unknown(..)
+            | unum_sql::Error::ReadsOnly(_),
         ) => Code::InvalidArgument,
-        query::Error::Sql(sql::Error::Denied(_)) => Code::PermissionDenied,
-        query::Error::Sql(sql::Error::TooLarge(_)) | query::Error::OverMemory(_) => Code::ResourceExhausted,
-        query::Error::Sql(sql::Error::Internal(_)) => Code::Internal,
+        query::Error::Sql(unum_sql::Error::Denied(_)) => Code::PermissionDenied,
+        query::Error::Sql(unum_sql::Error::TooLarge(_)) | query::Error::OverMemory(_) => Code::ResourceExhausted,
+        query::Error::Sql(unum_sql::Error::Internal(_)) => Code::Internal,
     };
     if code == Code::Internal {
         tracing::error!(%error, "query failed");
@@ -126,7 +126,7 @@ pub fn from_propose(error: ProposeError) -> Status {
 }
 
 fn refused(error: &InboundError) {
-    static LOG: Seldom = Seldom::new();
+    static LOG: LogThrottle = LogThrottle::new();
     metrics::counter!("unum_replica_messages_refused_total").increment(1);
     if let Some(left_out) = LOG.now() {
         tracing::warn!(%error, left_out, "peer message rejected");

@@ -5,9 +5,9 @@ use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_proto::wire;
 
 use super::admin::address;
-use super::permitted::principal;
+use super::authorization::principal;
 use super::status::from_propose;
-use crate::service::upgrade::UpgradeService;
+use crate::service::cluster::upgrade::UpgradeService;
 
 /// The handler.
 #[derive(Debug)]

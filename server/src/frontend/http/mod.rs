@@ -2,12 +2,12 @@
 //!
 //! Probes speak clear text. Where users show who they are, they do so over TLS, at the same port.
 
-mod asked;
-mod caller;
+mod auth;
 mod probes;
 mod problem;
 mod query;
-mod written;
+mod request;
+mod response;
 
 use std::future::{Ready, ready};
 use std::pin::pin;
@@ -26,18 +26,18 @@ use tokio::task::JoinSet;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
+use unum_common::process;
 
-pub use self::caller::Trusted;
-use self::caller::{Caller, not_for_all};
+pub use self::auth::Trusted;
+use self::auth::{Caller, not_for_all};
 pub use self::probes::Probes;
 use self::problem::Problem;
 pub use self::query::QueryApi;
 use super::connections::{Bounds, Came, Connection, MemberAddresses};
 use super::listener::Listener;
 use super::revocations::Revocations;
-use super::secured::secure;
-use crate::base::process;
-use crate::service::founding::Founder;
+use super::tls::secure;
+use crate::service::cluster::init::Founder;
 
 /// Connections: some that probe, scrape and ask.
 const CONNECTIONS: Bounds = Bounds::of(256);
@@ -113,7 +113,7 @@ async fn serve_routes(listener: Listener, mut door: Door, stop: CancellationToke
 
 async fn serve_one(
     connection: Connection,
-    certificates: Option<&unum_proto::tls::Certificates>,
+    certificates: Option<&unum_proto::pki::tls::Certificates>,
     door: &Door,
     stop: CancellationToken,
 ) -> std::io::Result<()> {

@@ -8,13 +8,13 @@ use axum::extract::{Extension, RawQuery, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use metrics_exporter_prometheus::PrometheusHandle;
-use unum_client::logs::LogLines;
-use unum_proto::tls::Certificates;
+use unum_common::disk::DiskSpace;
+use unum_common::process;
+use unum_host::log_writer::LogLines;
+use unum_proto::pki::tls::Certificates;
+use unum_raft::{AlarmKind, Group};
 
-use super::caller::{Caller, not_for_all};
-use crate::base::disk::DiskSpace;
-use crate::base::process;
-use crate::consensus::{AlarmKind, Group};
+use super::auth::{Caller, not_for_all};
 use crate::service::query::QueryService;
 
 /// How long `/readyz` waits for the barrier: less than a probe's usual second.

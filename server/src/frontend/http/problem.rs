@@ -5,10 +5,9 @@ use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-use crate::frontend::mysql::failure::Failure;
-use crate::service::log_in::LogInError;
+use crate::frontend::mysql::error::Failure;
+use crate::service::auth::login::LogInError;
 use crate::service::query;
-use crate::sql;
 
 /// Why a request has no answer.
 #[derive(Debug)]
@@ -31,7 +30,7 @@ impl Problem {
 
     /// A request that is wrong.
     pub fn wrong(why: impl Into<String>) -> Self {
-        query::Error::from(sql::Error::Invalid(why.into())).into()
+        query::Error::from(unum_sql::Error::Invalid(why.into())).into()
     }
 
     /// The same of one that is too large, or takes too long to come.
@@ -86,8 +85,8 @@ impl From<LogInError> for Problem {
     }
 }
 
-impl From<sql::Error> for Problem {
-    fn from(error: sql::Error) -> Self {
+impl From<unum_sql::Error> for Problem {
+    fn from(error: unum_sql::Error) -> Self {
         query::Error::from(error).into()
     }
 }
@@ -95,8 +94,8 @@ impl From<sql::Error> for Problem {
 impl From<query::Error> for Problem {
     fn from(error: query::Error) -> Self {
         let status = match &error {
-            query::Error::Sql(sql::Error::Denied(_) | sql::Error::ReadsOnly(_)) => StatusCode::FORBIDDEN,
-            query::Error::Sql(sql::Error::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+            query::Error::Sql(unum_sql::Error::Denied(_) | unum_sql::Error::ReadsOnly(_)) => StatusCode::FORBIDDEN,
+            query::Error::Sql(unum_sql::Error::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
             query::Error::Sql(_) => StatusCode::BAD_REQUEST,
             query::Error::NoQuery(_) => StatusCode::NOT_FOUND,
             query::Error::Killed(_)

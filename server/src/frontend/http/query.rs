@@ -20,12 +20,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tower_http::compression::CompressionLayer;
 use unum_proto::model::ResultFooter;
 
-use super::asked::{Asked, drain};
-use super::caller::{Caller, is_no_page};
+use super::auth::{Caller, is_no_page};
 use super::problem::Problem;
-use super::written::{PIECE_BYTES, Rows, Written};
-use crate::service::asker::Asker;
-use crate::service::log_in::LogInService;
+use super::request::{Asked, drain};
+use super::response::{PIECE_BYTES, Rows, Written};
+use crate::service::auth::login::LogInService;
+use crate::service::auth::principal::Asker;
 use crate::service::query::{Head, Part, Parts, QueryService};
 
 /// What this port serves, in words that programs read.

@@ -4,9 +4,9 @@
 //! [`crate::service::query`]; what is MySQL here is how they come and how results go: packets ([`wire`], [`compressed`]), columns and rows ([`results`]), errors
 //! ([`failure`]), prepared statements ([`prepared`]). What a client SET is in its session, which only this connection has.
 
-mod compressed;
-pub mod failure;
-mod greeting;
+mod compression;
+pub mod error;
+mod handshake;
 mod packet;
 mod prepared;
 mod results;
@@ -20,20 +20,20 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 
-use self::failure::Failure;
-pub use self::greeting::Doorkeeper;
-use self::greeting::{COMES_IN_WITHIN, Refused};
+use self::error::Failure;
+pub use self::handshake::Authenticator;
+use self::handshake::{COMES_IN_WITHIN, Refused};
 pub use self::session::Services;
 use self::session::Session;
 use self::wire::{Broken, Wire};
+use super::connection_limits;
 use super::connections::{Came, Connection, MemberAddresses};
 use super::listener::Listener;
-use super::places;
-use crate::service::founding::Founder;
+use crate::service::cluster::init::Founder;
 
 /// Serves clients until `stop`; then finishes what runs.
 pub async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
-    let connections = listener.connections(places::of_mysql(), MemberAddresses::default());
+    let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
         let came = tokio::select! {
@@ -65,7 +65,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
 
 /// Tells those who come to a replica that waits for its group so, until `stop`.
 pub async fn serve_founder(listener: Listener, founder: Founder, stop: CancellationToken) {
-    let connections = listener.connections(places::of_mysql(), MemberAddresses::default());
+    let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     loop {
         let came = tokio::select! {
             came = connections.accept() => came,
@@ -115,3 +115,7 @@ async fn one(connection: Connection, services: &Services, stop: &CancellationTok
     let schema = guest.schema.take();
     Session::new((services, &open), wire, (host, shown, both), guest).run(schema, stop).await
 }
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use self::{Authenticator as Doorkeeper, error as failure};

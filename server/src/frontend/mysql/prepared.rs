@@ -8,11 +8,11 @@ use mysql_common::io::ParseBuf;
 use mysql_common::value::{BinValue, Value as Binary, ValueDeserializer};
 use unum_proto::model::Value;
 use unum_proto::model::limits::PARAMETERS_MAX;
+use unum_sql::Bound;
 
-use super::failure::Failure;
+use super::error::Failure;
 use super::wire::PACKET_BYTES_MAX;
 use crate::service::query;
-use crate::sql::{self, Bound};
 
 /// Statements that one connection may have prepared.
 const STATEMENTS_MAX: usize = 1_024;
@@ -131,7 +131,7 @@ impl Prepared {
                 value_of(value.map_err(Failure::wrong_arguments)?.0, *column_type, *is_unsigned)
             });
         }
-        sql::with_literals(&statement.sql, values).map_err(|error| query::Error::from(error).into())
+        unum_sql::with_literals(&statement.sql, values).map_err(|error| query::Error::from(error).into())
     }
 
     fn get(&mut self, packet: &mut &[u8]) -> Result<&mut Statement, Failure> {

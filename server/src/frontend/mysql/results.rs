@@ -5,16 +5,15 @@ use std::ops::Range;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema};
 use bytes::BufMut;
+use chrono::{Datelike, NaiveDateTime, Timelike};
 use mysql_common::constants::{ColumnFlags, ColumnType, StatusFlags};
 use mysql_common::io::BufMutExt;
 use mysql_common::proto::MySerialize;
 use mysql_common::value::Value as Binary;
-
-use chrono::{Datelike, NaiveDateTime, Timelike};
+use unum_sql::Origin;
+use unum_sql::values::{BatchValues, Column, Type, Value};
 
 use super::wire::Wire;
-use crate::sql::values::{BatchValues, Column, Type, Value};
-use crate::sql::{self, Origin};
 
 /// `utf8mb4_bin`: texts are equal if their bytes are.
 const TEXT: u16 = 46;
@@ -192,7 +191,7 @@ impl Rows {
     ///
     /// # Errors
     /// When a column is of a type that no result has.
-    pub fn new(batch: &RecordBatch) -> Result<Self, sql::Error> {
+    pub fn new(batch: &RecordBatch) -> Result<Self, unum_sql::Error> {
         Ok(Self { values: BatchValues::of(batch)?, left: 0..batch.num_rows() })
     }
 
@@ -205,7 +204,7 @@ impl Rows {
     ///
     /// # Errors
     /// As of [`Rows::new`].
-    pub fn put(&mut self, wire: &mut Wire, form: Form) -> Result<(), sql::Error> {
+    pub fn put(&mut self, wire: &mut Wire, form: Form) -> Result<(), unum_sql::Error> {
         let (columns, types) = (self.values.columns()?, self.values.types().collect::<Vec<_>>());
         let (mut packet, mut left) = (Vec::new(), self.left.clone());
         while !wire.is_full()
@@ -297,7 +296,7 @@ fn moment(time: NaiveDateTime) -> Binary {
 }
 
 /// The rows of two columns of text.
-pub fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, sql::Error> {
+pub fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, unum_sql::Error> {
     let rows = Rows::new(batch)?;
     let columns = rows.values.columns()?;
     let [first, second] = columns.as_slice() else { return Ok(Vec::new()) };

@@ -9,16 +9,15 @@ use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::{QUERY_TIMEOUT_MS_DEFAULT, QUERY_TIMEOUT_MS_MAX, SQL_BYTES_MAX};
 use unum_proto::model::{Principal, Query, ResultFooter, SqlSession, Value};
 
-use super::compressed::Method;
-use super::failure::Failure;
-use super::greeting::{COMES_IN_WITHIN, Doorkeeper, Guest, Refused};
+use super::compression::Method;
+use super::error::Failure;
+use super::handshake::{Authenticator, COMES_IN_WITHIN, Guest, Refused};
 use super::prepared::Prepared;
 use super::results::{self, End, Form, Rows};
 use super::wire::{Broken, Wire};
-use crate::service::asker::Asker;
+use crate::service::auth::principal::Asker;
 use crate::service::query::{Error, Part, Parts, QueryService, ResultStream};
 use crate::service::query_log::OpenConnection;
-use crate::sql;
 
 const QUIT: u8 = Command::COM_QUIT as u8;
 const INIT_DB: u8 = Command::COM_INIT_DB as u8;
@@ -42,7 +41,7 @@ pub struct Services {
     /// Queries.
     pub queries: Arc<QueryService>,
     /// Who may come in.
-    pub doorkeeper: Doorkeeper,
+    pub doorkeeper: Authenticator,
 }
 
 /// A connection of somebody who came in.
@@ -88,8 +87,8 @@ impl From<Error> for Ended {
     }
 }
 
-impl From<sql::Error> for Ended {
-    fn from(error: sql::Error) -> Self {
+impl From<unum_sql::Error> for Ended {
+    fn from(error: unum_sql::Error) -> Self {
         Error::from(error).into()
     }
 }
@@ -139,7 +138,7 @@ impl<'a> Session<'a> {
             self.wire.compress(Method::Zstd);
         }
         loop {
-            self.connection.rests(sql::current_schema(&self.sql));
+            self.connection.rests(unum_sql::current_schema(&self.sql));
             self.wire.begin();
             let silent = tokio::time::sleep(self.wait_timeout());
             let packet = tokio::select! {
@@ -234,19 +233,19 @@ impl<'a> Session<'a> {
     fn status(&self, warnings: usize, more: bool) -> End {
         let set = |name: &str| self.sql.variables.get(name).map(String::as_str);
         let mut status = StatusFlags::empty();
-        status.set(StatusFlags::SERVER_STATUS_AUTOCOMMIT, set(sql::AUTOCOMMIT) != Some("0"));
+        status.set(StatusFlags::SERVER_STATUS_AUTOCOMMIT, set(unum_sql::AUTOCOMMIT) != Some("0"));
         // PHP's PDO commits only what has begun by this.
-        status.set(StatusFlags::SERVER_STATUS_IN_TRANS, set(sql::IN_TRANSACTION) == Some("1"));
+        status.set(StatusFlags::SERVER_STATUS_IN_TRANS, set(unum_sql::IN_TRANSACTION) == Some("1"));
         status.set(StatusFlags::SERVER_MORE_RESULTS_EXISTS, more);
         // Clients escape by it.
-        status.set(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES, sql::has_no_escapes(&self.sql));
+        status.set(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES, unum_sql::has_no_escapes(&self.sql));
         End { status, warnings }
     }
 
     /// How long the client may say nothing.
     fn wait_timeout(&self) -> Duration {
-        let set = self.sql.variables.get(sql::WAIT_TIMEOUT).and_then(|seconds| seconds.parse().ok());
-        Duration::from_secs(set.unwrap_or(sql::WAIT_S))
+        let set = self.sql.variables.get(unum_sql::WAIT_TIMEOUT).and_then(|seconds| seconds.parse().ok());
+        Duration::from_secs(set.unwrap_or(unum_sql::WAIT_S))
     }
 
     /// Whether columns, and rows, end as they did before 2013.
@@ -329,8 +328,8 @@ impl<'a> Session<'a> {
     }
 
     async fn prepare(&mut self, sql: &str) -> Result<(), Ended> {
-        let sql = &*sql::plain(sql, &self.sql)?.into_owned();
-        let parameters = sql::parameters(sql)?;
+        let sql = &*unum_sql::plain(sql, &self.sql)?.into_owned();
+        let parameters = unum_sql::parameters(sql)?;
         let query = self.query(sql.to_owned(), Vec::new())?;
         let described = self.services.queries.describe_prepared(query, parameters, self.asker.clone());
         let columns = tokio::select! {
@@ -349,14 +348,14 @@ impl<'a> Session<'a> {
         // All of it is read as the session is when it comes.
         let text = text(packet)?;
         // Some editors mark that a file is UTF-8.
-        let text = sql::plain(text.strip_prefix('\u{feff}').unwrap_or(text), &self.sql)?.into_owned();
-        let statements = sql::statements(&text);
+        let text = unum_sql::plain(text.strip_prefix('\u{feff}').unwrap_or(text), &self.sql)?.into_owned();
+        let statements = unum_sql::statements(&text);
         let last = statements.len() - 1;
         // Who did not say that he sends several may have been made to.
         if last > 0 && !self.both.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS) {
             let why =
                 "the query contains several statements; enable multi statements in the client, or send them separately";
-            return Err(sql::Error::Syntax(why.to_owned()).into());
+            return Err(unum_sql::Error::Syntax(why.to_owned()).into());
         }
         for (at, statement) in statements.into_iter().enumerate() {
             if self.connection.is_killed() {
@@ -372,9 +371,10 @@ impl<'a> Session<'a> {
 
     /// A statement of this session.
     fn query(&self, sql: String, values: Vec<Value>) -> Result<Query, Ended> {
-        let set = self.sql.variables.get(sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
+        let set =
+            self.sql.variables.get(unum_sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
         let timeout_ms = set.unwrap_or(QUERY_TIMEOUT_MS_DEFAULT).min(QUERY_TIMEOUT_MS_MAX);
-        let mut query = Query::new(sql, timeout_ms).map_err(|invalid| sql::Error::Invalid(invalid.to_string()))?;
+        let mut query = Query::new(sql, timeout_ms).map_err(|invalid| unum_sql::Error::Invalid(invalid.to_string()))?;
         query.parameters = values;
         query.session = self.sql.clone();
         query.user.clone_from(&self.user);
@@ -463,11 +463,11 @@ fn text(packet: &[u8]) -> Result<&str, Ended> {
             "the statement has {} bytes; the limit is {SQL_BYTES_MAX}: bind long values as parameters",
             packet.len()
         );
-        return Err(sql::Error::Syntax(why).into());
+        return Err(unum_sql::Error::Syntax(why).into());
     }
     std::str::from_utf8(packet).map_err(|error| {
         let why =
             format!("the statement is not valid UTF-8 at byte {}; use the utf8mb4 character set", error.valid_up_to());
-        sql::Error::Syntax(why).into()
+        unum_sql::Error::Syntax(why).into()
     })
 }

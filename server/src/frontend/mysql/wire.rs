@@ -9,14 +9,15 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use unum_proto::model::Principal;
-use unum_proto::tls::Certificates;
+use unum_proto::pki::tls::Certificates;
 
-use super::compressed::{Compressed, Method};
+use super::compression::{Compressed, Method};
 pub use super::packet::{Broken, PACKET_BYTES_MAX};
 use super::packet::{HEAD_BYTES, PAYLOAD_BYTES_MAX, length};
 use crate::frontend::connections::Connection;
 use crate::frontend::revocations::Revocations;
-use crate::frontend::secured::{self, Stream};
+use crate::frontend::tls;
+use crate::frontend::tls::Stream;
 
 /// Bytes of the packets before somebody has shown who he is.
 const GREETING_BYTES_MAX: usize = 64 * 1024;
@@ -83,7 +84,7 @@ impl Wire {
         let Stream::Left(connection) = self.stream else {
             return Err(Broken::Malformed("the connection already uses TLS".to_owned()));
         };
-        let (stream, shown) = secured::secure(connection, certificates, revocations).await?;
+        let (stream, shown) = tls::secure(connection, certificates, revocations).await?;
         Ok((Self { stream: Stream::Right(Box::new(stream)), ..self }, shown))
     }
 

@@ -185,10 +185,10 @@ fn push_bytes(push: &Push) -> usize {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use unum_catalog::{Command, StampedPush};
     use unum_proto::model::{NodeDescription, NodeKey, PushOutcome, RetryReason};
 
     use super::*;
-    use crate::catalog::{Command, StampedPush};
 
     fn push(number: usize, labels: usize) -> Push {
         let mut node = NodeDescription::new(NodeKey::parse("test", &format!("n{number}")).unwrap());

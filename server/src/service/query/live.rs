@@ -3,11 +3,11 @@
 use std::fmt;
 
 use unum_proto::model::{ReplicaId, Row};
+use unum_raft::{Alarm, Group, Member};
+use unum_sql::{AlarmRow, Live, ReplicaRow};
 
-use crate::consensus::{Alarm, Group, Member};
-use crate::service::published;
+use crate::service::builtin_tables;
 use crate::service::query_log::QueryLog;
-use crate::sql::{AlarmRow, Live, ReplicaRow};
 
 /// The replica that answers.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ impl Live for LiveReplica {
     }
 
     fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
-        published::comment(table, column)
+        builtin_tables::comment(table, column)
     }
 
     fn alarms(&self) -> Vec<AlarmRow> {

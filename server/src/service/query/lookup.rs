@@ -1,23 +1,23 @@
 //! Lookups: answered where the request came in.
 //!
 //! Every other query goes to threads of its own and comes back from there, which takes longer than a lookup does and, on a
-//! busy replica, more of its CPUs. A lookup reads so little ([`crate::sql::tables::lookup`]) that Raft does not wait for it.
+//! busy replica, more of its CPUs. A lookup reads so little ([`unum_sql::tables::lookup`]) that Raft does not wait for it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use unum_catalog::State;
 use unum_proto::model::{Query, ResultFooter};
+use unum_sql::{Action, KeptLookup, LookedUp, Prepared, Rows};
 
 use super::Error;
 use super::replica::Replica;
 use super::result::{Head, Part, cut_short};
 use super::time_limit::TimeLimit;
-use crate::catalog::State;
-use crate::service::asker::Asker;
+use crate::service::auth::principal::Asker;
 use crate::service::query_log::QueryHandle;
-use crate::sql::{Action, KeptLookup, LookedUp, Prepared, Rows};
 
 /// What came of a statement where it came in.
 pub(super) enum Tried {

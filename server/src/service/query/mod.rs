@@ -4,19 +4,18 @@
 //! A caller that goes away ends its query, and so do KILL and the deadline, also while the caller reads nothing. The
 //! caller is told at once; the operators end where they next yield, ask for memory or hand over rows.
 
-mod error;
 mod live;
 mod lookup;
-mod overseer;
 mod replica;
 mod result;
 mod service;
 mod task;
-mod threads;
+mod thread_pool;
 mod time_limit;
+mod watchdog;
 
-pub use self::error::Error;
 pub use self::lookup::{Answer, Found};
 pub use self::result::{Head, Part, Parts, ResultStream, ResultTime};
 pub use self::service::QueryService;
-pub use self::threads::Threads;
+pub use self::thread_pool::Threads;
+pub use crate::service::error::Error;

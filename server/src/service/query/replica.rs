@@ -4,20 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use unum_catalog::State;
+use unum_common::tunable::Tunable;
 use unum_proto::model::{Consistency, Query, QueryId, ResultHeader};
+use unum_raft::Group;
+use unum_raft::transport::{Kill, PeerError, To};
+use unum_sql::Coverage;
 
 use super::Error;
 use super::live::LiveReplica;
 use super::time_limit::TimeLimit;
-use crate::base::tunable::Tunable;
-use crate::catalog::State;
-use crate::consensus::Group;
-use crate::consensus::transport::{Kill, PeerError, To};
-use crate::service::asker::Asker;
 use crate::service::audit::{AuditLog, Entry, Outcome};
-use crate::service::change::own::Own;
+use crate::service::auth::principal::Asker;
+use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{QueryHandle, QueryLog, Request};
-use crate::sql::{self, Coverage};
 
 /// How long the replica that runs a query may take to say that it is killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,14 +30,20 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 pub(super) struct Replica {
     pub(super) group: Group,
     pub(super) own: Own,
-    pub(super) engine: sql::Engine,
+    pub(super) engine: unum_sql::Engine,
     pub(super) log: QueryLog,
     pub(super) audit: AuditLog,
 }
 
 impl Replica {
-    pub(super) fn new(group: Group, own: Own, limits: Tunable<sql::Limits>, log: QueryLog, audit: AuditLog) -> Self {
-        Self { group, own, engine: sql::Engine::new(limits), log, audit }
+    pub(super) fn new(
+        group: Group,
+        own: Own,
+        limits: Tunable<unum_sql::Limits>,
+        log: QueryLog,
+        audit: AuditLog,
+    ) -> Self {
+        Self { group, own, engine: unum_sql::Engine::new(limits), log, audit }
     }
 
     /// The state that a query reads; notes how long it waited for it.
@@ -75,7 +81,7 @@ impl Replica {
             user: query.user.clone(),
             host: asker.host.clone(),
             connection: asker.connection,
-            schema: sql::current_schema(&query.session).to_owned(),
+            schema: unum_sql::current_schema(&query.session).to_owned(),
             memory_bytes_max: self.memory_bytes_max(query),
         }
     }
@@ -92,10 +98,10 @@ impl Replica {
         state: Arc<State>,
         (query, asker): (&Query, &Asker),
         query_id: QueryId,
-    ) -> Result<sql::View, Error> {
-        let rights = asker.rights(&state, &sql::active_roles(&query.session)).map_err(sql::Error::from)?;
-        Ok(sql::View {
-            system_tables: sql::SYSTEM_TABLES,
+    ) -> Result<unum_sql::View, Error> {
+        let rights = asker.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::from)?;
+        Ok(unum_sql::View {
+            system_tables: unum_sql::SYSTEM_TABLES,
             state,
             own: self.own.node.clone(),
             live: Arc::new(LiveReplica { group: self.group.clone(), log: self.log.clone() }),
@@ -103,7 +109,7 @@ impl Replica {
             user: query.user.clone(),
             query_id,
             limits: self.engine.limits(&query.session),
-            reader: sql::Reader::new(rights),
+            reader: unum_sql::Reader::new(rights),
         })
     }
 
@@ -114,7 +120,7 @@ impl Replica {
 
     async fn state(&self, query: &Query, deadline: Instant) -> Result<Arc<State>, Error> {
         // What the session SET goes before what the client was started with.
-        let set = query.session.variables.get(sql::CONSISTENCY).and_then(|level| level.parse().ok());
+        let set = query.session.variables.get(unum_sql::CONSISTENCY).and_then(|level| level.parse().ok());
         let state = match set.unwrap_or(query.consistency) {
             Consistency::Linearizable => self.group.read_barrier(deadline).await?,
             Consistency::Bounded(staleness) => self.group.read_bounded(staleness, deadline).await?,

@@ -7,14 +7,14 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use tokio::sync::mpsc;
+use unum_common::thread_pool::Ended;
 use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
+use unum_sql::{Origins, ResultHead};
 
 use super::Error;
-use super::threads::Running;
+use super::thread_pool::Running;
 use super::time_limit::{TimeLimit, error_of};
-use crate::base::crew::Ended;
 use crate::service::query_log::{End, QueryHandle};
-use crate::sql::{Origins, ResultHead};
 
 /// Events that wait for a slow reader. More would be memory that no limit counts.
 pub(super) const EVENTS_AHEAD_MAX: usize = 2;
@@ -245,15 +245,15 @@ impl Drop for EventSource {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::query_log::{Options, QueryHandle, QueryLog, Request};
     use std::time::Duration;
 
     use tokio::time::Instant;
+    use unum_common::tunable::Tunable;
     use unum_proto::model::{Principal, Query};
 
-    use super::super::threads::Threads;
     use super::*;
-    use crate::base::tunable::Tunable;
+    use crate::service::query::thread_pool::Threads;
+    use crate::service::query_log::{Options, QueryHandle, QueryLog, Request};
 
     #[tokio::test]
     async fn a_replica_that_stops_is_no_internal_error() {

@@ -5,24 +5,23 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
+use unum_common::tunable::Tunable;
 use unum_proto::model::{Query, Value};
+use unum_raft::Group;
+use unum_raft::transport::Kill;
+use unum_sql::Asked;
 
-use super::Error;
 use super::lookup::{Answer, Tried};
-use super::overseer;
 use super::replica::Replica;
 use super::result::{Described, EVENTS_AHEAD_MAX, EventSource, ResultStream};
 use super::task::{QueryTask, Wants};
-use super::threads::Threads;
+use super::thread_pool::Threads;
 use super::time_limit::TimeLimit;
-use crate::base::tunable::Tunable;
-use crate::consensus::Group;
-use crate::consensus::transport::Kill;
-use crate::service::asker::Asker;
+use super::{Error, watchdog};
 use crate::service::audit::AuditLog;
-use crate::service::change::own::Own;
+use crate::service::auth::principal::Asker;
+use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{End, OpenConnection, QueryLog};
-use crate::sql::{self, Asked};
 
 /// Answers queries on one replica.
 #[derive(Debug)]
@@ -38,7 +37,7 @@ impl QueryService {
     pub fn new(
         group: Group,
         own: Own,
-        limits: Tunable<sql::Limits>,
+        limits: Tunable<unum_sql::Limits>,
         logs: (QueryLog, AuditLog),
         threads: Threads,
     ) -> Arc<Self> {
@@ -50,7 +49,7 @@ impl QueryService {
     /// Looks after the queries, for as long as they are served.
     pub fn oversee(&self) -> impl Future<Output = ()> + Send + 'static {
         let known = (self.replica.log.clone(), self.replica.group.state_reader());
-        overseer::run(self.threads.clone(), known, Arc::clone(&self.begun))
+        watchdog::run(self.threads.clone(), known, Arc::clone(&self.begun))
     }
 
     /// Answers as fresh as the query asks: linearizably, everything that was acknowledged anywhere before the call is
@@ -80,7 +79,9 @@ impl QueryService {
         }
         match error {
             // Others may be right.
-            Error::Sql(sql::Error::Invalid(_) | sql::Error::Wrong(..)) if values > 0 => Ok(Described::nothing()),
+            Error::Sql(unum_sql::Error::Invalid(_) | unum_sql::Error::Wrong(..)) if values > 0 => {
+                Ok(Described::nothing())
+            }
             error => Err(error),
         }
     }
@@ -133,7 +134,7 @@ impl QueryService {
             }
         };
         let (sender, events) = mpsc::channel(EVENTS_AHEAD_MAX);
-        let running = sql::running::Running::new(handle.end.token().clone());
+        let running = unum_sql::running::Running::new(handle.end.token().clone());
         let task = QueryTask {
             replica: Arc::clone(replica),
             query,
@@ -186,9 +187,9 @@ fn count(has_begun: bool) {
 #[cfg(test)]
 mod tests {
     use unum_proto::model::{Consistency, NodeKey, Principal};
+    use unum_raft::test_util::group_of_one;
 
     use super::*;
-    use crate::consensus::alone::group_of_one;
     use crate::service::query_log::Options;
 
     #[tokio::test]
@@ -196,7 +197,7 @@ mod tests {
         let threads = Threads::new().unwrap();
         let options = Options { queries_max: 9, memory_bytes_max: 1 << 20, slow_threshold: Duration::ZERO };
         let logs = (QueryLog::new(1.into(), Tunable::new(options)), AuditLog::new(None));
-        let limits = sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
+        let limits = unum_sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
         let own = Own { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };
         let service = QueryService::new(group_of_one().await, own, Tunable::new(limits), logs, threads.clone());
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();

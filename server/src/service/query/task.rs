@@ -8,31 +8,30 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
+use unum_catalog::State;
+use unum_catalog::change::CatalogChange;
+use unum_catalog::rbac::{Privilege, Rights};
+use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, Query, ROOT, ResultFooter, SqlSession, Who};
+use unum_raft::ProposeError;
+use unum_raft::transport::Kill;
+use unum_sql::configure::{Configure, outcome_read};
+use unum_sql::{Action, Command, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
-use super::Error;
 use super::lookup::Known;
 use super::replica::Replica;
 use super::result::{Event, Head, Part, said_of};
-use super::threads::{self, Running, Threads};
+use super::thread_pool::{Running, Threads};
 use super::time_limit::{TimeLimit, error_of};
-use crate::base::crew::Ended;
-use crate::catalog::State;
-use crate::catalog::access::{Privilege, Rights};
-use crate::catalog::change::CatalogChange;
-use crate::consensus::ProposeError;
-use crate::consensus::transport::Kill;
-use crate::service::admin;
-use crate::service::asker::{Asker, granted};
+use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
-use crate::service::change::config::ReadState;
-use crate::service::change::{Author, Tries};
-use crate::service::change::{catalog, config};
+use crate::service::auth::principal::{Asker, granted};
+use crate::service::cluster::admin;
+use crate::service::mutation::config::ReadState;
+use crate::service::mutation::{Author, Tries, catalog, config};
 use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
-use crate::sql::configure::{Configure, outcome_read};
-use crate::sql::{self, Action, Command, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
 /// How long a result is waited for before its head goes ahead: in this time most results are there, and go as one.
 const WHOLE_WAIT: Duration = Duration::from_millis(10);
@@ -63,7 +62,7 @@ pub(super) struct QueryTask {
     pub(super) handle: Arc<QueryHandle>,
     pub(super) sender: mpsc::Sender<Result<Event, Error>>,
     /// What functions find around them.
-    pub(super) running: sql::running::Running,
+    pub(super) running: unum_sql::running::Running,
 }
 
 impl QueryTask {
@@ -74,19 +73,19 @@ impl QueryTask {
         match known {
             Known::Nothing => commands.spawn(handle, self.prepared(tracked, threads.clone())),
             Known::Prepared(prepared) if !prepared.is_query() => {
-                let running = self.running.on(threads::start(commands, &handle));
-                commands.spawn(handle, sql::running::scope(running, self.run(tracked, Known::Prepared(prepared))))
+                let running = self.running.on(thread_pool::start(commands, &handle));
+                commands.spawn(handle, unum_sql::running::scope(running, self.run(tracked, Known::Prepared(prepared))))
             }
             known => {
-                let running = self.running.on(threads::start(reads, &handle));
-                reads.spawn(handle, sql::running::scope(running, self.run(tracked, known)))
+                let running = self.running.on(thread_pool::start(reads, &handle));
+                reads.spawn(handle, unum_sql::running::scope(running, self.run(tracked, known)))
             }
         }
     }
 
     /// Prepares it, and goes on where it belongs.
     async fn prepared(self, tracked: Tracked, threads: Threads) {
-        match sql::running::scope(self.running.clone(), async { self.prepare() }).await {
+        match unum_sql::running::scope(self.running.clone(), async { self.prepare() }).await {
             Ok(prepared) => {
                 match self.start(tracked, Known::Prepared(prepared), &threads).ended().await {
                     Ended::Done => {}
@@ -97,9 +96,9 @@ impl QueryTask {
                 }
             }
             Err(error) => {
-                if sql::would_change(&self.query.sql) {
+                if unum_sql::would_change(&self.query.sql) {
                     // What it holds is not known: no value of it is shown.
-                    let digest = sql::Digest::of(&self.query.sql);
+                    let digest = unum_sql::Digest::of(&self.query.sql);
                     // Words are shown, and so is what is wrong with it: where passwords are typed, one may stand in the wrong place.
                     if is_about_secrets(&self.query.sql) {
                         let begins: Vec<&str> = digest.text.split(' ').take(2).collect();
@@ -176,7 +175,7 @@ impl QueryTask {
     fn prepare(&self) -> Result<Prepared, Error> {
         let Self { replica, query, handle, .. } = self;
         let own = replica.own.node.to_string();
-        let prepared = replica.engine.prepare(&sql::Request {
+        let prepared = replica.engine.prepare(&unum_sql::Request {
             sql: &query.sql,
             parameters: &query.parameters,
             session: &query.session,
@@ -185,17 +184,17 @@ impl QueryTask {
             query_id: handle.id,
         })?;
         handle.set_statement(&prepared);
-        if prepared.changes() && query.session.variables.get(sql::READ_ONLY).is_some_and(|set| set == "1") {
+        if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
             let why =
                 "this statement makes changes and cannot run in a read-only session or request (transaction_read_only)";
-            return Err(sql::Error::ReadsOnly(why.to_owned()).into());
+            return Err(unum_sql::Error::ReadsOnly(why.to_owned()).into());
         }
         Ok(prepared)
     }
 
     /// What whoever asks may do at this moment.
     async fn rights(&self) -> Result<Rights, Error> {
-        let roles = sql::active_roles(&self.query.session);
+        let roles = unum_sql::active_roles(&self.query.session);
         Ok(granted(&self.replica.group, &self.asker.who, |state| self.asker.rights(state, &roles)).await?)
     }
 
@@ -244,11 +243,11 @@ impl QueryTask {
                         };
                         let (names, select) = evaluated.into_parts();
                         let values = self.read_all(state, Read::from(select)).await?;
-                        sql::with_values(new.session, &names, &values)?
+                        unum_sql::with_values(new.session, &names, &values)?
                     }
                 };
-                let roles = sql::active_roles(&session);
-                if roles != sql::active_roles(&self.query.session) {
+                let roles = unum_sql::active_roles(&session);
+                if roles != unum_sql::active_roles(&self.query.session) {
                     let who = &self.asker.who;
                     granted(&self.replica.group, who, |state| state.has_roles(who, &roles)).await?;
                 }
@@ -322,7 +321,7 @@ impl QueryTask {
             &self.replica.group,
             request,
             self.handle.address(),
-            &sql::active_roles(&self.query.session),
+            &unum_sql::active_roles(&self.query.session),
         )
         .await
         {
@@ -333,7 +332,7 @@ impl QueryTask {
             }
             Err(ProposeError::Denied(denied)) => {
                 self.handle.set_has_not_changed();
-                Err(sql::Error::from(denied).into())
+                Err(unum_sql::Error::from(denied).into())
             }
             Err(error) => Err(Error::ChangeUnknown(error.to_string())),
         }
@@ -428,7 +427,7 @@ impl QueryTask {
     }
 
     fn footer(&self, rows: u64, mut warnings: Vec<String>, session: Option<SqlSession>) -> ResultFooter {
-        warnings.extend(sql::warnings::taken());
+        warnings.extend(unum_sql::warnings::taken());
         warnings.truncate(SESSION_WARNINGS_MAX);
         ResultFooter { rows, elapsed: self.limit.started().elapsed(), warnings, session }
     }

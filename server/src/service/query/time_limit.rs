@@ -8,7 +8,6 @@ use unum_proto::model::{Query, QueryId};
 
 use super::Error;
 use crate::service::query_log::End;
-use crate::sql;
 
 /// What waits for the same deadline inside says better what it waited for: it goes first.
 const DEADLINE_GRACE: Duration = Duration::from_millis(50);
@@ -27,7 +26,7 @@ pub(super) struct TimeLimit {
 impl TimeLimit {
     /// The time of the caller, or less where its session SET so.
     pub(super) fn new(started: Instant, query: &Query) -> Self {
-        let set = query.session.variables.get(sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok());
+        let set = query.session.variables.get(unum_sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok());
         let set = set.filter(|ms| *ms > 0).map(Duration::from_millis).filter(|set| *set < query.timeout);
         Self { started, time: set.unwrap_or(query.timeout), is_sessions: set.is_some(), extra: OnceLock::new() }
     }

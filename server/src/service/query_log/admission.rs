@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use unum_common::fair_share::share;
 use unum_proto::model::{QueryId, ReplicaId};
 
 use super::handle::QueryHandle;
-use crate::base::fair::share;
 
 /// Statements that are at a replica at one time, most of them waiting.
 const STATEMENTS_MAX: usize = 8_192;

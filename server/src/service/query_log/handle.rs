@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use unum_proto::model::{Principal, QueryId};
+use unum_sql::{Digest, KeptLookup, Prepared, QueryMemory, SharedMemory, StatementText};
 
 use super::end::{End, EndSignal};
-use crate::sql::{Digest, KeptLookup, Prepared, QueryMemory, SharedMemory, StatementText};
 
 /// The stage of a query that was planned, for somebody who may see what it reads.
 pub const SENDS_ROWS: &str = "sending rows";

@@ -5,8 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use unum_client::Table;
+use unum_catalog::State;
+use unum_catalog::rbac::ActiveRoles;
+use unum_common::clock;
+use unum_common::tunable::Tunable;
 use unum_proto::model::{Invalid, QueryId, ReplicaId, Row, TableSnapshot};
+use unum_raft::transport::Kill;
+use unum_sdk::Table;
+use unum_sql::SharedMemory;
+use unum_sql::tables::view::Columns;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::admission::{HELD_MAX, Statements, TooMany};
@@ -17,13 +24,6 @@ use super::processlist::Shown;
 use super::slow_query::SlowQueries;
 use super::statements_summary::Summaries;
 use super::{processlist, slow_query, statements_summary};
-use crate::base::clock;
-use crate::base::tunable::Tunable;
-use crate::catalog::State;
-use crate::catalog::access::ActiveRoles;
-use crate::consensus::transport::Kill;
-use crate::sql::SharedMemory;
-use crate::sql::tables::view::Columns;
 
 /// How long a statement may go on whose user is gone.
 const OUTLIVES: Duration = Duration::from_secs(3);

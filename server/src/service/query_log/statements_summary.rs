@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
+use unum_sql::Digest;
 
 use super::handle::{Ended, QueryHandle};
 use super::processlist::cut;
-use crate::sql::Digest;
 
 typed_rows! {
     /// One row a window and digest.

@@ -1,7 +1,7 @@
 //! The arguments of `unum bench`.
 
 use clap::{Args, ValueEnum};
-use unum_client::Consistency;
+use unum_sdk::Consistency;
 
 use super::protocol::Protocol;
 use crate::Connection;

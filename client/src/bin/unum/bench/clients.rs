@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unum_client::{Certificates, Client, ClusterId, Consistency, Error};
+use unum_sdk::{Certificates, Client, ClusterId, Consistency, Error};
 
 /// Clients that share a connection.
 pub(super) const CLIENTS_PER_CONNECTION: usize = 8;

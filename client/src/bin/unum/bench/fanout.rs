@@ -11,7 +11,8 @@ use futures::future::join_all;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use unum_client::{Client, Error, TableSnapshot, Value, serve_stub};
+use unum_client::serve_stub;
+use unum_sdk::{Client, Error, TableSnapshot, Value};
 
 use super::load::{Measured, Recorder};
 

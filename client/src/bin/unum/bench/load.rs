@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use hdrhistogram::Histogram;
 use tokio::time::Instant;
-use unum_client::Error;
+use unum_sdk::Error;
 
 /// The longest latency that is told apart from longer ones.
 const LATENCY_US_MAX: u64 = 600_000_000;

@@ -16,7 +16,8 @@ mod work;
 use std::sync::Arc;
 use std::time::Duration;
 
-use unum_client::{Error, Program};
+use unum_host::Program;
+use unum_sdk::Error;
 
 pub use self::args::BenchArgs;
 use self::args::{Which, Work};
@@ -83,7 +84,7 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
         let used = Usage::of_all(&args.metrics).await?.zip(before).map(|(after, before)| after.since(&before));
         reports.extend(measured.into_iter().map(|(name, measured)| Report::new(name, &args, measured, used)));
     }
-    super::print(&args.format.render(&reports))?;
+    crate::print(&args.format.render(&reports))?;
     match reports.iter().find_map(|report| report.first_error.clone()) {
         None => Ok(()),
         Some(error) => Err(Error::Refused(format!("some operations failed; first error: {error}"))),
@@ -97,7 +98,7 @@ async fn chosen(args: &BenchArgs) -> Result<Vec<String>, Error> {
         return Ok(all);
     }
     let client = args.connection.open().await?;
-    let wanted = |status: &unum_client::ReplicaStatus| {
+    let wanted = |status: &unum_sdk::ReplicaStatus| {
         status.leader.is_some() && (status.leader == Some(status.replica)) == (args.replica == Which::Leader)
     };
     let statuses = client.statuses().await;

@@ -2,9 +2,10 @@
 
 use std::net::Ipv4Addr;
 
-use unum_client::collect::HostTables;
-use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Program, Publisher, Table, TableSnapshot, Value};
+use unum_host::Program;
+use unum_host::collect::HostTables;
 use unum_proto::model::limits::TTL_MS_MAX;
+use unum_sdk::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
 use super::clients::{Clients, PUBLISHERS_PER_CONNECTION};
 use super::load;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use unum_client::Error;
+use unum_sdk::Error;
 
 /// How long one replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);

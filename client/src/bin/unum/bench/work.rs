@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_client::{Ack, Error, Publisher, TableSnapshot};
+use unum_sdk::{Ack, Error, Publisher, TableSnapshot};
 
 use super::args::Work;
 use super::load::{Measured, Recorder};

@@ -7,7 +7,7 @@ use hyper::{Request, header};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
-use unum_client::{Consistency, Error};
+use unum_sdk::{Consistency, Error};
 
 fn failed(error: impl std::fmt::Display) -> Error {
     Error::Refused(error.to_string())

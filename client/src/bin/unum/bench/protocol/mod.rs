@@ -8,7 +8,8 @@ mod mysql;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use unum_client::{Client, Error, FlightClient};
+use unum_client::FlightClient;
+use unum_sdk::{Client, Error};
 
 use super::clients::{CLIENTS_PER_CONNECTION, Clients};
 

@@ -2,7 +2,7 @@
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row};
-use unum_client::{Consistency, Error};
+use unum_sdk::{Consistency, Error};
 
 /// One connection.
 #[derive(Debug)]

@@ -1,0 +1,233 @@
+//! What the lying member hears, and how it comes in and goes.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::Context;
+use futures::StreamExt;
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use tokio_stream::wrappers::TcpListenerStream;
+use tonic::transport::Server;
+use tonic::{Request, Response, Status, Streaming};
+use unum_client::Change;
+use unum_proto::wire::replica_server::{Replica, ReplicaServer};
+use unum_proto::wire::{self, RaftMessage};
+
+use super::messages::{Append, Liar, LogId, Vote, decoded, encoded};
+use crate::harness::cluster::{Cluster, until};
+
+/// Its data directory, which it does not have.
+const STORE: u64 = 666;
+
+/// Messages as large as replicas send them.
+const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// A lying member. Dropping it leaves the others with a member that is gone.
+#[derive(Debug)]
+pub struct Member {
+    /// Its id.
+    pub id: u64,
+    cluster_id: u64,
+    heard: Heard,
+    server: JoinHandle<()>,
+}
+
+#[derive(Debug, Default)]
+struct Facts {
+    leader: Option<Vote>,
+    last: Option<LogId>,
+    claimed: Option<Vote>,
+    stores: BTreeMap<u64, u64>,
+}
+
+/// What it knows. Clones share it.
+#[derive(Debug, Clone, Default)]
+struct Heard {
+    id: u64,
+    cluster_id: u64,
+    facts: Arc<Mutex<Facts>>,
+}
+
+impl Heard {
+    fn facts(&self) -> MutexGuard<'_, Facts> {
+        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Member {
+    /// Comes into the group, with a vote if it is to have one.
+    pub async fn join(cluster: &mut Cluster, votes: bool) -> anyhow::Result<Self> {
+        let id = cluster.new_id();
+        let cluster_id = cluster.client_of_all()?.status().await?.cluster_id.context("the group is founded")?.get();
+        let socket = TcpListener::bind("127.0.0.1:0").await?;
+        let addr = socket.local_addr()?.to_string();
+        let heard = Heard { id, cluster_id, facts: Arc::default() };
+        let service = ReplicaServer::new(heard.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let server = Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(socket));
+        let server = tokio::spawn(async move { drop(server.await) });
+        let member = Self { id, cluster_id, heard, server };
+        let add = Change::add_member(id.into(), &addr)?;
+        ask(cluster, "the liar is taken in", add).await?;
+        until("the leader speaks to the liar", async || member.heard.facts().leader).await?;
+        if votes {
+            ask(cluster, "the liar may vote", Change::PromoteMember { id: id.into(), force: false }).await?;
+        }
+        Ok(member)
+    }
+
+    /// Leaves the group.
+    pub async fn leave(self, cluster: &Cluster) -> anyhow::Result<()> {
+        ask(cluster, "the liar is out", Change::RemoveMember { id: self.id.into(), force: false }).await
+    }
+
+    /// Speaks to a replica as itself or as another one, and knows all that members know of each other.
+    pub async fn speak(&self, cluster: &Cluster, from: u64, to: u64) -> anyhow::Result<Liar> {
+        let leader = self.leader().context("a leader has spoken")?;
+        let at =
+            |id: u64| cluster.members.iter().find(|member| member.id == id).map(|member| member.peer_addr.as_str());
+        let mut asking = Liar::at(at(leader.replica).context("its address")?, self.cluster_id, leader.replica).await?;
+        (asking.from, asking.from_store) = (self.id, STORE);
+        let mut stores: BTreeMap<u64, u64> = asking.report(0, 0, Vec::new()).await?.into_iter().collect();
+        stores.extend(self.heard.facts().stores.iter().map(|(id, store)| (*id, *store)));
+        stores.insert(self.id, STORE);
+        let mut liar = Liar::at(at(to).context("an address")?, self.cluster_id, to).await?;
+        (liar.from, liar.from_store) = (from, stores.get(&from).copied().unwrap_or(STORE));
+        liar.to_store = stores.get(&to).copied().unwrap_or(0);
+        Ok(liar)
+    }
+
+    /// The leader that it heard of last.
+    pub fn leader(&self) -> Option<Vote> {
+        self.heard.facts().leader
+    }
+
+    /// The last entry that the leader sent it.
+    pub fn last(&self) -> Option<LogId> {
+        self.heard.facts().last
+    }
+
+    /// It says that it leads, and will say so when it is asked.
+    pub fn claim(&self, vote: Vote) {
+        self.heard.facts().claimed = Some(vote);
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.server.abort();
+    }
+}
+
+async fn ask(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()> {
+    let client = cluster.client_of_all()?;
+    let mut last = None;
+    let done = until(what, async || match client.change(change.clone()).await {
+        Ok(_) => Some(()),
+        // An earlier attempt has done it.
+        Err(error) if error.to_string().contains("is not a cluster member") => Some(()),
+        Err(error) => {
+            last = Some(error);
+            None
+        }
+    });
+    done.await.with_context(|| format!("{last:?}"))
+}
+
+type Reply<T> = Result<Response<T>, Status>;
+
+impl Heard {
+    fn answer(&self, body: &impl serde::Serialize) -> Reply<RaftMessage> {
+        let Self { id, cluster_id, .. } = *self;
+        let message =
+            RaftMessage { cluster_id, to: 0, body: encoded(body), from: id, from_store: STORE, ..Default::default() };
+        Ok(Response::new(message))
+    }
+
+    /// To whoever asks for its vote it gives none.
+    fn refuse(&self, message: &RaftMessage) -> Reply<RaftMessage> {
+        let vote = decoded::<(Vote, Option<LogId>, bool)>(&message.body).map(|(vote, ..)| vote);
+        let vote = vote.ok_or_else(|| Status::invalid_argument("no vote"))?;
+        self.answer(&(vote, false, None::<LogId>))
+    }
+}
+
+#[tonic::async_trait]
+impl Replica for Heard {
+    /// It says that it has all that it is sent.
+    async fn append_entries(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
+        const SUCCESS: u32 = 0;
+        let message = request.into_inner();
+        let append: Append = decoded(&message.body).ok_or_else(|| Status::invalid_argument("no entries"))?;
+        let mut facts = self.facts();
+        facts.leader = Some(append.vote);
+        facts.last = append.entries.last().map(|(id, _)| *id).or(append.after).max(facts.last);
+        facts.stores.insert(message.from, message.from_store);
+        drop(facts);
+        self.answer(&SUCCESS)
+    }
+
+    async fn vote(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
+        self.refuse(&request.into_inner())
+    }
+
+    async fn pre_vote(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
+        self.refuse(&request.into_inner())
+    }
+
+    async fn transfer_leader(&self, _: Request<RaftMessage>) -> Reply<RaftMessage> {
+        const OK: u32 = 0;
+        self.answer(&OK)
+    }
+
+    async fn install_snapshot(&self, request: Request<Streaming<wire::SnapshotPiece>>) -> Reply<RaftMessage> {
+        let mut pieces = Pin::new(Box::new(request.into_inner()));
+        let head = pieces.next().await.transpose()?.and_then(|piece| piece.message);
+        while pieces.next().await.transpose()?.is_some() {}
+        let vote = head.and_then(|message| {
+            // What comes after the vote is not needed.
+            let body = message.body.get(1..)?;
+            postcard::take_from_bytes::<Vote>(body).ok().map(|(vote, _)| vote)
+        });
+        self.answer(&vote.ok_or_else(|| Status::invalid_argument("no head"))?)
+    }
+
+    async fn received(&self, _: Request<wire::ReceivedRequest>) -> Reply<wire::ReceivedReply> {
+        // More than there is.
+        Ok(Response::new(wire::ReceivedReply { bytes: u64::MAX }))
+    }
+
+    async fn read_index(&self, _: Request<wire::ReadIndexRequest>) -> Reply<wire::ReadIndexReply> {
+        Err(Status::failed_precondition("it does not lead"))
+    }
+
+    async fn relay(&self, _: Request<wire::RelayRequest>) -> Reply<wire::RelayReply> {
+        Err(Status::failed_precondition("it does not lead"))
+    }
+
+    /// Whoever reports to it must not go on.
+    async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {
+        let replica = request.into_inner().progress.map_or(0, |progress| progress.replica);
+        let stop = wire::Stop { replica, reason: wire::stop::Reason::Wiped.into(), detail: String::new() };
+        Ok(Response::new(wire::ReportReply { stop: Some(stop), ..wire::ReportReply::default() }))
+    }
+
+    async fn propose(&self, _: Request<wire::ProposeRequest>) -> Reply<wire::ProposeReply> {
+        Err(Status::failed_precondition("it does not lead"))
+    }
+
+    async fn promised(&self, _: Request<wire::PromisedRequest>) -> Reply<wire::PromisedReply> {
+        let claimed = self.facts().claimed;
+        let (term, replica) = claimed.map_or((0, 0), |vote| (vote.term, vote.replica));
+        Ok(Response::new(wire::PromisedReply { term, replica }))
+    }
+
+    async fn owns(&self, request: Request<wire::OwnsRequest>) -> Reply<wire::OwnsReply> {
+        Ok(Response::new(wire::OwnsReply { owns: request.into_inner().store == STORE, process: 0 }))
+    }
+
+    async fn kill(&self, _: Request<wire::KillRequest>) -> Reply<wire::KillReply> {
+        Ok(Response::new(wire::KillReply { killed: false }))
+    }
+}

@@ -1,0 +1,65 @@
+//! Directories that are lost, and a new group from those that are left.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::{Cluster, Finished, run};
+use crate::harness::host::sh;
+
+impl Cluster {
+    /// Copies a stopped replica's data directory, and returns the copy.
+    pub fn copy_directory(&self, id: u64) -> anyhow::Result<PathBuf> {
+        let copy = self.dir().join(format!("{id}.saved"));
+        sh("cp", &["-a", &self.member(id).data_dir.to_string_lossy(), &copy.to_string_lossy()])?;
+        Ok(copy)
+    }
+
+    /// Reverts a stopped replica to a copy as a disk snapshot would: the lock file, which reveals copies, stays.
+    pub fn roll_back(&self, id: u64, copy: &Path) -> anyhow::Result<()> {
+        let script =
+            r#"cd "$2"; find . -mindepth 1 -maxdepth 1 ! -name LOCK -exec rm -r {} +; rm "$1/LOCK"; cp -a "$1/." ."#;
+        sh("sh", &["-ec", script, "sh", &copy.to_string_lossy(), &self.member(id).data_dir.to_string_lossy()])
+    }
+
+    /// Removes all that a replica has, which does not run.
+    pub fn wipe(&mut self, id: u64) -> anyhow::Result<()> {
+        // It would have to join again.
+        self.began_anew = self.began_anew.filter(|first| *first != id);
+        self.member(id).wipe()
+    }
+
+    /// Runs `unumd` for directories of replicas that do not run, which may be encrypted.
+    pub fn of_directories(&self, args: &[&str]) -> anyhow::Result<Finished> {
+        let key_file = self.key_file().map(|path| path.to_string_lossy().into_owned());
+        let opened = key_file.iter().flat_map(|path| ["--key-file", path]);
+        run(&self.program()?, &args.iter().copied().chain(opened).collect::<Vec<_>>(), "")
+    }
+
+    /// Founds a new group with the best of these directories, at the place of the first, as `unumd recover` does it. No replica runs.
+    /// Returns the id of its only one.
+    pub fn begin_anew(&mut self, survivors: &[u64]) -> anyhow::Result<u64> {
+        let first = *survivors.first().context("a directory is left")?;
+        let (new, place) = (self.new_id(), self.member(first).peer_addr.clone());
+        let to = self.dir().join(format!("{new}.recovered")).to_string_lossy().into_owned();
+        let (id, members) = (new.to_string(), format!("{new}={place}"));
+        let mut args = vec!["recover"];
+        let dirs: Vec<_> =
+            survivors.iter().map(|id| self.member(*id).data_dir.to_string_lossy().into_owned()).collect();
+        dirs.iter().for_each(|dir| args.extend(["--data-dir", dir]));
+        args.extend(["--new-cluster", "--to", &to, "--id", &id, "--initial-cluster", &members]);
+        let recovered = self.of_directories(&args)?;
+        anyhow::ensure!(recovered.code == Some(0), "{recovered:?}");
+        let position = self.position(first);
+        let member = &mut self.members[position];
+        member.wipe()?;
+        for entry in std::fs::read_dir(&to)? {
+            let path = entry?.path();
+            std::fs::rename(&path, member.data_dir.join(path.file_name().context("entries have names")?))?;
+        }
+        member.id = new;
+        self.began_anew = Some(new);
+        self.spawn(new)?;
+        Ok(new)
+    }
+}

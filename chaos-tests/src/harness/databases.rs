@@ -1,0 +1,245 @@
+//! Databases of a test's own: made in a temporary directory, on a free port, as a user without rights. Their own clients ask them.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, ensure};
+
+use crate::harness::cluster::{Process, ports, until};
+use crate::harness::host;
+
+/// Who databases run as where the test is root: most refuse to be root's.
+const UNPRIVILEGED: &str = "65534";
+
+/// Which database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// MariaDB, with its performance schema and a table of slow queries.
+    Mariadb,
+    /// PostgreSQL, with `pg_stat_statements`.
+    Postgres,
+    /// Redis, with a file of its own.
+    Redis,
+}
+
+/// A running database. Dropping it ends it and removes its directory.
+#[derive(Debug)]
+pub struct Database {
+    kind: Kind,
+    /// Where it listens on 127.0.0.1.
+    pub port: u16,
+    process: Option<Process>,
+    dir: tempfile::TempDir,
+}
+
+/// Where Debian has PostgreSQL's own programs.
+const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
+
+/// Why there can be no such databases here, if there can be none.
+pub fn unavailable() -> Option<String> {
+    let postgres = format!("{POSTGRES}/postgres");
+    let programs =
+        ["mariadbd", "mariadb-install-db", "mariadb", &postgres, "psql", "redis-server", "redis-cli", "setpriv"];
+    host::missing(false, &programs)
+}
+
+/// The command as somebody without rights, where this is root.
+fn unprivileged(command: &[&str]) -> Vec<String> {
+    let ids = [format!("--reuid={UNPRIVILEGED}"), format!("--regid={UNPRIVILEGED}"), "--clear-groups".to_owned()];
+    let before = if host::is_root() { ids.to_vec() } else { Vec::new() };
+    before.into_iter().chain(command.iter().map(|word| (*word).to_owned())).collect()
+}
+
+impl Database {
+    fn new(kind: Kind) -> anyhow::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("unum-db-").tempdir()?;
+        if host::is_root() {
+            host::sh("chown", &[UNPRIVILEGED, &dir.path().to_string_lossy()])?;
+        }
+        Ok(Self { kind, port: ports::free()?, process: None, dir })
+    }
+
+    /// Another one, that copies from this. A MariaDB needs `--log-bin` and a `--server-id` for that.
+    pub async fn replica(&self) -> anyhow::Result<Self> {
+        let port = self.port;
+        match self.kind {
+            Kind::Mariadb => {
+                let replica = Self::start(self.kind, &["--server-id=2"]).await?;
+                let source =
+                    format!("MASTER_HOST='127.0.0.1', MASTER_PORT={port}, MASTER_USER='root', MASTER_CONNECT_RETRY=1");
+                replica.ask(&format!("CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos; START SLAVE"))?;
+                Ok(replica)
+            }
+            Kind::Postgres => {
+                let mut replica = Self::new(self.kind)?;
+                let (backup, from) =
+                    (format!("{POSTGRES}/pg_basebackup"), format!("host=127.0.0.1 port={port} user=postgres"));
+                let data = replica.place("data");
+                run(&unprivileged(&[&backup, "-D", &data, "-R", "--checkpoint=fast", "--no-sync", "-d", &from]))?;
+                replica.serve(&[]).await?;
+                Ok(replica)
+            }
+            Kind::Redis => {
+                let replica = Self::start(self.kind, &[]).await?;
+                replica.ask(&format!("REPLICAOF 127.0.0.1 {port}"))?;
+                Ok(replica)
+            }
+        }
+    }
+
+    /// Makes one, with these arguments besides, and starts it.
+    pub async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Self> {
+        let mut database = Self::new(kind)?;
+        let data = database.place("data");
+        match kind {
+            Kind::Mariadb => {
+                let install = [
+                    "mariadb-install-db",
+                    "--no-defaults",
+                    "--skip-test-db",
+                    "--auth-root-authentication-method=normal",
+                ];
+                // A server that starts removes the temporary tables of all others in its directory.
+                let tmpdir = format!("--tmpdir={}", database.dir.path().display());
+                run(&unprivileged(&[&install[..], &[&format!("--datadir={data}"), &tmpdir]].concat()))?;
+            }
+            Kind::Postgres => {
+                let initdb = format!("{POSTGRES}/initdb");
+                run(&unprivileged(&[&initdb, "-D", &data, "-A", "trust", "-U", "postgres", "--no-sync"]))?;
+            }
+            Kind::Redis => {
+                std::fs::write(database.dir.path().join("redis.conf"), "save \"\"\n")?;
+                if host::is_root() {
+                    host::sh("chown", &[UNPRIVILEGED, &database.place("redis.conf")])?;
+                }
+            }
+        }
+        database.serve(more).await?;
+        Ok(database)
+    }
+
+    /// Where something of it is.
+    pub fn place(&self, name: &str) -> String {
+        self.dir.path().join(name).to_string_lossy().into_owned()
+    }
+
+    /// Starts it again, as it was left.
+    pub async fn serve(&mut self, more: &[&str]) -> anyhow::Result<()> {
+        let (port, data, socket) = (self.port.to_string(), self.place("data"), self.place("socket"));
+        let own: Vec<String> = match self.kind {
+            Kind::Mariadb => {
+                let file = self.place("my.cnf");
+                let first = if PathBuf::from(&file).exists() {
+                    format!("--defaults-file={file}")
+                } else {
+                    "--no-defaults".into()
+                };
+                let set = [
+                    format!("--datadir={data}"),
+                    format!("--socket={socket}"),
+                    format!("--tmpdir={}", self.dir.path().display()),
+                    format!("--port={port}"),
+                    format!("--pid-file={}", self.place("pid")),
+                    "--bind-address=127.0.0.1".into(),
+                    "--performance-schema=ON".into(),
+                    "--slow-query-log=ON".into(),
+                    "--long-query-time=0.5".into(),
+                    "--log-output=TABLE".into(),
+                ];
+                ["mariadbd".to_owned(), first].into_iter().chain(set).collect()
+            }
+            Kind::Postgres => {
+                let listens =
+                    ["-D", &data, "-p", &port, "-k", &self.dir.path().to_string_lossy(), "-F"].map(str::to_owned);
+                let loads = ["-c", "shared_preload_libraries=pg_stat_statements"].map(str::to_owned);
+                [format!("{POSTGRES}/postgres")].into_iter().chain(listens).chain(loads).collect()
+            }
+            Kind::Redis => {
+                let set = ["--port", &port, "--dir", &self.dir.path().to_string_lossy(), "--bind", "127.0.0.1"]
+                    .map(str::to_owned);
+                ["redis-server".to_owned(), self.place("redis.conf")].into_iter().chain(set).collect()
+            }
+        };
+        let words: Vec<&str> = own.iter().map(String::as_str).chain(more.iter().copied()).collect();
+        let command = unprivileged(&words);
+        let program = if host::is_root() { "setpriv".to_owned() } else { command[0].clone() };
+        let args = if host::is_root() { &command[..] } else { &command[1..] };
+        self.process = Some(Process::spawn(&PathBuf::from(program), args, &self.dir.path().join("log"))?);
+        let alive = if self.kind == Kind::Redis { "PING" } else { "SELECT 1" };
+        let answers = until("the database answers", async || self.ask(alive).ok().map(drop)).await;
+        answers.with_context(|| {
+            self.process.as_ref().map_or_else(String::new, |process| format!("its log: {}", process.log()))
+        })
+    }
+
+    /// Ends it at once.
+    pub fn kill(&mut self) -> anyhow::Result<()> {
+        self.process.take().context("it runs")?.kill()
+    }
+
+    /// What its own client says to a statement: a line a row, separated by tabs.
+    pub fn ask(&self, statement: &str) -> anyhow::Result<String> {
+        let output = self.client(statement).output()?;
+        let (said, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        ensure!(output.status.success() && !said.starts_with("ERR"), "{statement}: {said}{error}");
+        Ok(said.trim_end().to_owned())
+    }
+
+    /// Runs a statement that takes its time; dropping what this gives ends its client.
+    pub fn begin(&self, statement: &str) -> anyhow::Result<Running> {
+        let null = std::process::Stdio::null;
+        Ok(Running(self.client(statement).stdout(null()).stderr(null()).spawn()?))
+    }
+
+    fn client(&self, statement: &str) -> Command {
+        let port = self.port.to_string();
+        let (program, args) = match self.kind {
+            Kind::Mariadb => {
+                ("mariadb", vec!["--no-defaults", "-h127.0.0.1", "-uroot", "-P", &port, "-N", "-B", "-e", statement])
+            }
+            Kind::Postgres => (
+                "psql",
+                vec![
+                    "-X",
+                    "-h",
+                    "127.0.0.1",
+                    "-p",
+                    &port,
+                    "-U",
+                    "postgres",
+                    "-q",
+                    "-A",
+                    "-t",
+                    "-F",
+                    "\t",
+                    "-c",
+                    statement,
+                ],
+            ),
+            Kind::Redis => ("redis-cli", ["-p", &port].into_iter().chain(statement.split(' ')).collect()),
+        };
+        let mut command = Command::new(program);
+        command.args(args);
+        command
+    }
+}
+
+/// A statement that runs.
+#[derive(Debug)]
+pub struct Running(std::process::Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn run(command: &[String]) -> anyhow::Result<()> {
+    let words: Vec<&str> = command.iter().map(String::as_str).collect();
+    match host::is_root() {
+        true => host::sh("setpriv", &words),
+        false => host::sh(words[0], &words[1..]),
+    }
+}

@@ -1,0 +1,108 @@
+//! Data directories that releases recorded in `server/tests/releases`, and checks of the current build against them.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use unum_client::FeatureLevel;
+
+use crate::harness::cluster::{Cluster, Setup, binary, run};
+use crate::harness::host::sh;
+
+/// The directory with one subdirectory per release.
+pub const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases");
+
+/// A fixture, unpacked into the directory of a single-replica cluster that is not running yet.
+#[derive(Debug)]
+pub struct Fixture {
+    /// Its replica's data directory is the released one.
+    pub cluster: Cluster,
+    env: Vec<String>,
+}
+
+impl Fixture {
+    /// Unpacks the fixture `kind` of `release`.
+    pub fn open(release: &str, kind: &str) -> anyhow::Result<Self> {
+        Self::open_with(release, kind, Setup::plain(1, ""))
+    }
+
+    /// The same with another server program or environment.
+    pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
+        let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let cluster =
+            Cluster::prepare_with(Setup { certificates: kind == "users", encrypted: kind == "encrypted", ..setup })?;
+        sh("tar", &["-xzf", &format!("{RELEASES}/{release}/{kind}.tar.gz"), "-C", &cluster.dir().to_string_lossy()])?;
+        std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;
+        Ok(Self { cluster, env })
+    }
+
+    /// A file of the fixture.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.cluster.dir().join(name)
+    }
+
+    /// The output of `unumd check`. The replica must be stopped.
+    pub fn check(&self) -> anyhow::Result<String> {
+        let mut args = self.env.clone();
+        args.extend([self.cluster.program()?.display().to_string(), "check".to_owned()]);
+        args.push(format!("--data-dir={}", self.cluster.member(1).data_dir.display()));
+        args.extend(self.cluster.key_file().map(|file| format!("--key-file={}", file.display())));
+        succeed(Path::new("env"), &args)
+    }
+
+    /// Verifies that replaying the directory gives the state hashes that the release computed.
+    pub fn verify_hashes(&self) -> anyhow::Result<()> {
+        let hashes = |report: &str| -> Vec<String> {
+            report.lines().filter_map(|line| Some(line.split_once("state hash ")?.1.to_owned())).collect()
+        };
+        let (actual, expected) = (hashes(&self.check()?), hashes(&std::fs::read_to_string(self.path("check.txt"))?));
+        ensure!(!expected.is_empty() && actual == expected, "state hashes {actual:?} instead of {expected:?}");
+        Ok(())
+    }
+
+    /// Verifies that the running replica returns the results that the release returned.
+    pub fn verify_results(&self) -> anyhow::Result<()> {
+        let actual =
+            self.unum(&["sql", "--bail", "--format", "csv", "-f", &self.path("queries.sql").to_string_lossy()])?;
+        let expected = std::fs::read_to_string(self.path("expected.csv"))?;
+        ensure!(actual.lines().eq(expected.lines()), "results:\n{actual}\ninstead of:\n{expected}");
+        Ok(())
+    }
+
+    /// Runs the replica of a level-1 fixture with a write, and verifies that the release could still open the directory.
+    pub async fn verify_rollback_is_possible(&mut self) -> anyhow::Result<()> {
+        self.cluster.start_all().await?;
+        self.unum(&["sql", "-e", "CREATE ROLE written; DROP ROLE written"])?;
+        let level = self.cluster.client(1)?.upgrade_status().await?.feature_level;
+        self.cluster.stop(1)?;
+        let report = self.check()?;
+        ensure!(
+            level == FeatureLevel::V1 && report.contains("data format 4"),
+            "upgraded without finalizing:\n{report}"
+        );
+        Ok(())
+    }
+
+    /// Runs `unum` against the replica and returns its output.
+    pub fn unum(&self, args: &[&str]) -> anyhow::Result<String> {
+        let args: Vec<_> = args.iter().map(|arg| (*arg).to_owned()).chain(connection_flags(&self.cluster)?).collect();
+        succeed(&binary("unum")?, &args)
+    }
+}
+
+/// The flags with which `unum` connects to a cluster as its administrator.
+pub fn connection_flags(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
+    let mut flags = vec![format!("--endpoints={}", cluster.endpoints().join(","))];
+    if let Some(authority) = &cluster.authority {
+        authority.operator()?;
+        flags.push(format!("--certs={}", authority.dir_of("user/root").display()));
+    }
+    Ok(flags)
+}
+
+/// Runs a program that must succeed, and returns its output.
+pub fn succeed(program: &Path, args: &[String]) -> anyhow::Result<String> {
+    let args: Vec<_> = args.iter().map(String::as_str).collect();
+    let done = run(program, &args, "").with_context(|| program.display().to_string())?;
+    ensure!(done.code == Some(0), "{args:?}: {done:?}");
+    Ok(done.stdout)
+}

@@ -1,0 +1,93 @@
+//! A program in a real terminal: keys go in, and what is on the screen is read.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use anyhow::ensure;
+
+use crate::harness::cluster::until;
+use crate::harness::host::skip;
+
+/// A terminal of its own, ended with the test.
+#[derive(Debug)]
+pub struct Terminal {
+    socket: String,
+    prompt: String,
+}
+
+impl Terminal {
+    /// Whether there can be none here, which it says.
+    pub fn is_missing() -> bool {
+        let is_missing = Command::new("tmux").arg("-V").output().is_err();
+        if is_missing {
+            skip("there is no tmux");
+        }
+        is_missing
+    }
+
+    /// Runs a command of the shell, and waits until its last line ends with that prompt.
+    pub async fn start(command: &str, prompt: &str) -> anyhow::Result<Self> {
+        static STARTED: AtomicU32 = AtomicU32::new(0);
+        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        let terminal = Self { socket: format!("unum-test-{}-{number}", std::process::id()), prompt: prompt.to_owned() };
+        terminal.tmux(&["new-session", "-d", "-s", "p", "-x", "160", "-y", "50", command])?;
+        terminal.shows(prompt, 1).await?;
+        Ok(terminal)
+    }
+
+    fn tmux(&self, args: &[&str]) -> anyhow::Result<String> {
+        let output = Command::new("tmux").args(["-L", &self.socket, "-f", "/dev/null"]).args(args).output()?;
+        ensure!(output.status.success(), "tmux {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    /// Types a text and a key.
+    pub fn send(&self, text: &str, key: &str) -> anyhow::Result<()> {
+        // For tmux a semicolon at the end is one of its own.
+        self.tmux(&["send-keys", "-t", "p", "-l", &text.replace(';', "\\;")])?;
+        self.tmux(&["send-keys", "-t", "p", key])?;
+        Ok(())
+    }
+
+    /// Types a text and a key, and waits until the screen shows, below where it was, what that leads to: another
+    /// prompt, unless the line goes on.
+    pub async fn type_in(&self, text: &str, key: &str, expected: &str) -> anyhow::Result<()> {
+        let before = self.screen()?.matches(expected).count();
+        self.send(text, key)?;
+        self.shows(expected, before + 1).await.map_err(|error| error.context(format!("{text:?} was typed")))?;
+        let line_goes_on = key == "Tab" || expected.trim_start() == "->";
+        if !line_goes_on {
+            let at_prompt = async || self.screen().ok()?.lines().next_back()?.ends_with(&self.prompt).then_some(());
+            until("there is another prompt", at_prompt)
+                .await
+                .map_err(|error| error.context(self.screen().unwrap_or_default()))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the screen has that text so many times.
+    pub async fn shows(&self, expected: &str, times: usize) -> anyhow::Result<()> {
+        let shown = async || (self.screen().ok()?.matches(expected).count() >= times).then_some(());
+        let what = format!("the screen shows {expected:?}");
+        until(&what, shown).await.map_err(|error| error.context(self.screen().unwrap_or_default()))
+    }
+
+    /// All that was shown, without blank lines.
+    pub fn screen(&self) -> anyhow::Result<String> {
+        // With lines that were wrapped as one.
+        let all = self.tmux(&["capture-pane", "-J", "-t", "p", "-p", "-S", "-"])?;
+        Ok(all.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Whether the program has.
+    pub fn has_ended(&self) -> bool {
+        self.tmux(&["has-session", "-t", "p"]).is_err()
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        // It may have ended with what ran in it.
+        let _ = self.tmux(&["kill-server"]);
+    }
+}

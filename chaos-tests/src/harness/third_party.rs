@@ -1,0 +1,80 @@
+//! Clients that others wrote, asked by a script of the test, and a group that there is something to ask of.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+
+use crate::harness::cluster::{Cluster, Member, Process, run, until, until_in};
+use crate::harness::host::{skip, skip_unless};
+
+/// A program may be compiled first, beside other tests.
+const SLOW_START: Duration = Duration::from_secs(90);
+
+/// One replica, which is a node in its own tables by now.
+pub async fn cluster_with_a_node() -> anyhow::Result<Cluster> {
+    let cluster = Cluster::start(1).await?;
+    has_a_node(&cluster).await?;
+    Ok(cluster)
+}
+
+/// Waits until it is one.
+pub async fn has_a_node(cluster: &Cluster) -> anyhow::Result<()> {
+    let client = cluster.client_of_all()?;
+    until("the replica has published itself", async || {
+        client.query("SELECT id FROM nodes").await.ok().filter(|nodes| nodes.row_count() > 0)
+    })
+    .await?;
+    Ok(())
+}
+
+/// Runs a script of Python, shows what it says of its parts, and fails with it. Clients that are not installed say so.
+pub fn python(script: &str, args: &[&str]) -> anyhow::Result<()> {
+    if skip_unless(&["python3", "--version"]) {
+        return Ok(());
+    }
+    let asked = run(Path::new("python3"), &[&[script], args].concat(), "")?;
+    show_output(&asked.stdout);
+    ensure!(asked.code == Some(0), "{}{}", asked.stdout, asked.stderr);
+    Ok(())
+}
+
+/// Shows a script's output with the test's, and reports the parts that the script skipped.
+pub fn show_output(output: &str) {
+    eprintln!("{output}");
+    output.lines().filter(|line| line.contains("not run: ")).for_each(|line| skip(&line.replace("not run: ", "")));
+}
+
+/// Kills the leader that a program asks, and returns what that one said: it was given HOST and PORT,PORT,…, the leader's first, says "asks" when it
+/// does, and ends when another replica has answered. The leader is there again then.
+pub async fn goes_on(
+    cluster: &mut Cluster,
+    command: &[String],
+    address: fn(&Member) -> &str,
+) -> anyhow::Result<String> {
+    let leader = cluster.leader(1).await?;
+    let at = |id| address(cluster.member(id)).split_once(':').context("a port");
+    let (host, first) = at(leader)?;
+    let mut ports = vec![first];
+    for id in [1, 2, 3].into_iter().filter(|id| *id != leader) {
+        ports.push(at(id)?.1);
+    }
+    let args = [&command[1..], &[host.to_owned(), ports.join(",")]].concat();
+    let log = tempfile::NamedTempFile::new()?;
+    let mut program = Process::spawn(Path::new(&command[0]), &args, log.path())?;
+    let mut has_begun = || program.log().contains("asks\n") || !matches!(program.ended(), Ok(None));
+    until_in(SLOW_START, "the program asks", async || has_begun().then_some(())).await?;
+    cluster.kill(leader)?;
+    let (code, told) = until_in(SLOW_START, "the program is done", async || program.ended().ok().flatten()).await?;
+    ensure!(code == Some(0) && told.contains("went on"), "{command:?}: {told}");
+    cluster.spawn(leader)?;
+    cluster.wait_until_answers(leader).await?;
+    Ok(told)
+}
+
+/// What programs in other languages need besides their language, as `.ci/clients` gets it.
+pub fn clients_dir() -> PathBuf {
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");
+    cache.unwrap_or_else(home).join("unum/clients")
+}

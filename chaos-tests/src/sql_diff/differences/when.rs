@@ -1,0 +1,422 @@
+//! Which failures of a construct a difference excuses: by what is in the statement, and by what both answered.
+
+use unum_client::Value;
+
+use super::constructs::{TIMES, is_of};
+use crate::sql_diff::case::Case;
+use crate::sql_diff::cell::Cell;
+use crate::sql_diff::compare::Gap;
+use crate::sql_diff::tables;
+use crate::sql_diff::tree::Dialect;
+
+/// Which failures of a construct a difference excuses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    /// All.
+    Always,
+    /// Those with a NULL in the statement.
+    NullIsIn,
+    /// Those with a text in the statement.
+    TextIsIn,
+    /// Those with a text in the statement, or a number that no BIGINT is.
+    NoBigintIsIn,
+    /// Those with a value in the statement that is no JSON.
+    NoJsonIsIn,
+    /// Those with bytes in the statement.
+    BytesAreIn,
+    /// Those with a literal of a time in the statement, beside what is no text of one.
+    TimeBesideOther,
+    /// Those with a literal of a time in the statement, or with all digits that there can be in Unum's answer.
+    TimeOrManyDigits,
+    /// Those with a text in the statement that looks like a date, and is none.
+    NoDateIsIn,
+    /// Those with a -0 in the statement or in an answer.
+    MinusZeroIsIn,
+    /// Those where the construct stands in another one.
+    Inside,
+    /// Those where the construct, of texts, stands in another one, or where MariaDB has the date of Unum's time.
+    WithinOrDate,
+    /// Those with a text in the statement, or a number of many digits.
+    NoClockIsIn,
+    /// Those with a count that no BIGINT is, or an empty text.
+    HugeIsIn,
+    /// Those of the columns with the largest and the smallest doubles.
+    ExtremesAreIn,
+    /// Those where the construct, of such a column, stands in another one.
+    ExtremesInside,
+    /// Those where MariaDB answers with NULL, or of times past 2038.
+    PastTimestamps,
+    /// Those where MariaDB answers with no rows.
+    MariaDbHasNoRows,
+    /// Those where MariaDB answers with NULL, and Unum does not.
+    MariaDbHasNull,
+    /// Those where MariaDB answers with 0.
+    MariaDbHasZero,
+    /// Those where Unum answers with NULL, and MariaDB does not, and those where the construct stands in a condition about NULL.
+    UnumHasNull,
+    /// Those where Unum answers with NULL, and those with a number in the statement that is nearly 0.
+    UnumHasNullOrTinyIsIn,
+    /// Those where Unum answers with NULL to a statement with a time of day.
+    TimeOfDay,
+    /// Those where Unum has NULL, and MariaDB a date with zeros, or 0 or 1 for what follows from one.
+    ZeroDate,
+    /// Those where one of them answers with the longest TIME.
+    LongestTime,
+    /// Those where both are one time, with other zeros at its end, or where one with a fraction stands in another construct.
+    SameTimeOrInside,
+    /// Those where both are one time or one number, shown with more digits or less.
+    SameShown,
+    /// Those where both are times, at most a second apart.
+    WithinASecond,
+    /// Those where both are one JSON document, but for spaces, the order of keys, `.0` of a double, and digits of a second.
+    SameJson,
+    /// Those where both are JSON arrays of the same elements in another order.
+    SameElements,
+    /// Those where MariaDB has the bytes of Unum's text, each as a letter.
+    BytesAsLetters,
+}
+
+impl When {
+    /// Whether it excuses a failure of these constructs.
+    pub fn is_true_of(self, groups: &[&[&str]], case: &Case, gap: &Gap) -> bool {
+        // Where one has no such row, what is in the statement decides.
+        let none = (Cell::NULL, Cell::NULL);
+        let (mariadb, unum) = gap.cells.as_ref().unwrap_or(&none);
+        let of_statement = matches!(
+            self,
+            Self::Always
+                | Self::NoDateIsIn
+                | Self::TimeBesideOther
+                | Self::MariaDbHasNoRows
+                | Self::NoJsonIsIn
+                | Self::Inside
+                | Self::WithinOrDate
+                | Self::SameShown
+                | Self::UnumHasNull
+                | Self::ZeroDate
+        );
+        if gap.cells.is_none() && !of_statement {
+            return false;
+        }
+        let names = |columns: &[&str]| columns.iter().any(|column| case.tree().names(column));
+        let is_in = |name: &str| case.tree().constructs().into_iter().any(|construct| construct == name);
+        match self {
+            Self::Always => true,
+            Self::Inside => is_inside(groups, case),
+            Self::WithinOrDate => {
+                let is_within = is_inside(groups, case) && Self::TextIsIn.is_true_of(groups, case, gap);
+                is_within || (mariadb.text().len() == DATE_LETTERS && unum.text().starts_with(&*mariadb.text()))
+            }
+            Self::NoClockIsIn => {
+                let is_long = |text: &str| text.parse().is_ok_and(|number: f64| number.abs() >= LONG);
+                Self::TextIsIn.is_true_of(groups, case, gap)
+                    || case.tree().any_literal(&|text| is_long(text) || is_huge(text) || is_time(text))
+            }
+            Self::HugeIsIn => {
+                let is_made = case.tree().constructs().len() > 1 && *unum == Cell::NULL;
+                let is_far = |text: &str| is_huge(text.trim_matches('\'')) || text == "''";
+                // A row of that column is an empty text, which MariaDB finds behind one whose letters are of several bytes.
+                let is_empty = is_in("LOCATE") && names(&["t"]) && unum.number() == Some(0.0);
+                case.tree().any_literal(&is_far) || names(&["i", "u", "d", "n"]) || is_made || is_empty
+            }
+            Self::ExtremesAreIn => names(&["d", "n"]),
+            Self::ExtremesInside => is_inside(groups, case) && (is_in("PI") || names(&["d", "n", "t"])),
+            Self::PastTimestamps => {
+                let is_late = case.tree().any_literal(&|text| text.contains("'2038"));
+                *mariadb == Cell::NULL || is_late || names(&["ts", "dt", "i", "u", "d"])
+            }
+            Self::MariaDbHasNoRows => gap.mariadb == "0 rows",
+            Self::NullIsIn => case.tree().any_literal(&|text| text == "NULL") || *unum == Cell::NULL,
+            Self::TextIsIn => case.tree().any_literal(&is_text) || case.tree().has_columns(),
+            Self::NoBigintIsIn => {
+                case.tree().any_literal(&|text| is_text(text) || is_time(text) || is_huge(text))
+                    || case.tree().constructs().len() > 1
+                    || case.tree().has_columns()
+            }
+            Self::BytesAreIn => {
+                let makes = |construct: &&str| MAKES_BYTES.contains(construct);
+                case.tree().any_literal(&|text| text.starts_with("x'"))
+                    || case.tree().has_columns()
+                    || case.tree().constructs().iter().any(makes)
+            }
+            Self::TimeBesideOther => {
+                let is_shaped = |text: &str| text.starts_with('\'') && text.contains(['-', ':']);
+                let has_other = case.tree().any_literal(&|text| !is_time(text) && !is_shaped(text));
+                let has_time = case.tree().any_literal(&is_time);
+                let is_clock =
+                    case.tree().any_literal(&|text| text.starts_with("TIME'")) || TIMES.iter().any(|time| is_in(time));
+                // Three values and more are of one type.
+                let of_many = ["BETWEEN", "NOT BETWEEN", "LEAST", "GREATEST"].iter().any(|many| is_in(many));
+                let beside = has_other || names(NO_TIMES);
+                let is_past = names(&["ts"]) && (case.tree().any_literal(&is_huge) || names(&["i", "u", "d"]));
+                is_past
+                    || (has_time && (has_other || case.tree().constructs().len() > 1))
+                    || (is_clock && (beside || names(&["ts"])))
+                    || (of_many && beside && (has_time || names(&["ts"])))
+            }
+            Self::TimeOrManyDigits => {
+                let digits = unum.text().rsplit_once('.').map_or(0, |(_, fraction)| fraction.len());
+                let gives_time = TIMES.iter().chain(GIVE_TIME).any(|time| is_in(time));
+                digits == DIGITS_MAX || case.tree().any_literal(&is_time) || names(&["ts"]) || gives_time
+            }
+            Self::NoDateIsIn => {
+                let is_beside = names(&["ts"]) && (names(&["t", "n"]) || case.tree().any_literal(&is_text));
+                case.tree().any_literal(&is_no_date) || names(&[NO_DATES]) || is_beside
+            }
+            Self::MinusZeroIsIn => {
+                let has_minus_zero = mariadb.text().starts_with("-0") && mariadb.number() == Some(0.0);
+                has_minus_zero
+                    || case.tree().any_literal(&|text| text == "-0e0")
+                    || is_in("- (unary)")
+                    || is_in("*")
+                    || names(&["d"])
+                    || unum.text().starts_with("-0")
+            }
+            Self::NoJsonIsIn => {
+                let is_inner = case.tree().constructs().len() > 1;
+                // What a function makes is seldom JSON.
+                let is_made = is_inner && *unum == Cell::NULL;
+                is_made
+                    || (*unum == Cell::NULL || is_inner)
+                        && (case.tree().any_literal(&is_no_json) || case.tree().has_columns())
+            }
+            // In a document it is `null`.
+            Self::MariaDbHasNull => {
+                *mariadb == Cell::NULL || (is_inside(groups, case) && mariadb.text().contains("null"))
+            }
+            Self::MariaDbHasZero => mariadb.number() == Some(0.0),
+            Self::UnumHasNull => {
+                *unum == Cell::NULL || (is_inside(groups, case) && NULL_READERS.iter().any(|reader| is_in(reader)))
+            }
+            Self::UnumHasNullOrTinyIsIn => {
+                let is_tiny = |text: &str| text.parse().is_ok_and(|number: f64| number != 0.0 && number.abs() < TINY);
+                *unum == Cell::NULL || is_inside(groups, case) || case.tree().any_literal(&is_tiny)
+            }
+            Self::TimeOfDay => {
+                let is_time = |construct: &&'static str| TIMES.contains(construct);
+                *unum == Cell::NULL
+                    && (case.tree().any_literal(&|text| text.starts_with("TIME'"))
+                        || case.tree().constructs().iter().any(is_time))
+            }
+            Self::ZeroDate => {
+                let is_small = |text: &str| text.parse().is_ok_and(|number: f64| number.abs() < 101.0);
+                let is_zero = |text: &str| {
+                    text.contains("-00")
+                        || text.contains("00:00:00")
+                        || text.contains("000000")
+                        || is_small(text)
+                        || is_huge(text)
+                };
+                let has_zero = case.tree().any_literal(&is_zero) || names(&[NO_DATES]) || names(NO_TIMES);
+                let has_zeros = mariadb.bytes.as_deref().is_some_and(is_of_zeros) || case.tree().any_literal(&is_small);
+                // The column that has such a date, in the row that has it.
+                let row = gap.key.as_deref().and_then(|key| key.parse().ok()).and_then(tables::main_row);
+                let is_of_row = row.is_some_and(|row| row.contains(&Value::from("0000-00-00"))) && names(&[NO_DATES]);
+                // What another function makes of it can be anything.
+                // The first days of FROM_DAYS, and what of a number is no date.
+                let is_early = is_in("FROM_DAYS") || names(&["b", "s", "d", "f"]) || case.tree().any_literal(&is_huge);
+                // A clock that is read as a date, and digits that another function made.
+                let is_clock = case.tree().any_literal(&|text| text.contains("00:00")) || is_in("BIN") || is_in("OCT");
+                let is_null = gap.cells.is_some() && *unum == Cell::NULL;
+                // The year 0 has days in MySQL, and in MariaDB only what a date is read from.
+                let is_year_0 = is_in("FROM_DAYS") && has_zeros && unum.text().contains("0000-");
+                (is_null && (has_zeros || is_of_row || is_early || is_clock))
+                    || is_year_0
+                    || (is_inside(groups, case) && has_zero)
+            }
+            Self::LongestTime => {
+                let is_far = case.tree().any_literal(&is_huge) || names(&["i", "u", "d", "n"]);
+                [mariadb, unum].iter().any(|cell| cell.text().contains("838")) || (is_inside(groups, case) && is_far)
+            }
+            Self::SameTimeOrInside => {
+                let has_fraction = || case.statement(Dialect::Unum).contains('.');
+                is_same_time(&mariadb.text(), &unum.text()) || (is_inside(groups, case) && has_fraction())
+            }
+            Self::SameShown => {
+                const NEARLY: f64 = 1e-9;
+                let is_near = |(one, other): (f64, f64)| (one - other).abs() <= NEARLY * one.abs();
+                // Rows that are sorted by texts with other digits are other rows.
+                let has_time = [&gap.mariadb, &gap.unum].iter().any(|row| row.contains(':'));
+                let are_times = has_time && case.tree().any_literal(&is_time);
+                is_same_time(&mariadb.text(), &unum.text())
+                    || mariadb.number().zip(unum.number()).is_some_and(is_near)
+                    || are_times
+            }
+            // Rounded up, microseconds are those of the next second.
+            Self::WithinASecond => {
+                let is_next = *mariadb == Cell::NULL && (is_in("EXTRACT") || is_in("MICROSECOND"));
+                is_within_a_second(&mariadb.text(), &unum.text()) || is_next
+            }
+            Self::SameElements => elements(&mariadb.text()).is_some_and(|one| Some(one) == elements(&unum.text())),
+            Self::BytesAsLetters => {
+                // Its latin1 has other signs from 0x80 to 0x9f.
+                let (text, letters) = (unum.text(), mariadb.text());
+                let is_byte = |(byte, letter): (u8, char)| char::from(byte) == letter || (0x80..0xa0).contains(&byte);
+                !text.is_ascii()
+                    && text.len() == letters.chars().count()
+                    && text.bytes().zip(letters.chars()).all(is_byte)
+            }
+            Self::SameJson => is_same_json(&mariadb.text(), &unum.text()),
+        }
+    }
+}
+
+/// Whether a construct of the groups stands in another one, which may be of them, too.
+fn is_inside(groups: &[&[&str]], case: &Case) -> bool {
+    let is_of_groups = |construct: &str| groups.iter().any(|group| group.iter().any(|name| is_of(construct, name)));
+    let is_outside = case.tree().constructs().first().is_some_and(|outside| !is_of_groups(outside));
+    is_outside || case.tree().count(&is_of_groups) > 1
+}
+
+/// What makes bytes.
+const MAKES_BYTES: &[&str] =
+    &["UNHEX", "INET6_ATON", "FROM_BASE64", "UUID_TO_BIN", "CHAR", "BINARY", "CAST", "CONVERT"];
+
+/// Letters of a date.
+const DATE_LETTERS: usize = 10;
+
+/// A number that may be read as a date.
+const LONG: f64 = 1e6;
+
+/// What gives a date, beside what gives a time of day.
+const GIVE_TIME: &[&str] = &["CONVERT_TZ", "FROM_DAYS", "FROM_UNIXTIME", "LAST_DAY", "MAKEDATE", "TIMESTAMP"];
+
+/// A number that is nearly 0.
+const TINY: f64 = 1e-300;
+
+/// What asks whether a value is NULL.
+const NULL_READERS: &[&str] = &["IS NULL", "IS NOT NULL", "ISNULL"];
+
+/// Columns that are no times.
+const NO_TIMES: &[&str] = &["b", "s", "i", "u", "f", "d", "t", "n", "j", "bl"];
+
+/// The column that has texts of dates, some of which are none.
+const NO_DATES: &str = "dt";
+
+/// The digits behind the point that there can be.
+const DIGITS_MAX: usize = 30;
+
+fn is_time(literal: &str) -> bool {
+    literal.starts_with(['T', 'D']) && literal.ends_with('\'')
+}
+
+fn is_huge(literal: &str) -> bool {
+    literal.parse().is_ok_and(|number: f64| literal.contains('e') || number.abs() > 1e15)
+}
+
+fn is_text(literal: &str) -> bool {
+    literal.starts_with(['\'', 'x'])
+}
+
+fn is_no_json(literal: &str) -> bool {
+    let text = match literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
+        Some(text) if text.starts_with('$') || matches!(text, "one" | "all") => return false,
+        Some(text) => text.replace("''", "'"),
+        None => literal.to_lowercase(),
+    };
+    serde_json::from_str::<serde_json::Value>(&text).is_err()
+}
+
+/// Whether a literal is a text that begins as a date does, of a day or of an hour that there is not.
+fn is_no_date(literal: &str) -> bool {
+    let Some(text) = literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) else { return false };
+    let (date, clock) = text.split_once([' ', 'T']).unwrap_or((text, "0"));
+    let parts: Option<Vec<u32>> = date.split('-').map(|part| part.parse().ok()).collect();
+    let Some([year, month, day]) = parts.as_deref() else { return false };
+    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+    let days = match month {
+        2 => 28 + u32::from(is_leap),
+        4 | 6 | 9 | 11 => 30,
+        1..=12 => 31,
+        _ => 0,
+    };
+    let hour = clock.split(':').next().and_then(|hour| hour.parse().ok()).unwrap_or(0);
+    *day == 0 || *day > days || hour > 23
+}
+
+/// Whether two times are one to the second, or follow each other.
+fn is_within_a_second(one: &str, other: &str) -> bool {
+    const DAY: f64 = 86_400.0;
+    let parts = |text: &str| -> Option<(String, f64)> {
+        let (date, clock) = text.rsplit_once(' ').unwrap_or(("", text));
+        let parts: Option<Vec<f64>> = clock.split(':').map(|part| part.trim_start_matches('-').parse().ok()).collect();
+        match parts.as_deref() {
+            Some([hour, minute, second]) => Some((date.to_owned(), hour * 3600.0 + minute * 60.0 + second)),
+            _ => None,
+        }
+    };
+    if let (Ok(one), Ok(other)) = (one.parse::<i64>(), other.parse::<i64>()) {
+        // Microseconds alone.
+        return (one - other).abs() <= 1;
+    }
+    let (Some((one_day, one)), Some((other_day, other))) = (parts(one), parts(other)) else { return false };
+    let apart = (one - other).abs();
+    apart <= 1.0 || (one_day != other_day && apart >= DAY - 1.0)
+}
+
+/// The elements of a JSON array, in one order.
+fn elements(document: &str) -> Option<Vec<String>> {
+    let serde_json::Value::Array(elements) = serde_json::from_str(document).ok()? else { return None };
+    let mut elements: Vec<String> = elements.iter().map(ToString::to_string).collect();
+    elements.sort_unstable();
+    Some(elements)
+}
+
+fn is_of_zeros(bytes: &[u8]) -> bool {
+    matches!(bytes, b"0" | b"1") || bytes.windows(3).any(|part| part == b"-00") || bytes.starts_with(b"00")
+}
+
+fn is_same_time(one: &str, other: &str) -> bool {
+    let bare = |text: &str| match text.contains(':') {
+        true if text.contains('.') => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
+        _ => text.to_owned(),
+    };
+    bare(one) == bare(other)
+}
+
+fn is_same_json(one: &str, other: &str) -> bool {
+    use serde_json::Value;
+    fn same(one: &Value, other: &Value) -> bool {
+        match (one, other) {
+            // A condition is true or false; in MariaDB only those that are no literals.
+            (Value::Bool(one), Value::Number(other)) | (Value::Number(other), Value::Bool(one)) => {
+                other.as_i64() == Some(i64::from(*one))
+            }
+            (Value::Number(one), Value::Number(other)) => one == other || one.as_f64() == other.as_f64(),
+            (Value::Array(one), Value::Array(other)) => {
+                one.len() == other.len() && one.iter().zip(other).all(|(one, other)| same(one, other))
+            }
+            (Value::Object(one), Value::Object(other)) => {
+                let has = |(key, one): (&String, &Value)| other.get(key).is_some_and(|other| same(one, other));
+                one.len() == other.len() && one.iter().all(has)
+            }
+            (Value::String(one), Value::String(other)) => is_same_time(one, other),
+            (one, other) => one == other,
+        }
+    }
+    match (serde_json::from_str(one), serde_json::from_str(other)) {
+        (Ok(one), Ok(other)) => same(&one, &other),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_and_times_are_the_same_but_for_their_shape() {
+        assert!(is_same_json(r#"{"a":1,"b":[1, 2.0]}"#, r#"{"b": [1.0, 2], "a": 1}"#));
+        assert!(!is_same_json("[1, 2]", "[2, 1]"));
+        assert!(!is_same_json("x", "x"));
+        assert!(is_same_time("2024-01-01 00:00:00.000000", "2024-01-01 00:00:00"));
+        assert!(!is_same_time("2024-01-01 00:00:00.5", "2024-01-01 00:00:00"));
+        assert!(
+            is_no_json("'{'") && is_no_json("''") && is_no_json("x'61'") && !is_no_json("'[1]'") && !is_no_json("NULL")
+        );
+        assert!(is_no_date("'2024-02-30'") && is_no_date("'2024-02-29 25:00:00'") && !is_no_date("'2024-02-29'"));
+        assert!(is_within_a_second("2023-12-31 23:59:59.999999", "2024-01-01 00:00:00"));
+        assert!(!is_within_a_second("2023-12-31 23:59:59", "2023-12-31 23:59:57"));
+        assert_eq!(elements("[2, 1]"), elements("[1,2]"));
+    }
+}

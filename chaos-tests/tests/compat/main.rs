@@ -1,0 +1,12 @@
+//! Tests against third-party clients, databases and configuration parsers.
+
+// Test helpers may unwrap, like the tests themselves.
+#![allow(clippy::unwrap_used)]
+
+mod config_files;
+mod flight;
+mod http;
+mod languages;
+mod mysql;
+mod sources;
+mod tidb;

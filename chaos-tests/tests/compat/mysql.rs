@@ -1,0 +1,345 @@
+//! Clients of MySQL at a group: those that Rust programs have, and those that people type into.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error, OptsBuilder, Row, SslOpts, Value};
+use unum_chaos_tests::harness::cluster::{Cluster, Setup, run, until};
+use unum_chaos_tests::harness::host::skip;
+use unum_chaos_tests::harness::terminal::Terminal;
+use unum_chaos_tests::harness::third_party;
+
+/// What thirty clients sent to a MariaDB, and how that answered: with rows, with nothing (done), or with an error of that number. What is known from
+/// the sources of a client only was answered somehow.
+const STATEMENTS: &str = include_str!("mysql_clients/statements.tsv");
+
+/// What is refused here, by its number and how the reason begins.
+const REFUSED: [(u16, &str); 34] = [
+    // MySQL's own tables, and those that MariaDB has besides.
+    (1049, "unknown schema mysql"),
+    (1146, "unknown table mysql."),
+    (1146, "unknown table performance_schema."),
+    (1049, "unknown schema sys"),
+    (1146, "unknown table information_schema.innodb_lock_waits"),
+    (1146, "unknown table information_schema.index_statistics"),
+    (1054, "unknown column time_ms"),
+    (1054, "unknown column is_generated"),
+    (1054, "unknown column table_name at line 1, column 119"),
+    (1193, "unknown variable query_cache_size"),
+    (1193, "unknown variable innodb_page_size"),
+    (1305, "unknown function load_file"),
+    // What the recorded server had in its tables.
+    (1146, "unknown table unum.slow_nodes"),
+    (1146, "unknown table unum.column_stats"),
+    // Until a replica has had a slow one.
+    (1146, "unknown table unum.cluster_slow_query"),
+    (1146, "unknown table unum.general_log"),
+    (1146, "unknown table unum.user"),
+    (1054, "unknown column cpu"),
+    (1054, "unknown column ok"),
+    (1054, "unknown column nodes.cpu"),
+    (1054, "unknown column seq"),
+    (1054, "unknown column up_since"),
+    (1054, "unknown column qid"),
+    // Neither replication nor files.
+    (1064, "SHOW SLAVE STATUS is not supported"),
+    (1064, "SHOW MASTER STATUS is not supported"),
+    (1064, "SHOW ENGINE INNODB STATUS is not supported"),
+    (1064, "SHOW PROFILE is not supported"),
+    (1064, "syntax error: Expected: an SQL statement, found: "),
+    (1290, "CALL `p`(@_p_0) is not supported"),
+    (1064, "syntax error: Expected: = and a value, found: SQL_SELECT_LIMIT"),
+    // Plans are DataFusion's.
+    (1064, "syntax error: Expected: end of statement, found: * at Line: 1, Column: 25"),
+    (1064, "syntax error: Expected: fileformat, found: TRADITIONAL"),
+    (1105, "EXPLAIN FORMAT=JSON is not supported"),
+    // With ONLY_FULL_GROUP_BY MySQL refuses it, too.
+    (1055, "column information_schema.files.extra is neither in GROUP BY"),
+];
+
+fn at(addr: &str) -> anyhow::Result<OptsBuilder> {
+    let (host, port) = addr.split_once(':').unwrap_or((addr, "7406"));
+    Ok(OptsBuilder::default().ip_or_hostname(host).tcp_port(port.parse()?).user(Some("ann")))
+}
+
+fn code(error: &Error) -> u16 {
+    match error {
+        Error::Server(error) => error.code,
+        other => panic!("{other}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_client_binds_comes_back_as_it_was() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
+    let values = [
+        Value::Int(i64::MIN),
+        Value::UInt(u64::MAX),
+        Value::Int(0),
+        Value::Double(f64::MIN_POSITIVE),
+        Value::Double(-1.5e300),
+        Value::NULL,
+        Value::from(""),
+        Value::from("O'Reilly \\ \"quoted\" \0 ä🦀"),
+        Value::from(vec![0_u8, 255, 128]),
+    ];
+    for value in &values {
+        let row: Row = client.exec_first("SELECT ?, ? IS NULL", (value, value)).await?.expect("a row");
+        assert_eq!(row.as_ref(0), Some(value), "{}", value.as_sql(true).chars().take(80).collect::<String>());
+        assert_eq!(row.get::<bool, _>(1), Some(*value == Value::NULL));
+    }
+    let long = "ä🦀x".repeat(140_000);
+    assert_eq!(client.exec_first::<String, _, _>("SELECT ?", (&long,)).await?.as_ref(), Some(&long));
+    // As text and in binary it is the same.
+    let sql = "SELECT true, 18446744073709551615, 1.50, 2e-7, CAST('2024-02-29 23:59:59.5' AS DATETIME(3)), DATE '0999-01-02', \
+               CAST('-810:59:59' AS TIME), NULL, x'00ff', JSON_OBJECT('a', 1)";
+    let text: (Option<String>, Option<String>, String, f64) =
+        client.query_first(sql.split(", CAST").next().expect("a part")).await?.expect("a row");
+    assert_eq!(text, (Some("1".into()), Some("18446744073709551615".into()), "1.50".into(), 2e-7));
+    let prepared: Row = client.exec_first(sql, ()).await?.expect("a row");
+    assert_eq!(prepared.as_ref(4), Some(&Value::Date(2024, 2, 29, 23, 59, 59, 500_000)), "{:?}", prepared.as_ref(4));
+    assert_eq!(prepared.as_ref(5), Some(&Value::Date(999, 1, 2, 0, 0, 0, 0)));
+    // A result has times of day as text.
+    assert_eq!(prepared.as_ref(6), Some(&Value::from("-810:59:59")));
+    assert_eq!(prepared.as_ref(8), Some(&Value::Bytes(vec![0, 255])));
+    client.disconnect().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("information_schema"))).await?;
+    for (sql, expected) in [
+        ("SELECT * FROM nope", 1146),
+        ("SELECT nope FROM tables", 1054),
+        ("SELECT * FROM nope.nope", 1049),
+        ("USE nope", 1049),
+        ("SELEC 1", 1064),
+        (" ; ", 1065),
+        ("SELECT nope(1)", 1305),
+        ("SELECT @@nope", 1193),
+        ("INSERT INTO tables VALUES (1)", 1290),
+        ("KILL QUERY 99", 1094),
+    ] {
+        assert_eq!(code(&client.query_drop(sql).await.expect_err(sql)), expected, "{sql}");
+    }
+    let none = at(&cluster.member(1).mysql_addr)?.db_name(Some("nope"));
+    assert_eq!(code(&Conn::new(none).await.expect_err("no such schema")), 1049);
+    let password = at(&cluster.member(1).mysql_addr)?.pass(Some("secret"));
+    assert_eq!(code(&Conn::new(password).await.expect_err("nobody has a password")), 1045);
+
+    // Statements of one text, up to the one that fails; and what is SET stays.
+    let mut answered = client.query_iter("SET @a = 7; SELECT @a + 1; USE unum; SELECT nope").await?;
+    answered.collect::<Row>().await?;
+    assert_eq!(answered.collect::<i64>().await?, [8]);
+    assert_eq!(answered.collect::<Row>().await?.len(), 0);
+    assert_eq!(code(&answered.next().await.expect_err("no such column")), 1054);
+    drop(answered);
+    assert_eq!(client.query_first::<(String, i64), _>("SELECT DATABASE(), @a").await?, Some(("unum".into(), 7)));
+    client.query_drop("SELECT 1 / 0").await?;
+    assert_eq!(client.get_warnings(), 1);
+
+    // Who asks nothing is connected all the same.
+    let id = client.id();
+    let idle = format!(
+        "SELECT count(*) FROM information_schema.processlist WHERE id = {id} AND command = 'Sleep' AND db = 'unum' AND info IS NULL"
+    );
+    until("who asks nothing is shown all the same", async || {
+        let mut beside = Conn::new(at(&cluster.member(1).mysql_addr).ok()?).await.ok()?;
+        beside.query_first::<u64, _>(&idle).await.ok()?.filter(|found| *found == 1)
+    })
+    .await?;
+
+    // Ctrl-C: another connection ends the statement, at whichever replica.
+    assert_eq!(client.query_first::<u32, _>("SELECT CONNECTION_ID()").await?, Some(id));
+    let mut other = Conn::new(at(&cluster.member(2).mysql_addr)?).await?;
+    other.query_drop(format!("KILL QUERY {id}")).await?;
+    let sleeps = tokio::spawn(async move {
+        let ended = client.query_drop("SELECT SLEEP(60)").await;
+        (client, ended)
+    });
+    let runs = format!("SELECT count(*) FROM cluster_processlist WHERE id = {id}");
+    until("the statement runs", async || {
+        let mut first = Conn::new(at(&cluster.member(1).mysql_addr).ok()?).await.ok()?;
+        let found = first.query_first::<u64, _>(&runs).await.ok()??;
+        (found > 0).then_some(())
+    })
+    .await?;
+    other.query_drop(format!("KILL QUERY {id}")).await?;
+    let (mut client, ended) = tokio::time::timeout(Duration::from_secs(10), sleeps).await??;
+    assert_eq!(code(&ended.expect_err("it was killed")), 1317);
+    assert_eq!(client.query_first::<i64, _>("SELECT 1").await?, Some(1));
+    other.query_drop(format!("KILL {id}")).await?;
+    assert!(client.query_drop("SELECT 1").await.is_err());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_has_a_password_shows_it_over_tls() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let root = cluster.client_of_all()?;
+    root.query("CREATE USER ann IDENTIFIED BY 'correct horse'").await?;
+    root.query("CREATE USER old IDENTIFIED WITH mysql_native_password BY 'battery staple'").await?;
+    root.query("GRANT reader TO ann").await?;
+    let tls = || SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);
+    let open = async |user: &str, password: &str| {
+        let opts = at(&cluster.member(1).mysql_addr)?.user(Some(user)).pass(Some(password)).ssl_opts(tls());
+        anyhow::Ok(Conn::new(opts).await)
+    };
+    for (user, password) in [("ann", "correct horse"), ("ann", "correct horse"), ("old", "battery staple")] {
+        let who = open(user, password).await??.query_first::<String, _>("SELECT CURRENT_USER()").await?;
+        assert_eq!(who.as_deref(), Some(user));
+    }
+    for (user, password) in [("ann", "wrong"), ("old", "wrong"), ("nobody", "wrong"), ("root", "wrong"), ("ann", "")] {
+        assert_eq!(code(&open(user, password).await?.expect_err(user)), 1045, "{user} {password}");
+    }
+    let mut ann = open("ann", "correct horse").await??;
+    let denied = ann.query_drop("CREATE USER eve").await.expect_err("she is a reader");
+    assert_eq!(code(&denied), 1142);
+    // Another password ends what the one before had opened.
+    root.query("ALTER USER ann IDENTIFIED BY 'another one'").await?;
+    assert!(ann.query_drop("SELECT id FROM nodes").await.is_err());
+    assert_eq!(code(&open("ann", "correct horse").await?.expect_err("it was changed")), 1045);
+    open("ann", "another one").await??;
+    Ok(())
+}
+
+/// Connections that a pool of a large application has.
+const MANY: usize = 500;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hundreds_of_connections_are_served_and_go_on_elsewhere() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.leader(1).await?;
+    // All at once they take their time on a busy machine.
+    let patient = |addr: &str| at(addr).map(|opts| opts.setup(vec!["SET max_execution_time = 60000"]));
+    let opts = patient(&cluster.member(leader).mysql_addr)?;
+    let mut all = try_join_all((0..MANY).map(|_| Conn::new(opts.clone()))).await?;
+    let asked = async |all: &mut Vec<Conn>| {
+        try_join_all(all.iter_mut().map(|client| client.query_first::<u32, _>("SELECT CONNECTION_ID()"))).await
+    };
+    let ids = asked(&mut all).await?;
+    assert_eq!(ids.into_iter().flatten().collect::<BTreeSet<_>>().len(), MANY);
+
+    cluster.kill(leader)?;
+    assert!(asked(&mut all).await.is_err());
+    // What a pool does: it connects again, to whichever replica its list has next.
+    let opts = patient(&cluster.member(leader % 3 + 1).mysql_addr)?;
+    until("another one answers", async || {
+        Conn::new(opts.clone()).await.ok()?.query_first::<u32, _>("SELECT 1").await.ok()?
+    })
+    .await?;
+    let mut all = try_join_all((0..MANY).map(|_| Conn::new(opts.clone()))).await?;
+    assert_eq!(asked(&mut all).await?.len(), MANY);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
+    let mysql = third_party::clients_dir().join("mysql/bin/mysql");
+    let clients: [(&Path, &[&[&str]]); 2] = [
+        (Path::new("mariadb"), &[&[], &["--compress"]]),
+        (&mysql, &[&[], &["--compression-algorithms=zlib"], &["--compression-algorithms=zstd"]]),
+    ];
+    for (client, ways) in clients {
+        if run(client, &["--version"], "").is_err() {
+            skip(&format!("{} is not installed; run .ci/clients", client.display()));
+            continue;
+        }
+        for way in ways {
+            let ask = |more: &[&str]| {
+                let args = [&["--no-defaults", "-h", host, "-P", port, "-u", "ann"], *way, more].concat();
+                run(client, &args, "")
+            };
+            let asked = ask(&["-N", "-e", "USE unum; SELECT 7, REPEAT('x', 300); SHOW TABLES LIKE 'nodes'"])?;
+            let expected = format!("7\t{}\nnodes\n", "x".repeat(300));
+            assert_eq!((asked.code, asked.stdout), (Some(0), expected), "{way:?}: {}", asked.stderr);
+            let wrong = ask(&["-e", "SELECT * FROM nope"])?;
+            assert!(wrong.stderr.contains("ERROR 1146 (42S02)"), "{}", wrong.stderr);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_types_can_stop_what_he_asked() -> anyhow::Result<()> {
+    if Terminal::is_missing() || run(Path::new("mariadb"), &["--version"], "").is_err() {
+        skip("the client of MariaDB is not installed");
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
+    let typing =
+        Terminal::start(&format!("mariadb --no-defaults -h {host} -P {port} -u ann unum"), "MySQL [unum]>").await?;
+    typing.type_in("SELECT 6 * 7;", "Enter", "1 row in set").await?;
+    typing.send("SELECT 'never', SLEEP(600);", "Enter")?;
+    let client = cluster.client(1)?;
+    let running = "SELECT id FROM information_schema.processlist WHERE info LIKE 'SELECT ''never''%'";
+    until("it runs", async || client.query(running).await.ok().filter(|asked| asked.row_count() == 1)).await?;
+    typing.type_in("", "C-c", "ERROR 1317 (70100)").await?;
+    typing.type_in("SELECT 7 * 7;", "Enter", "49").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mycli_asks_in_a_terminal() -> anyhow::Result<()> {
+    if Terminal::is_missing() || run(Path::new("mycli"), &["--version"], "").map_or(true, |asked| asked.code != Some(0))
+    {
+        skip("mycli is not installed");
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
+    // It keeps its settings and what was typed at home.
+    let home = cluster.dir().display();
+    let typing = Terminal::start(&format!("env HOME={home} mycli -h {host} -P {port} -u ann unum"), "unum>").await?;
+    typing.send("SELECT 6 * 7;", "Enter")?;
+    typing.shows("42 │", 1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_clients_send_is_answered_as_by_a_mysql() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("unum"))).await?;
+    let mut other = Vec::new();
+    for line in STATEMENTS.lines() {
+        let (expected, statement) = line.split_once('\t').expect("two columns");
+        let statement = statement.replace("\\n", "\n").replace("\\t", "\t");
+        let answer = match statement.contains('?') && !statement.contains('\'') {
+            // It was prepared.
+            true => client.prep(&statement).await.map(|_| expected),
+            false => match client.query_iter(&statement).await {
+                Ok(answer) => {
+                    let kind = if answer.columns_ref().is_empty() { "done" } else { "rows" };
+                    answer.drop_result().await.map(|()| kind)
+                }
+                Err(error) => Err(error),
+            },
+        };
+        if statement.to_lowercase().contains("sql_mode") {
+            // The next one came from another client.
+            client.query_drop("SET sql_mode = DEFAULT").await?;
+        }
+        let is_as_there = match &answer {
+            Ok(kind) => expected == "answered" || expected == *kind,
+            Err(Error::Server(error)) => {
+                expected == error.code.to_string()
+                    || REFUSED.iter().any(|(code, begins)| *code == error.code && error.message.starts_with(begins))
+            }
+            Err(_) => false,
+        };
+        if !is_as_there {
+            let shown: String = statement.chars().take(120).collect();
+            other.push(format!("{shown}\n  {expected}, and here {answer:?}"));
+        }
+    }
+    assert!(other.is_empty(), "{} of {}\n{}", other.len(), STATEMENTS.lines().count(), other.join("\n"));
+    Ok(())
+}

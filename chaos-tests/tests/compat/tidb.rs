@@ -1,0 +1,63 @@
+//! TiDB's memory tables, read by SQL from what answers as a TiDB: each of their columns is in `information_schema.cluster_*`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, ports, until};
+use unum_chaos_tests::harness::host::{is_there, skip};
+
+/// Which are shown; the others are only read.
+const SHOWN: [&str; 6] = ["slow_query", "statements_summary", "processlist", "memory_usage", "tidb_trx", "deadlocks"];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
+    let has_server = Command::new("python3").args(["-c", "import mysql_mimic"]).stderr(Stdio::null()).status();
+    if !is_there("python3") || !has_server.is_ok_and(|ended| ended.success()) {
+        skip("there is no Python with mysql-mimic");
+        return Ok(());
+    }
+    let (dir, port) = (tempfile::tempdir()?, ports::free()?);
+    let place = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/tidb");
+    let columns = place.join("columns.tsv");
+    let args = [place.join("server.py"), columns.clone(), PathBuf::from(port.to_string())];
+    let args = args.map(|arg| arg.to_string_lossy().into_owned());
+    let _tidb = Process::spawn(Path::new("python3"), &args, &dir.path().join("tidb.log"))?;
+
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let (file, endpoints) = (dir.path().join("agent.toml"), cluster.endpoints().join("\", \""));
+    let node = "[[node]]\ntype = \"tidb\"\nid = \"tidb_1\"\n[[node.source]]\nkind = \"mysql\"\ninterval = \"500ms\"\nredact = false";
+    let state = dir.path().join("state");
+    let text = format!(
+        "endpoints = [\"{endpoints}\"]\nstate_dir = {:?}\n{node}\nurl = \"mysql://unum@127.0.0.1:{port}\"\n",
+        state.display().to_string()
+    );
+    std::fs::write(&file, text)?;
+    let args = ["agent", "--config", &file.to_string_lossy()].map(str::to_owned);
+    let agent = Process::spawn(&binary("unum")?, &args, &dir.path().join("agent.log"))?;
+
+    let mut expected: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for line in std::fs::read_to_string(columns)?.lines().skip(1) {
+        let mut cells = line.split('\t');
+        let (table, column) = (cells.next().unwrap_or_default(), cells.nth(1).unwrap_or_default());
+        expected.entry(table.to_lowercase()).or_default().push(column.to_lowercase());
+    }
+    for table in SHOWN {
+        let sql = format!("SELECT * FROM information_schema.cluster_{table} WHERE instance = 'tidb_1'");
+        let answer = until("it has a row", async || client.query(&sql).await.ok().filter(|of| of.rows().count() == 1));
+        let answer = answer.await?;
+        let row = answer.rows().next().expect("one row");
+        let names: BTreeMap<_, _> =
+            answer.schema.fields().iter().map(|field| (field.name().to_lowercase(), field.name())).collect();
+        for column in &expected[table] {
+            let value = names.get(column).and_then(|name| row.get::<Option<String>>(name).ok().flatten());
+            let own = value
+                .as_deref()
+                .is_some_and(|value| !value.starts_with("text_of_") || value == format!("text_of_{column}"));
+            assert!(own, "{table}.{column} is {value:?}");
+        }
+    }
+    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! What an operator has when a group is gone: a backup, or what is left of its directories.
+
+use std::time::Duration;
+
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
+
+fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
+    run(&binary("unum")?, &[args, &["--endpoints", &cluster.endpoints().join(",")]].concat(), "")
+}
+
+fn unumd(args: &[&str]) -> anyhow::Result<Finished> {
+    run(&binary("unumd")?, args, "")
+}
+
+/// Starts a replica of another group at the addresses of one that does not run any more.
+fn serve(cluster: &Cluster, at: u64, id: &str, data_dir: &str, entry: [&str; 2]) -> anyhow::Result<Process> {
+    let member = cluster.member(at);
+    let addresses = [
+        "--mysql-listen",
+        "none",
+        "--listen",
+        &member.addr,
+        "--peer-listen",
+        &member.peer_addr,
+        "--http-listen",
+        &member.http_addr,
+    ];
+    let args = [&["serve", "--id", id, "--data-dir", data_dir][..], &addresses, &entry].concat();
+    let args: Vec<String> = args.into_iter().map(str::to_owned).collect();
+    Process::spawn(&binary("unumd")?, &args, &cluster.dir().join(format!("new-{id}.log")))
+}
+
+async fn until_counts(cluster: &Cluster, at: u64, expected: i64) -> anyhow::Result<()> {
+    let client = cluster.client(at)?;
+    let count = async || read_counter(&client, "a").await.ok().filter(|value| *value == expected);
+    until(&format!("the new group counts {expected}"), count).await.map(drop)
+}
+
+/// The hash of a state, as it is shown.
+fn hash(text: &str) -> &str {
+    let rest = text.split_once("state hash ").unwrap_or_else(|| panic!("no hash is in {text}")).1;
+    &rest[..16]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    let file = cluster.dir().join("backup").display().to_string();
+    let saved = unum(&cluster, &["backup", "save", &file])?;
+    assert_eq!(saved.code, Some(0), "{saved:?}");
+    let inspected = run(&binary("unum")?, &["backup", "inspect", &file], "")?;
+    assert_eq!((inspected.code, &inspected.stdout), (Some(0), &saved.stdout), "{inspected:?}");
+    // It is as of then.
+    publisher(&cluster.client(1)?, "a").push(counter(8)).await?;
+    for id in 1..=3 {
+        cluster.kill(id)?;
+    }
+
+    let members = format!("1={}", cluster.member(1).peer_addr);
+    let old = cluster.member(1).data_dir.display().to_string();
+    let new = cluster.dir().join("new").display().to_string();
+    let restore = |to: &str| unumd(&["restore", &file, "--id", "1", "--data-dir", to, "--initial-cluster", &members]);
+    let refused = restore(&old)?;
+    assert!(
+        refused.code == Some(78) && refused.stderr.contains("is not empty; specify a new data directory"),
+        "{refused:?}"
+    );
+    let restored = restore(&format!("{new}/"))?;
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    let checked = unumd(&["check", "--data-dir", &new])?;
+    assert_eq!([hash(&restored.stdout), hash(&checked.stdout)], [hash(&saved.stdout); 2]);
+
+    let _first = serve(&cluster, 1, "1", &new, ["--initial-cluster", &members])?;
+    until_counts(&cluster, 1, 7).await?;
+    let joins = cluster.dir().join("joins").display().to_string();
+    let _second = serve(&cluster, 2, "4", &joins, ["--join", &cluster.member(1).addr])?;
+    until_counts(&cluster, 2, 7).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(9)).await?;
+    until_counts(&cluster, 2, 9).await?;
+
+    // One that comes back with its old directory is a stranger to them.
+    cluster.spawn(3)?;
+    let stranger = async || cluster.log(3).contains("replica started").then_some(());
+    until("the old one runs", stranger).await?;
+    assert!(read_counter(&cluster.client(3)?.with_timeout(Duration::from_secs(2)), "a").await.is_err());
+    until_counts(&cluster, 1, 9).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_in_which_everybody_shows_who_he_is_stays_one() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let (header, backup) = cluster.client(1)?.backup(false, Vec::new()).await?;
+    assert!(header.is_secured, "{header:?}");
+    let (file, to) = (cluster.dir().join("backup"), cluster.dir().join("new"));
+    std::fs::write(&file, backup)?;
+    let (file, to) = (file.display().to_string(), to.display().to_string());
+    for (more, is_secured) in [(&[][..], true), (&["--insecure"], false)] {
+        let args = ["restore", &file, "--id", "1", "--data-dir", &to, "--initial-cluster", "1=127.0.0.1:7402"];
+        let restored = unumd(&[&args, more].concat())?;
+        assert!(restored.code == Some(0) && restored.stdout.contains("--certs DIR") == is_secured, "{restored:?}");
+        std::fs::remove_dir_all(&to)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_backup_is_told_and_restores_nothing() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let file = cluster.dir().join("backup");
+    let name = file.display().to_string();
+    assert_eq!(unum(&cluster, &["backup", "save", &name])?.code, Some(0));
+    let whole = std::fs::read(&file)?;
+    let mut flipped = whole.clone();
+    // Of the header's own bytes.
+    flipped[20] ^= 1;
+    let damages = [(&whole[..whole.len() - 8], "truncated in block"), (&flipped, "is damaged"), (b"", "too short")];
+    for (damaged, told) in damages {
+        std::fs::write(&file, damaged)?;
+        let inspected = run(&binary("unum")?, &["backup", "inspect", &name], "")?;
+        assert!(inspected.code == Some(1) && inspected.stderr.contains(told), "{inspected:?}");
+        let to = cluster.dir().join("restored");
+        let to_name = to.display().to_string();
+        let restored = unumd(&["restore", &name, "--id", "1", "--data-dir", &to_name, "--initial-cluster", "1=a:1"])?;
+        assert!(restored.code == Some(1) && restored.stderr.contains(told), "{restored:?}");
+        assert!(!to.exists());
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowledged() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let mut pushing = publisher(&cluster.client(1)?, "a");
+    for value in 1..=20 {
+        pushing.push(counter(value)).await?;
+    }
+    // One that lags, one that is gone for good, and the last.
+    cluster.kill(2)?;
+    pushing.push(counter(21)).await?;
+    cluster.kill(3)?;
+    cluster.kill(1)?;
+    std::fs::remove_dir_all(&cluster.member(3).data_dir)?;
+    let dirs = [1, 2].map(|id| cluster.member(id).data_dir.display().to_string());
+    let to = cluster.dir().join("new").display().to_string();
+    let members = format!("1={}", cluster.member(1).peer_addr);
+    let found = ["--new-cluster", "--to", &to, "--id", "1", "--initial-cluster", &members];
+    let recovered = unumd(&[&["recover", "--data-dir", &dirs[1], "--data-dir", &dirs[0]][..], &found].concat())?;
+    assert_eq!(recovered.code, Some(0), "{recovered:?}");
+    assert!(recovered.stdout.contains(&format!("most up-to-date directory: {}", dirs[0])), "{recovered:?}");
+    let replica = serve(&cluster, 1, "1", &to, ["--initial-cluster", &members])?;
+    until_counts(&cluster, 1, 21).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(22)).await?;
+    until_counts(&cluster, 1, 22).await?;
+    drop(replica);
+
+    // The two groups have nothing to say about each other.
+    let again = cluster.dir().join("again").display().to_string();
+    let found = ["--new-cluster", "--to", &again, "--id", "1", "--initial-cluster", &members];
+    let refused = unumd(&[&["recover", "--data-dir", &dirs[0], "--data-dir", &to][..], &found].concat())?;
+    assert!(
+        refused.code == Some(1)
+            && refused.stderr.contains("cannot create a new cluster: the directories belong to different clusters"),
+        "{refused:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    let until_both_have = async |client: &unum_client::Client, value: &str, after: u64| {
+        let sql = format!(
+            "SELECT 1 FROM cluster_config WHERE `key` = 'sql.queries_max' AND value = '{value}' AND revision > {after}"
+        );
+        until("both replicas have the setting", async || {
+            client.query(&sql).await.ok().filter(|rows| rows.row_count() == 2)
+        })
+        .await
+    };
+    let client = cluster.client(1)?;
+    client.finalize_upgrade().await?;
+    until_both_have(&client, "512", 0).await?;
+    client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
+    let [file, first, second] =
+        ["backup", "first", "second"].map(|name| cluster.dir().join(name).display().to_string());
+    let (header, _) = client.backup(false, std::fs::File::create(&file)?).await?;
+    (1..=2).try_for_each(|id| cluster.kill(id))?;
+
+    let members = format!("1={}", cluster.member(1).peer_addr);
+    let restored = unumd(&["restore", &file, "--id", "1", "--data-dir", &first, "--initial-cluster", &members])?;
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    let _first = serve(&cluster, 1, "1", &first, ["--initial-cluster", &members])?;
+    let _second = serve(&cluster, 2, "2", &second, ["--join", &cluster.member(1).addr])?;
+    until_both_have(&cluster.client(1)?, "300", header.revision).await.map(drop)
+}

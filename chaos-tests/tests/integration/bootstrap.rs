@@ -1,0 +1,177 @@
+//! How a group begins: once, by hand.
+
+use std::io::Read;
+use std::time::Duration;
+
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::faults::membership;
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
+use unum_client::Error;
+
+fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
+    run(&binary("unum")?, &[args, &["--endpoints", &cluster.endpoints().join(",")]].concat(), "")
+}
+
+/// Waits until a replica serves, and waits itself for its group.
+async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
+    let waits = async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.contains("run `unum init` once"));
+    let ready = until("it waits", waits).await?;
+    assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(3, "")?;
+    cluster.spawn(1)?;
+    until_waits(&cluster, 1).await?;
+    assert!(cluster.http_get(1, "/livez")?.starts_with("HTTP/1.1 200"));
+    let alone = unum(&cluster, &["init", "--timeout", "3s"])?;
+    assert!(alone.code == Some(5) && alone.stderr.contains("but reached only replica 1 ("), "{alone:?}");
+    let asked = unum(&cluster, &["sql", "--timeout", "3s", "-e", "SELECT 1"])?;
+    assert!(asked.code == Some(5) && asked.stderr.contains("run `unum init` once"), "{asked:?}");
+    let mut of_mysql = Vec::new();
+    std::net::TcpStream::connect(&cluster.member(1).mysql_addr)?.read_to_end(&mut of_mysql)?;
+    assert!(String::from_utf8_lossy(&of_mysql).contains("run `unum init` once"), "{of_mysql:?}");
+
+    cluster.spawn(2)?;
+    let founded = unum(&cluster, &["init"])?;
+    assert!(founded.code == Some(0) && founded.stdout.contains("bootstrapped with replicas 1, 2, 3"), "{founded:?}");
+    let again = unum(&cluster, &["init"])?;
+    assert!(again.code == Some(1) && again.stderr.contains("is already bootstrapped"), "{again:?}");
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+
+    cluster.spawn(3)?;
+    cluster.wait_until_answers(3).await?;
+    assert_eq!(read_counter(&cluster.client(3)?, "a").await?, 7);
+    // It counts: with it there is a majority.
+    cluster.kill(1)?;
+    publisher(&cluster.client(2)?, "a").push(counter(8)).await?;
+
+    // Without its directory it is not itself any more.
+    cluster.kill(3)?;
+    std::fs::remove_dir_all(&cluster.member(3).data_dir)?;
+    cluster.spawn(1)?;
+    cluster.spawn(3)?;
+    let (code, log) = cluster.wait_until_ended(3).await?;
+    assert_eq!(code, Some(78), "{log}");
+    assert_eq!(read_counter(&cluster.client(1)?, "a").await?, 8);
+    Ok(())
+}
+
+/// Two of three lost their disks, and the third is away: nobody can know that there was a group.
+#[tokio::test(flavor = "multi_thread")]
+async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    // A replica knows the directory of another one when it has heard of it twice.
+    let client = cluster.client(3)?;
+    for value in 1..=2 {
+        let revision = publisher(&client, "a").push(counter(value)).await?.revision;
+        let heard = format!("SELECT 1 FROM replicas WHERE applied >= {revision}");
+        let all = async || client.query(&heard).await.ok().filter(|rows| rows.row_count() == 3).map(drop);
+        until("replica 3 has heard of all", all).await?;
+    }
+    for id in 1..=3 {
+        cluster.kill(id)?;
+    }
+    for id in [1, 2] {
+        std::fs::remove_dir_all(&cluster.member(id).data_dir)?;
+        cluster.spawn(id)?;
+    }
+    for id in [1, 2] {
+        until_waits(&cluster, id).await?;
+    }
+    // The one that is left knows them, and they are not who they were.
+    cluster.spawn(3)?;
+    for id in [1, 2] {
+        let (code, log) = cluster.wait_until_ended(id).await?;
+        assert_eq!(code, Some(78), "{log}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn founders_have_to_know_the_same_ones() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(2, "")?;
+    cluster.spawn(1)?;
+    let other = format!("{},3=127.0.0.1:1", cluster.initial_cluster());
+    cluster.spawn_under(2, &["bash", "-c", &format!("exec \"${{@/#1=*/{other}}}\""), "bash"])?;
+    for id in [1, 2] {
+        until_waits(&cluster, id).await?;
+    }
+    let refused = unum(&cluster, &["init"])?;
+    assert!(refused.code == Some(1) && refused.stderr.contains("start both with the same"), "{refused:?}");
+    assert!(refused.stderr.contains(&other), "{refused:?}");
+    Ok(())
+}
+
+/// Several operators at once, each at another founder.
+#[tokio::test(flavor = "multi_thread")]
+async fn of_several_foundings_one_comes_to_be() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(3, "")?;
+    for id in 1..=3 {
+        cluster.spawn(id)?;
+    }
+    for id in 1..=3 {
+        until_waits(&cluster, id).await?;
+    }
+    let clients = (1..=3).map(|id| cluster.client(id)).collect::<anyhow::Result<Vec<_>>>()?;
+    let founded = futures::future::join_all(clients.iter().map(unum_client::Client::init)).await;
+    assert_eq!(founded.iter().filter(|founded| founded.is_ok()).count(), 1, "{founded:?}");
+    for id in 1..=3 {
+        cluster.wait_until_answers(id).await?;
+    }
+    let mut ids = Vec::new();
+    for client in &clients {
+        ids.push(client.status().await?.cluster_id);
+    }
+    assert!(ids[0].is_some() && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+    Ok(())
+}
+
+/// As after a restore: the same address, and another group.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut pushing = publisher(&client, "a");
+    pushing.push(counter(7)).await?;
+    let endpoint = cluster.member(1).addr.clone();
+    let args = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "50ms", "--endpoints", &endpoint];
+    let mut agent = Process::spawn(&binary("unum")?, &args.map(str::to_owned), &cluster.dir().join("agent.log"))?;
+    let is_there =
+        async || client.query("SELECT 1 FROM nodes WHERE id = '1'").await.is_ok_and(|rows| rows.row_count() == 1);
+    until("the agent pushes", async || is_there().await.then_some(())).await?;
+
+    cluster.kill(1)?;
+    std::fs::remove_dir_all(&cluster.member(1).data_dir)?;
+    cluster.spawn(1)?;
+    cluster.wait_until_answers(1).await?;
+    let asked = client.query("SELECT 1").await;
+    assert!(matches!(&asked, Err(Error::OtherCluster(why)) if why.contains("restart the client")), "{asked:?}");
+    let pushed = pushing.push(counter(8)).await;
+    assert!(matches!(pushed, Err(Error::OtherCluster(_))), "{pushed:?}");
+    let (code, log) = until("the agent ends", async || agent.ended().ok().flatten()).await?;
+    assert!(code == Some(1) && log.contains("this client is pinned to cluster"), "{log}");
+    // Nothing of it was done.
+    let nodes =
+        cluster.client(1)?.with_timeout(Duration::from_secs(10)).query("SELECT 1 FROM nodes WHERE id = 'a'").await?;
+    assert_eq!(nodes.row_count(), 0);
+    Ok(())
+}
+
+/// Who is at a founder's address now may be another replica, and shows a certificate of its own.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_without_its_disk_hears_of_the_group_from_whoever_has_the_others_places() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
+    cluster.start_all().await?;
+    for id in [1, 2] {
+        membership::replace(&mut cluster, id).await?;
+    }
+    cluster.kill(3)?;
+    cluster.wipe(3)?;
+    cluster.spawn(3)?;
+    let (code, log) = cluster.wait_until_ended(3).await?;
+    assert_eq!(code, Some(78), "{log}");
+    Ok(())
+}

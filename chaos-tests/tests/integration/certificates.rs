@@ -1,0 +1,274 @@
+//! A cluster in which everybody shows who he is: who may do what, and who nothing.
+
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tonic::transport::Endpoint;
+use tonic::{Code, Status};
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Authority, Cluster, PATIENCE, Process, Setup, binary, run, until};
+use unum_client::{Certificates, Client, Error};
+use unum_proto::net::connector::{Secured, connect_lazy};
+use unum_proto::wire::replica_client::ReplicaClient;
+use unum_proto::wire::{PromisedRequest, RaftMessage};
+
+/// How long somebody tries whom nobody answers.
+const TRIES_FOR: Duration = Duration::from_secs(2);
+
+fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Result<Client> {
+    Ok(Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(certificates).build()?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Result<()> {
+    let (mut cluster, authority) = Cluster::start_secured(3).await?;
+    publisher(&cluster.client_of_all()?, "a").push(counter(7)).await?;
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    let other = 1 + leader % 3;
+    publisher(&cluster.client(other)?, "a").push(counter(8)).await?;
+    assert_eq!(read_counter(&cluster.client(other)?, "a").await?, 8);
+    cluster.spawn(leader)?;
+    cluster.wait_until_answers(leader).await?;
+    let joined = cluster.next_id();
+    cluster.join_at_one_that_answers().await?;
+    cluster.join(joined)?;
+    cluster.wait_until_answers(joined).await?;
+    // The user's name is the one that he has shown.
+    let client = cluster.client(other)?.with_user("somebody else");
+    let shown = client.query("SHOW PROCESSLIST").await?;
+    assert_eq!(shown.rows().next().expect("its own").get::<String>("User")?, "root");
+
+    // Renewed, it is shown without a restart.
+    let shown = async || -> anyhow::Result<Vec<u8>> {
+        let socket = TcpStream::connect(&cluster.member(other).addr).await?;
+        let stream = authority.operator()?.connect(None, socket).await?;
+        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        Ok(shown.expect("it shows one").to_vec())
+    };
+    let before = shown().await?;
+    authority.issue(&format!("replica/{other}"))?;
+    cluster.signal(other, "HUP")?;
+    until("the new one is shown", async || shown().await.ok().filter(|now| *now != before)).await?;
+
+    // One that ends soon is told of, at each replica.
+    let told = async || -> Option<String> {
+        let told =
+            cluster.client(joined).ok()?.query("SELECT * FROM alarms WHERE alarm = 'certificate_ends'").await.ok()?;
+        told.rows().next()?.get("message").ok()
+    };
+    assert_eq!(told().await, None);
+    authority.issue_for(&format!("replica/{other}"), 9)?;
+    cluster.signal(other, "HUP")?;
+    let message = until("it is told that it ends", told).await?;
+    assert!(message.contains("expires in 215 hours") && message.contains("unum cert issue"), "{message}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Result<()> {
+    let (mut cluster, authority) = Cluster::start_secured(1).await?;
+    let others = Authority::make(&cluster.dir().join("others"))?;
+    let error = client(&cluster, None)?.query("SELECT 1").await.unwrap_err();
+    assert!(matches!(&error, Error::NotPermitted(why) if why.contains("--certs DIR")), "{error}");
+    let error =
+        client(&cluster, Some(others.operator()?))?.with_timeout(TRIES_FOR).query("SELECT 1").await.unwrap_err();
+    let got_nowhere =
+        matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. });
+    assert!(got_nowhere, "{error}");
+    // An agent speaks for its own node.
+    let agent = client(&cluster, Some(authority.certificates("node/test/a")?))?;
+    let key = unum_client::NodeKey::parse("test", "a")?;
+    let node = unum_client::NodeDescription::new(key);
+    assert_eq!(publisher(&agent, "a").node().key, node.key, "the tests' nodes have another type");
+    publisher(&agent, "a").push(counter(7)).await?;
+    for refused in [
+        publisher(&agent, "b").push(counter(7)).await.map(drop),
+        agent.query("SELECT 1").await.map(drop),
+        agent.change(unum_client::Change::RemoveNode { node: node.key.clone() }).await.map(drop),
+    ] {
+        assert!(matches!(refused, Err(Error::NotPermitted(_))), "{refused:?}");
+    }
+    assert_eq!(read_counter(&cluster.client(1)?, "a").await?, 7);
+
+    // Nobody but a replica speaks where replicas do, and each as itself.
+    let promised = async |certificates: Certificates| -> Result<(), Status> {
+        let mut replica = ReplicaClient::new(peer(&cluster, certificates));
+        let cluster_id = cluster_id(&cluster).await;
+        replica.promised(PromisedRequest { cluster_id }).await.map(drop)
+    };
+    promised(authority.certificates("replica/2")?).await?;
+    for stranger in [authority.operator()?, others.certificates("replica/2")?] {
+        // Told when it has shown its own certificate: the connection is there for a moment.
+        let code = promised(stranger).await.unwrap_err().code();
+        assert!(matches!(code, Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal), "{code}");
+    }
+    let message = RaftMessage { cluster_id: cluster_id(&cluster).await, from: 1, ..RaftMessage::default() };
+    let lied = ReplicaClient::new(peer(&cluster, authority.certificates("replica/2")?)).vote(message).await;
+    assert_eq!(lied.unwrap_err().code(), Code::PermissionDenied);
+
+    // Who was closed is not opened by leaving something out.
+    assert_eq!(cluster.stop(1)?, Some(0));
+    let args = cluster.serve_args(1);
+    let at = args.iter().position(|arg| arg == "--certs").expect("it has some");
+    let open = [&args[..at], &args[at + 2..]].concat();
+    for (args, why) in [
+        (open, "start the replica with --certs as before"),
+        (
+            [&args[..=at], &[authority.issue("replica/2")?.display().to_string()], &args[at + 2..]].concat(),
+            "this is replica 1",
+        ),
+    ] {
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        let refused = run(&binary("unumd")?, &args, "")?;
+        assert!(refused.code == Some(78) && refused.stderr.contains(why), "{refused:?}");
+    }
+    Ok(())
+}
+
+fn peer(cluster: &Cluster, certificates: Certificates) -> tonic::transport::Channel {
+    let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).peer_addr)).expect("an address");
+    connect_lazy(&endpoint, PATIENCE, Some(Secured { certificates, to: None }))
+}
+
+async fn cluster_id(cluster: &Cluster) -> u64 {
+    let status = cluster.client(1).expect("an address").status().await.expect("it answers");
+    status.cluster_id.expect("it is founded").get()
+}
+
+/// As an operator does it, with the words of docs/SECURITY.md.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_has_certificates_of_its_own() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    let certs = authority.issue("node/tikv/tikv_1")?.display().to_string();
+    let endpoints = cluster.endpoints().join(",");
+    let agent = ["agent", "--node-type", "tikv", "--id", "tikv_1", "--endpoints", &endpoints, "--certs", &certs];
+    let state = ["--state-dir", &cluster.dir().join("state").display().to_string()].map(str::to_owned);
+    let args: Vec<String> = agent.iter().map(|arg| (*arg).to_owned()).chain(state).collect();
+    let _agent = Process::spawn(&binary("unum")?, &args, &cluster.dir().join("agent.log"))?;
+    let client = cluster.client(1)?;
+    let is_there = async || {
+        let found = client.query("SELECT 1 FROM cluster_node_infos WHERE id = 'tikv_1'").await.ok()?;
+        (found.row_count() == 1).then_some(())
+    };
+    until("the agent is published", is_there).await
+}
+
+/// Passes on what comes to another address, and keeps all of it.
+async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
+    async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, seen: Arc<Mutex<Vec<u8>>>) -> std::io::Result<()> {
+        let mut part = vec![0; 64 * 1024];
+        loop {
+            let read = from.read(&mut part).await?;
+            if read == 0 {
+                return to.shutdown().await;
+            }
+            seen.lock().expect("nobody panics with it").extend_from_slice(&part[..read]);
+            to.write_all(&part[..read]).await?;
+        }
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (address, seen) = (listener.local_addr()?.to_string(), Arc::<Mutex<Vec<u8>>>::default());
+    let all = Arc::clone(&seen);
+    tokio::spawn(async move {
+        while let Ok((caller, _)) = listener.accept().await {
+            let Ok(answerer) = TcpStream::connect(&to).await else { continue };
+            let ((from, back), (answers, on)) = (caller.into_split(), answerer.into_split());
+            tokio::spawn(pass(from, on, Arc::clone(&all)));
+            tokio::spawn(pass(answers, back, Arc::clone(&all)));
+        }
+    });
+    Ok((address, seen))
+}
+
+/// Whether some file of a directory, or of one in it, has these bytes.
+fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        let found = match path.is_dir() {
+            true => has(&path, bytes)?,
+            // One that goes meanwhile has nothing any more.
+            false => std::fs::read(&path).is_ok_and(|all| memchr::memmem::find(&all, bytes).is_some()),
+        };
+        if found {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Sets passwords on a node while it is there and while it is not; says where else they were seen.
+async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static str>> {
+    const NODE: &str = "basic-tikv-0.basic-tikv-peer.tidb-cluster.svc.cluster.local";
+    const PASSWORDS: [&str; 2] = ["canary-while-there", "canary-while-away"];
+    let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(3, "") })?;
+    cluster.start_all().await?;
+    let own = tempfile::tempdir()?;
+    let file = own.path().join("a.toml");
+    std::fs::write(&file, "[db]\npassword = \"first\"\n")?;
+    let (address, wire) = recorded(cluster.member(1).addr.clone()).await?;
+    let mut args = vec!["agent".to_owned(), "--node-type=tikv".to_owned(), format!("--id={NODE}")];
+    args.extend([format!("--endpoints={address}"), format!("--config-file={}", file.display())]);
+    args.extend([format!("--state-dir={}", own.path().join("state").display()), "--interval=200ms".to_owned()]);
+    let shown = match &cluster.authority {
+        Some(authority) => {
+            args.push(format!("--certs={}", authority.issue(&format!("node/tikv/{NODE}"))?.display()));
+            Some(authority.operator()?)
+        }
+        None => None,
+    };
+    let client = Client::builder([&address]).certificates(shown).build()?;
+    let log = own.path().join("agent.log");
+    let agent = || Process::spawn(&binary("unum")?, &args, &log);
+    let set = async |password: &str, options: &str| {
+        client.query(&format!("SET CONFIG tikv db.password = '{password}' {options}")).await
+    };
+    let is_applied = async |password: &str| {
+        let states =
+            client.query("SELECT state FROM config_change_nodes ORDER BY change_id DESC LIMIT 1").await.ok()?;
+        let state: String = states.rows().next()?.get("state").ok()?;
+        (state == "applied" && std::fs::read_to_string(&file).ok()?.contains(password)).then_some(())
+    };
+    let first = agent()?;
+    // It is refused as long as the agent has not told its key.
+    until("a password is taken", async || set(PASSWORDS[0], "").await.ok()).await?;
+    until("it is set", async || is_applied(PASSWORDS[0]).await).await?;
+    anyhow::ensure!(first.terminate(PATIENCE)? == Some(0), "the agent ends");
+    set(PASSWORDS[1], "").await?;
+    let _second = agent()?;
+    until("the second one is set", async || is_applied(PASSWORDS[1]).await).await?;
+
+    let backup = cluster.dir().join("unum.backup");
+    client.backup(false, std::fs::File::create(&backup)?).await?;
+    let mut seen = Vec::new();
+    for password in PASSWORDS.map(str::as_bytes) {
+        let wire = wire.lock().expect("nobody panics with it");
+        // What the replicas keep, their logs, and the backup.
+        seen.extend(has(cluster.dir(), password)?.then_some("a file"));
+        seen.extend(memchr::memmem::find(&wire, password).map(|_| "the wire"));
+        seen.extend(memchr::memmem::find(&std::fs::read(&log)?, password).map(|_| "the agent's log"));
+    }
+    Ok(seen)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_password_is_read_by_its_node_alone() -> anyhow::Result<()> {
+    let (closed, open) = tokio::try_join!(seen_of_passwords(true), seen_of_passwords(false))?;
+    assert!(closed.is_empty(), "{closed:?}");
+    // Whoever looks finds it where there is something to be found.
+    assert_eq!(open, ["a file", "the wire", "a file", "the wire"]);
+    Ok(())
+}
+
+#[test]
+fn debug_output_omits_private_keys() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let authority = Authority::make(&dir.path().join("authority"))?;
+    let shown = format!("{:?}", authority.certificates("replica/1")?);
+    assert!(shown.contains("Issuer") && !shown.contains("PRIVATE KEY"), "{shown}");
+    Ok(())
+}

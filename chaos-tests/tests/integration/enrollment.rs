@@ -1,0 +1,159 @@
+//! Tokens by which agents and replicas get their certificates, as operators use them.
+
+use std::path::Path;
+use std::time::Duration;
+
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, free_address, run, until};
+use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Error, NodeKey};
+use unum_proto::model::Who;
+use unum_proto::pki::tls::Callers;
+
+const TRIES_FOR: Duration = Duration::from_secs(10);
+
+fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
+    assert!(matches!(answer, Err(Error::NotPermitted(_))), "{what}: {answer:?}");
+}
+
+fn token(args: &[&str]) -> anyhow::Result<String> {
+    let made = run(&binary("unum")?, &[&["token", "create"], args].concat(), "")?;
+    anyhow::ensure!(made.code == Some(0), "{made:?}");
+    Ok(made.stdout.trim().to_owned())
+}
+
+/// The arguments of a replica that comes with nothing but a token, for a directory of its own.
+fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyhow::Result<Vec<String>> {
+    let (data, certs) = (dir.join("data").display().to_string(), dir.join("certs").display().to_string());
+    let (peers, http) = (free_address()?, free_address()?);
+    let args = ["serve", "--id", id, "--data-dir", &data, "--listen", address, "--peer-listen", &peers];
+    let more = ["--mysql-listen", "none", "--http-listen", &http, "--join", at, "--certs", &certs, "--token", token];
+    Ok(args.iter().chain(&more).map(|arg| (*arg).to_owned()).collect())
+}
+
+/// With the words of docs/SECURITY.md.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(3).await?;
+    let root = authority.issue("user/root")?.display().to_string();
+    let all = cluster.client_of_all()?;
+    publisher(&all, "a").push(counter(7)).await?;
+    // It has the whole catalog: who changes members alone lets nobody in.
+    all.query("CREATE USER ann").await?;
+    all.query("GRANT operator, PUSH AS ALL TO ann").await?;
+    let ann = authority.issue("user/ann")?.display().to_string();
+    let endpoints = cluster.endpoints().join(",");
+    let of_ann = token(&["--replica", "4", "--endpoints", &endpoints, "--certs", &ann]).unwrap_err().to_string();
+    assert!(of_ann.contains("requires the admin role"), "{of_ann}");
+
+    let leader = cluster.leader(1).await?;
+    let signer = 1 + leader % 3;
+    let at = cluster.member(signer).addr.clone();
+    let token = token(&["--replica", "4", "--ttl", "1h", "--uses", "1", "--endpoints", &endpoints, "--certs", &root])?;
+    let (dir, address) = (cluster.dir().join("new"), free_address()?);
+    std::fs::create_dir(&dir)?;
+    let args = newcomer(&dir, "4", &address, &at, &token)?;
+    let first = Process::spawn(&binary("unumd")?, &args, &dir.join("log"))?;
+    let there = Client::builder([&address]).timeout(TRIES_FOR).certificates(Some(authority.operator()?)).build()?;
+    let reads = async || read_counter(&there, "a").await.ok().filter(|value| *value == 7).map(drop);
+    until("the new replica answers", reads).await?;
+
+    // The same token lets in neither another replica nor this one elsewhere.
+    for (id, why) in [("5", ", not for replica/5"), ("4", "used up")] {
+        let other = dir.join(format!("other-{id}"));
+        std::fs::create_dir(&other)?;
+        let args = newcomer(&other, id, &free_address()?, &at, &token)?;
+        let refused = run(&binary("unumd")?, &args.iter().map(String::as_str).collect::<Vec<_>>(), "")?;
+        assert!(refused.code == Some(78) && refused.stderr.contains(why), "{refused:?}");
+        assert!(!refused.stderr.contains(&token) && !other.join("data").exists(), "{refused:?}");
+    }
+
+    // Its word counts at the others, and names who signed for it.
+    let certificates = Certificates::read(&dir.join("certs"))?;
+    let vouched = certificates.vouch(&"anything").expect("it is a replica's");
+    let (what, signers) = authority.certificates("replica/1")?.vouched::<String>(&vouched)?;
+    let signers: Vec<Who> = signers.into_iter().map(|signer| signer.who).collect();
+    assert_eq!((what.as_str(), signers), ("anything", vec![Who::Replica(4.into()), Who::Replica(signer.into())]));
+
+    // Nor does a replica speak with whoever stands on a certificate that was revoked.
+    for is_revoked in [false, true] {
+        let caller = authority.certificates("replica/1")?;
+        caller.refuse(move |shown| is_revoked && shown.who == Who::Replica(signer.into()));
+        let (here, there) = tokio::io::duplex(64 * 1024);
+        let answers = certificates.accept(Callers::Replicas, there).expect("it is a replica's");
+        let (connected, _) = tokio::join!(caller.connect(Some(4.into()), here), answers);
+        let refused = connected.err().map(|error| error.to_string());
+        assert_eq!(refused.is_some_and(|why| why.contains("that was revoked")), is_revoked);
+    }
+
+    // Started again it needs no token any more, and is the same.
+    drop(first);
+    let _again = Process::spawn(&binary("unumd")?, &args, &dir.join("log"))?;
+    until("it is there again", reads).await?;
+
+    // What a replica has signed counts as long as its own certificates do.
+    let leaders = cluster.member(leader).addr.clone();
+    let as_new = Client::builder([leaders]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
+    as_new.status().await?;
+    all.query(&format!("REVOKE CERTIFICATES OF 'replica/{signer}'")).await?;
+    let is_out = async || matches!(as_new.status().await, Err(Error::NotPermitted(_))).then_some(());
+    until("whom a revoked replica has let in is out", is_out).await
+}
+
+/// As an operator does it, with the words of docs/SECURITY.md; and the leader dies between two agents.
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()> {
+    let (mut cluster, authority) = Cluster::start_secured(3).await?;
+    let root = authority.issue("user/root")?.display().to_string();
+    let endpoints = cluster.endpoints().join(",");
+    let token = token(&["--type", "tikv", "--uses", "2", "--endpoints", &endpoints, "--certs", &root])?;
+    let dir = cluster.dir().to_owned();
+    let args = |id: &str| -> Vec<String> {
+        let (certs, state) = (dir.join(format!("certs-{id}")), dir.join(format!("state-{id}")));
+        let (certs, state) = (certs.display().to_string(), state.display().to_string());
+        let args = ["agent", "--node-type", "tikv", "--id", id, "--endpoints", &endpoints, "--certs", &certs];
+        let more = ["--state-dir", &state, "--enroll", &token];
+        args.iter().chain(&more).map(|arg| (*arg).to_owned()).collect()
+    };
+    let client = cluster.client_of_all()?;
+    let is_there = async |id: &str| {
+        let found = client.query(&format!("SELECT 1 FROM cluster_node_infos WHERE id = '{id}'")).await.ok()?;
+        (found.row_count() == 1).then_some(())
+    };
+    let first = Process::spawn(&binary("unum")?, &args("a"), &dir.join("a.log"))?;
+    until("the first agent is published", async || is_there("a").await).await?;
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    let _second = Process::spawn(&binary("unum")?, &args("b"), &dir.join("b.log"))?;
+    until("the second agent is published", async || is_there("b").await).await?;
+
+    // There are no more uses, and whoever has certificates needs none.
+    let third = args("c");
+    let refused = run(&binary("unum")?, &third.iter().map(String::as_str).collect::<Vec<_>>(), "")?;
+    assert!(refused.code == Some(1) && refused.stderr.contains("used up"), "{refused:?}");
+    drop(first);
+    let _again = Process::spawn(&binary("unum")?, &args("a"), &dir.join("a2.log"))?;
+    let log =
+        async || std::fs::read_to_string(dir.join("a2.log")).ok()?.contains("registered as publisher").then_some(());
+    until("the first agent is there again", log).await?;
+
+    // Another node is another use, also with the key of one that has one.
+    let key = [vec![4], vec![9; 64]].concat();
+    let secret = token.parse::<EnrolmentToken>()?.secret;
+    let newcomer =
+        Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(authority.believed()?)).build()?;
+    for node in ["b", "d"] {
+        let request = CertificateRequest::of_node(NodeKey::parse("tikv", node)?, &key);
+        let refused = newcomer.enroll(secret, request).await.unwrap_err();
+        assert!(refused.to_string().contains("used up"), "{refused}");
+    }
+
+    // Its certificate is its node's alone, and makes another one of the same.
+    let certificates = Certificates::read(&dir.join("certs-a"))?;
+    let agent = Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
+    is_denied("another node", publisher(&agent, "a").push(counter(1)).await.map(drop));
+    is_denied("a query", agent.query("SELECT 1").await);
+    let point = [vec![4], vec![7; 64]].concat();
+    assert!(agent.renew(&point).await?.certificates.matches("BEGIN CERTIFICATE").count() == 2);
+    is_denied("a user's certificate by a replica", client.renew(&point).await);
+    Ok(())
+}

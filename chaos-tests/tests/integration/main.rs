@@ -1,0 +1,38 @@
+//! Black-box tests of real `unumd` and `unum` processes.
+
+// Test helpers may unwrap, like the tests themselves.
+#![allow(clippy::unwrap_used)]
+
+mod agents;
+mod backup;
+mod bad_input;
+mod bench;
+mod bootstrap;
+mod certificates;
+mod checker;
+mod cluster;
+mod corruption;
+mod demo;
+mod disk_use;
+mod dns;
+mod enrollment;
+mod external_ca;
+mod fleet_config;
+mod grants;
+mod hosts;
+mod large_tables;
+mod manual;
+mod membership;
+mod nodes;
+mod operations;
+mod operator_errors;
+mod prompt;
+mod queries;
+mod robustness;
+mod rollback;
+mod service;
+mod setup;
+mod slow_link;
+mod slt;
+mod statements;
+mod status_ports;

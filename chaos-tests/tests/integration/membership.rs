@@ -1,0 +1,369 @@
+//! The group changes while it serves: members come and go, the lead moves, and nobody comes back as somebody else.
+
+use std::time::Duration;
+
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until, until_in};
+use unum_client::{Change, Error};
+
+fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
+    let endpoints = cluster.endpoints().join(",");
+    run(&binary("unum")?, &[args, &["--endpoints", &endpoints]].concat(), "")
+}
+
+/// The role of a replica as the first one sees it.
+async fn role(cluster: &Cluster, id: u64) -> Option<String> {
+    let result =
+        cluster.client_of_all().ok()?.query(&format!("SELECT role FROM replicas WHERE id = {id}")).await.ok()?;
+    result.rows().next()?.get("role").ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyhow::Result<()> {
+    // The log begins after the newcomer's own time: it catches up by a raft snapshot that does not know it yet.
+    let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
+    let mut cluster = Cluster::start_with(3, config).await?;
+    let mut pushing = publisher(&cluster.client(1)?, "a");
+    for value in 1..=150 {
+        pushing.push(counter(value)).await?;
+    }
+    pushing.push(counter(7)).await?;
+
+    cluster.join(4)?;
+    cluster.wait_until_answers(4).await?;
+    assert_eq!(role(&cluster, 4).await.as_deref(), Some("learner"));
+    // A learner answers as fresh as the others.
+    publisher(&cluster.client(2)?, "a").push(counter(8)).await?;
+    assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 8);
+
+    until("the learner may vote", async || {
+        let promoted = unum(&cluster, &["member", "promote", "4"]).ok()?;
+        (promoted.code == Some(0)).then_some(())
+    })
+    .await?;
+    assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));
+
+    // The leader takes itself out: another one leads, and the process that is not wanted any more ends itself.
+    let leader = cluster.leader(2).await?;
+    let removed = unum(&cluster, &["member", "remove", &leader.to_string()])?;
+    assert_eq!(removed.code, Some(0), "{removed:?}");
+    let (code, log) = cluster.wait_until_ended(leader).await?;
+    assert_eq!(code, Some(78), "{log}");
+    assert!(log.contains(&format!("replica {leader} was removed from the cluster")), "{log}");
+    let others: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
+    for id in &others {
+        assert_eq!(read_counter(&cluster.client(*id)?, "a").await?, 8);
+    }
+    publisher(&cluster.client(others[0])?, "a").push(counter(9)).await?;
+
+    // With three voters left one may fail.
+    cluster.kill(cluster.leader(others[0]).await?)?;
+    let client = cluster.client_of_all()?;
+    assert_eq!(read_counter(&client, "a").await?, 9);
+
+    // The id that was removed is not given out again.
+    let again = client.change(Change::add_member(leader.into(), "127.0.0.1:1")?).await.unwrap_err();
+    assert!(again.to_string().contains(&format!("replica id {leader} was used before")), "{again}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    let wiped = 1 + cluster.leader(1).await? % 3;
+    cluster.kill(wiped)?;
+    std::fs::remove_dir_all(&cluster.member(wiped).data_dir)?;
+    cluster.spawn(wiped)?;
+    let (code, log) = cluster.wait_until_ended(wiped).await?;
+    assert_eq!(code, Some(78), "{log}");
+    assert!(log.contains(&format!("replica {wiped} is registered with another data directory")), "{log}");
+    assert!(log.contains("with --join and an unused id"), "{log}");
+
+    // What the message says is what helps.
+    let removed = unum(&cluster, &["member", "remove", &wiped.to_string()])?;
+    assert_eq!(removed.code, Some(0), "{removed:?}");
+    cluster.members.rotate_left(usize::from(wiped == 1));
+    cluster.join(4)?;
+    cluster.wait_until_answers(4).await?;
+    assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 7);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lead_moves_where_it_is_told() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let leader = cluster.leader(1).await?;
+    let to = 1 + leader % 3;
+    let moved = unum(&cluster, &["leader", "transfer", "--to", &to.to_string()])?;
+    assert_eq!(
+        (moved.code, moved.stdout.as_str()),
+        (Some(0), format!("replica {to} is the leader\n").as_str()),
+        "{moved:?}"
+    );
+    assert_eq!(cluster.leader(leader).await?, to);
+    let wrong = unum(&cluster, &["leader", "transfer", "--to", "9"])?;
+    assert_eq!(wrong.code, Some(1));
+    assert!(wrong.stderr.contains("replica 9 is not a voter"), "{wrong:?}");
+
+    let status = unum(&cluster, &["status"])?;
+    assert_eq!(
+        status.stdout.lines().filter(|line| line.contains(&format!("leader {to}, term"))).count(),
+        3,
+        "{status:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.leader(1).await?;
+    let (dead, alive) = (1 + leader % 3, 1 + (leader + 1) % 3);
+    cluster.kill(dead)?;
+    let refused = |finished: Finished, part: &str| {
+        assert_eq!(finished.code, Some(1), "{finished:?}");
+        assert!(finished.stderr.contains(part), "{finished:?}");
+    };
+    for healthy in [alive, leader] {
+        let why = format!("and the leader cannot reach replica {dead}");
+        refused(unum(&cluster, &["member", "remove", &healthy.to_string()])?, &why);
+    }
+    // All of it goes on: nothing was begun.
+    publisher(&cluster.client(alive)?, "a").push(counter(7)).await?;
+
+    cluster.join_at_one_that_answers().await?;
+    cluster.join(4)?;
+    cluster.wait_until_answers(4).await?;
+    cluster.kill(4)?;
+    refused(unum(&cluster, &["member", "promote", "4"])?, "the leader cannot reach replica 4");
+    cluster.spawn(4)?;
+    cluster.wait_until_answers(4).await?;
+    until("the learner may vote", async || {
+        let promoted = unum(&cluster, &["member", "promote", "4"]).ok()?;
+        (promoted.code == Some(0)).then_some(())
+    })
+    .await?;
+    until("the dead one is out", async || {
+        let removed = unum(&cluster, &["member", "remove", &dead.to_string()]).ok()?;
+        (removed.code == Some(0)).then_some(())
+    })
+    .await?;
+    // Two that answer are left.
+    until("the leader may leave", async || {
+        let removed = unum(&cluster, &["member", "remove", &leader.to_string()]).ok()?;
+        (removed.code == Some(0)).then_some(())
+    })
+    .await?;
+    assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 7);
+    Ok(())
+}
+
+/// The change of two voters to three needs both of the two until its second step: whoever hears before that it is made, and takes the leader
+/// away, has a group that elects nobody.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    cluster.join(3)?;
+    cluster.wait_until_answers(3).await?;
+    until("the change is made, after it was interrupted", async || {
+        if role(&cluster, 3).await? != "learner" {
+            // On a busy machine it was finished after the last look.
+            return Some(());
+        }
+        let leader = cluster.leader(1).await.ok()?;
+        // Nothing is decided without it, and the leader resigns.
+        cluster.signal(3 - leader, "STOP").ok()?;
+        let asked = cluster.client(leader).ok()?.with_timeout(Duration::from_secs(1));
+        let interrupted = asked.change(Change::PromoteMember { id: 3.into(), force: true }).await;
+        cluster.signal(3 - leader, "CONT").ok()?;
+        assert!(interrupted.is_err(), "{interrupted:?}");
+        // Where the leader had resigned before it was asked, there is nothing to finish.
+        until_in(Duration::from_secs(8), "nobody asks again", async || {
+            (role(&cluster, 3).await? != "learner").then_some(())
+        })
+        .await
+        .ok()
+    })
+    .await?;
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    publisher(&cluster.client(3)?, "a").push(counter(7)).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_done_to_the_group_is_refused() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    for (args, expected) in [
+        (&["member", "remove", "1"][..], "replica 1 is the last voter"),
+        (&["member", "remove", "9"], "replica 9 is not a cluster member"),
+        (&["member", "promote", "9"], "replica 9 is not a cluster member"),
+        (&["member", "add", "1=127.0.0.1:1"], "`unum member update 1 --addr 127.0.0.1:1` changes its address"),
+        (&["member", "update", "1", "--addr", "0.0.0.0:1"], "does not identify a single host"),
+        (&["member", "update", "9", "--addr", "127.0.0.1:1"], "replica 9 is not a cluster member"),
+        (&["member", "replace", "9", "2=127.0.0.1:1"], "replica 9 is not a cluster member"),
+        (&["member", "add", "2"], "use ID=HOST:PORT"),
+        (&["member", "add", "2=x"], "use HOST:PORT"),
+        (&["member", "add", "2=::1:7400"], "enclose an IPv6 address in brackets"),
+        (&["member", "add", "2=0.0.0.0:7400"], "does not identify a single host"),
+        (&["leader", "transfer"], "no other voter can take over leadership"),
+        (&["node", "remove", "tikv"], "use NODE_TYPE/ID"),
+        (&["node", "remove", "tikv/nobody"], "unknown node tikv/nobody"),
+    ] {
+        let finished = unum(&cluster, args)?;
+        assert_eq!(finished.code, Some(1), "{args:?}: {finished:?}");
+        assert!(finished.stderr.contains(expected), "{args:?}: {finished:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_show_how_far_they_are_and_the_same_state_hash() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    let client = cluster.client(2)?;
+    let rows = until("all three have reported", async || {
+        let result = client.query("SELECT applied, state_hash, lag FROM replicas WHERE state_hash IS NOT NULL").await;
+        result.ok().filter(|result| result.row_count() == 3)
+    })
+    .await?;
+    for row in rows.rows() {
+        assert!(row.get::<Option<u64>>("lag")?.is_some());
+    }
+    // Their own publishing goes on, so equal revisions are met now and then: then the hashes are equal.
+    until("two replicas report the same revision", async || {
+        let sql = "SELECT a.state_hash AS a, b.state_hash AS b FROM replicas a JOIN replicas b \
+                   ON a.applied = b.applied AND a.id < b.id";
+        let result = client.query(sql).await.ok()?;
+        for row in result.rows() {
+            assert_eq!(row.get::<String>("a").unwrap(), row.get::<String>("b").unwrap());
+        }
+        (result.row_count() > 0).then_some(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unknown_outcome_is_told_apart_from_nothing_done() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.leader(1).await?;
+    for id in (1..=3).filter(|id| *id != leader) {
+        cluster.kill(id)?;
+    }
+    // The leader alone writes the change to its log and cannot say what will become of it.
+    let client = cluster.client(leader)?.with_timeout(Duration::from_millis(1_500));
+    let change = Change::add_member(9.into(), "127.0.0.1:1")?;
+    let error = client.change(change).await.unwrap_err();
+    assert!(matches!(error, Error::OutcomeUnknown { .. } | Error::Deadline { .. }), "{error}");
+    assert_eq!(error.exit_code(), 5);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    let dead = cluster.leader(1).await?;
+    cluster.kill(dead)?;
+    let alive = 1 + dead % 3;
+    cluster.wait_until_answers(alive).await?;
+    cluster.join_at_one_that_answers().await?;
+    cluster.join(4)?;
+    let new = format!("4={}", cluster.member(4).peer_addr);
+    let replaced = unum(&cluster, &["member", "replace", &dead.to_string(), &new])?;
+    assert_eq!(replaced.code, Some(0), "{replaced:?}");
+    assert!(replaced.stdout.contains(&format!("replica 4 replaced replica {dead} as a voter")), "{replaced:?}");
+    assert_eq!(role(&cluster, dead).await, None);
+    assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));
+    // With three voters one may fail.
+    cluster.kill(alive)?;
+    assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 7);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    for id in 1..=3 {
+        assert_eq!(cluster.stop(id)?, Some(0));
+    }
+    // All at once: nobody is where the group knows him.
+    cluster.move_all()?;
+    cluster.start_all().await?;
+    assert_eq!(read_counter(&cluster.client(2)?, "a").await?, 7);
+    let places = async |cluster: &Cluster| -> Option<Vec<String>> {
+        let rows = cluster.client_of_all().ok()?.query("SELECT addr FROM replicas ORDER BY id").await.ok()?;
+        rows.rows().map(|row| row.get("addr").ok()).collect()
+    };
+    let all = async || places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop);
+    until("the group knows where they are", all).await?;
+
+    // Each has the place of another one.
+    for id in 1..=3 {
+        cluster.kill(id)?;
+    }
+    let first = cluster.members[0].peer_addr.clone();
+    for position in 0..2 {
+        cluster.members[position].peer_addr = cluster.members[position + 1].peer_addr.clone();
+    }
+    cluster.members[2].peer_addr = first;
+    cluster.name_places();
+    cluster.start_all().await?;
+    until("the group knows their new places", async || {
+        places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop)
+    })
+    .await?;
+
+    // One, by hand.
+    let moved = 1 + cluster.leader(1).await? % 3;
+    let old = cluster.member(moved).peer_addr.clone();
+    cluster.kill(moved)?;
+    let new = cluster.move_one(moved)?;
+    let updated = unum(&cluster, &["member", "update", &moved.to_string(), "--addr", &new])?;
+    assert_eq!(
+        (updated.code, updated.stdout),
+        (Some(0), format!("replica {moved} is at {new}\n")),
+        "{}",
+        updated.stderr
+    );
+    cluster.spawn(moved)?;
+    cluster.wait_until_answers(moved).await?;
+    assert!(!places(&cluster).await.expect("an answer").contains(&old));
+    Ok(())
+}
+
+/// By a reserve that no disk has.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_without_room_lets_another_one_lead() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let leader = cluster.leader(1).await?;
+    let client = cluster.client_of_all()?;
+    let set = format!("SET CONFIG 'unum_{leader}' storage.disk_reserve_bytes = {}", 1_u64 << 40);
+    // As soon as it has published what can be set of it.
+    until("the setting is taken", async || client.query(&set).await.ok().map(drop)).await?;
+    let another = async || {
+        let now = cluster.leader(1).await.ok()?;
+        (now != leader).then_some(now)
+    };
+    let now = until("another one leads", another).await?;
+    publisher(&client, "a").push(counter(7)).await?;
+    assert_eq!(cluster.leader(1).await?, now);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.make_leader(1).await?;
+    cluster.kill(3)?;
+    for id in [3, 2] {
+        cluster.client(1)?.change(Change::RemoveMember { id: id.into(), force: true }).await?;
+    }
+    cluster.wait_until_ended(2).await?;
+    cluster.spawn(3)?;
+    let (_, log) = cluster.wait_until_ended(3).await?;
+    assert!(log.contains("was removed"), "{log}");
+    Ok(())
+}

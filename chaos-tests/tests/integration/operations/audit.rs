@@ -1,0 +1,43 @@
+//! The audit log is complete.
+
+use unum_chaos_tests::harness::cluster::{Cluster, free_address, until};
+use unum_client::{Address, Change};
+
+use super::count;
+
+const ROLES: &str = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'CREATE ROLE%' AND outcome = 'done'";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let (client, removed) = (cluster.client(1)?, cluster.client(3)?);
+    client.finalize_upgrade().await?;
+    cluster.make_leader(1).await?;
+    for number in 1..=80 {
+        removed.query(&format!("CREATE ROLE r{number}")).await?;
+        assert_eq!(count(&client, ROLES).await, Some(number));
+    }
+    // The replica may exit before it replies.
+    let reply = removed.change(Change::RemoveMember { id: 3.into(), force: false }).await;
+    assert!(cluster.wait_until_ended(3).await.is_ok(), "{reply:?}");
+    until("the node is dropped", async || client.query("DROP NODE IF EXISTS unum_3").await.ok()).await?;
+    let result = client.query(ROLES).await?;
+    assert_eq!(result.rows().count(), 80);
+    assert!(!result.warnings.concat().contains("unum_3"), "{:?}", result.warnings);
+    assert!(
+        count(&client, "SELECT 1 FROM cluster_audit_log WHERE statement = 'begin member remove 3'").await > Some(0)
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acknowledged_membership_changes_have_an_entry() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.client(1)?.finalize_upgrade().await?;
+    cluster.make_leader(1).await?;
+    cluster.client(3)?.change(Change::AddMember { id: 9.into(), addr: Address::of_peer(&free_address()?)? }).await?;
+    cluster.kill(3)?;
+    let entry = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'member add 9%' AND outcome = 'done'";
+    assert_eq!(count(&cluster.client(1)?, entry).await, Some(1));
+    Ok(())
+}

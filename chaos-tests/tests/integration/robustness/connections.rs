@@ -1,0 +1,279 @@
+//! Who connects: many that say nothing, some that say half of it, one that says something else.
+
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::StreamExt as _;
+use futures::future::join_all;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::transport::Endpoint;
+use tonic::{Code, Status};
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Setup, until};
+use unum_chaos_tests::harness::host::{skip, tell, too_few_files};
+use unum_client::Certificates;
+use unum_proto::net::connector::{Secured, connect_lazy};
+use unum_proto::wire::query_client::QueryClient;
+use unum_proto::wire::{LookUpRequest, QueryRequest};
+
+/// Files that the connections of all tests take together.
+const FILES: u64 = 4_000;
+
+/// So many replicas that may have few files open: as that argument of `ulimit` has it. They ask who one is, or they do not.
+async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(replicas, "") })?;
+    for id in 1..=replicas {
+        cluster.spawn_under(id, &["sh", "-c", &format!("ulimit {limit}; exec \"$@\""), "sh"])?;
+    }
+    cluster.found().await?;
+    for id in 1..=replicas {
+        cluster.wait_until_answers(id).await?;
+    }
+    Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result<()> {
+    const SILENT: usize = 1_100;
+    if let Some(why) = too_few_files(FILES) {
+        skip(&why);
+        return Ok(());
+    }
+    for certificates in [false, true] {
+        let cluster = with_few_files(1, "-n 512", certificates).await?;
+        let member = cluster.member(1);
+        let mut silent = Vec::new();
+        for number in 0..SILENT {
+            let addr = match number % 8 {
+                0 => &member.http_addr,
+                1 => &member.peer_addr,
+                _ => &member.addr,
+            };
+            silent.push(TcpStream::connect(addr)?);
+        }
+        // As long as they are there.
+        cluster.client(1)?.with_timeout(PATIENCE).query("SELECT COUNT(*) FROM nodes").await?;
+        let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|told| told.starts_with("HTTP/1.1 200"));
+        until("it is ready", is_ready).await?;
+        drop(silent);
+    }
+    Ok(())
+}
+
+/// At the port of the replicas, too, which is none of the agents'.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<()> {
+    const OF_EACH: usize = 80;
+    if let Some(why) = too_few_files(FILES) {
+        skip(&why);
+        return Ok(());
+    }
+    let mut cluster = with_few_files(3, "-n 300", false).await?;
+    let mut agents = Vec::new();
+    for member in &cluster.members {
+        for addr in [&member.addr, &member.peer_addr] {
+            let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
+            for host in 2..=4 {
+                let endpoint = endpoint.clone().local_address(Some([127, 0, 0, host].into()));
+                agents.extend(join_all((0..OF_EACH).map(|_| endpoint.connect())).await);
+            }
+        }
+    }
+    // None of them goes.
+    let agents: Vec<_> = agents.into_iter().flatten().collect();
+    assert!(agents.len() > 300, "{} connections", agents.len());
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    publisher(&cluster.client_of_all()?.with_timeout(PATIENCE), "a").push(counter(1)).await?;
+    drop(agents);
+    Ok(())
+}
+
+/// How long an agent tries.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// So many agents, each with a connection of its own, at three replicas with that limit of open files. Returns how many have
+/// pushed, and why one could not.
+async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<String>)> {
+    let cluster = with_few_files(3, limit, false).await?;
+    let started = Instant::now();
+    let agent = async |number: usize| {
+        let client = cluster.client_of_all().expect("legal endpoints").with_timeout(AGENT_TIMEOUT);
+        let mut publisher = publisher(&client, &format!("a{number}"));
+        let pushed = publisher.push(counter(1)).await.err().map(|error| error.to_string());
+        (publisher, pushed)
+    };
+    let all: Vec<_> = futures::stream::iter(0..agents).map(agent).buffer_unordered(64).collect().await;
+    let why = all.iter().find_map(|(_, why)| why.clone());
+    // As long as all of them are connected.
+    let counted =
+        cluster.client_of_all()?.with_timeout(PATIENCE).query("SELECT COUNT(*) n FROM cluster_counter").await?;
+    let pushed = counted.rows().next().expect("a count").get("n")?;
+    tell(&format!("ulimit {limit}: {pushed} of {agents} agents in {:.0} s; {why:?}", started.elapsed().as_secs_f64()));
+    Ok((pushed, why))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes; docs/RELIABILITY.md has what it found"]
+async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
+    const AGENTS: usize = 5_000;
+    if let Some(why) = too_few_files(3 * AGENTS as u64) {
+        skip(&why);
+        return Ok(());
+    }
+    // As systems have it, where a process may raise that; and where it may not, so that there are fewer places than agents: whoever has
+    // said nothing for the longest makes room.
+    for limit in ["-Sn 1024", "-n 1024"] {
+        assert_eq!(agents_at(limit, AGENTS).await?, (AGENTS as i64, None));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
+    let (cluster, mut secured) =
+        (Cluster::start(1).await?, Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?);
+    secured.start_all().await?;
+    let (member, secured) = (cluster.member(1), secured.member(1));
+    let (http, http2) = (b"GET /readyz HTTP/1.1\r\nHost: x\r\nX: ", b"PRI * HTTP/2.0\r\n\r\nSM");
+    // The beginning of a ClientHello of 512 bytes.
+    let tls = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03";
+    for (addr, half) in
+        [(&member.http_addr, &http[..]), (&member.addr, http2), (&secured.addr, tls), (&secured.peer_addr, tls)]
+    {
+        let mut stream = TcpStream::connect(addr)?;
+        stream.write_all(half)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        let mut answer = Vec::new();
+        match stream.read_to_end(&mut answer) {
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
+            Err(error) => panic!("{addr} waits for the rest: {error}"),
+        }
+    }
+    Ok(())
+}
+
+/// Lookups whose answers nobody takes: others are answered meanwhile, and the replica ends when it is told to.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_takes_no_answers_holds_up_nobody() -> anyhow::Result<()> {
+    const MANY: u64 = 2_000;
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    publisher(&client, "a").push(counter(1)).await?;
+    // The replica knows the statement from then on.
+    read_counter(&client, "a").await?;
+    let sql = "SELECT value FROM cluster_counter WHERE node_id = 'a'".to_owned();
+    let asked = Arc::<AtomicU64>::default();
+    let requests = futures::stream::iter(1..).map({
+        let asked = Arc::clone(&asked);
+        move |id| {
+            asked.store(id, Ordering::Relaxed);
+            LookUpRequest { id, query: Some(QueryRequest { sql: sql.clone(), ..QueryRequest::default() }) }
+        }
+    });
+    let channel = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?.connect().await?;
+    let answers = QueryClient::new(channel).look_up(requests).await?;
+    until("many are asked", async || (asked.load(Ordering::Relaxed) >= MANY).then_some(())).await?;
+    assert_eq!(read_counter(&client, "a").await?, 1);
+    assert_eq!(cluster.stop(1)?, Some(0));
+    drop(answers);
+    Ok(())
+}
+
+/// Messages as they are.
+#[derive(Debug, Clone, Copy)]
+pub struct Raw;
+
+impl Codec for Raw {
+    type Encode = Vec<u8>;
+    type Decode = Vec<u8>;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Encoder for Raw {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn encode(&mut self, item: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        use bytes::BufMut;
+        buffer.put_slice(&item);
+        Ok(())
+    }
+}
+
+impl Decoder for Raw {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Vec<u8>>, Status> {
+        use bytes::Buf;
+        let mut item = vec![0; buffer.remaining()];
+        buffer.copy_to_slice(&mut item);
+        Ok(Some(item))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_no_message_is_wrong_and_no_bug() -> anyhow::Result<()> {
+    no_message(&Cluster::start(1).await?, None).await?;
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let authority = cluster.authority.clone().expect("it has one");
+    cluster.client(1)?.query("CREATE USER ann").await?;
+    cluster.client(1)?.query("GRANT reader TO ann").await?;
+    for who in ["user/root", "user/ann", "node/test/a"] {
+        no_message(&cluster, Some(authority.certificates(who)?)).await?;
+    }
+    cluster.wait_until_answers(1).await
+}
+
+/// Sends it to every method, as somebody if anybody is asked who he is.
+async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::Result<()> {
+    let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?;
+    let is_known = shown.is_some();
+    let secured = shown.map(|certificates| Secured { certificates, to: None });
+    let channel = connect_lazy(&endpoint.timeout(Duration::from_secs(30)), PATIENCE, secured);
+    let mut calls = tonic::client::Grpc::new(channel);
+    for method in [
+        "/unum.v1.Query/Execute",
+        "/unum.v1.Query/LookUp",
+        "/unum.v1.Ingest/Publish",
+        "/unum.v1.Ingest/Register",
+        "/unum.v1.Admin/Change",
+        "/unum.v1.Config/Watch",
+        "/unum.v1.Config/Report",
+    ] {
+        // A field whose length is behind the end, a wire type that there is not, text that is no UTF-8.
+        for garbage in [&[0x0a, 0xff][..], &[0x0f], &[0x0a, 2, 0xff, 0xfe], &[0xff; 64]] {
+            calls.ready().await?;
+            let request = tonic::Request::new(futures::stream::iter([garbage.to_vec()]));
+            let answered = calls.streaming(request, http_path(method)?, Raw).await;
+            let status = match answered {
+                Ok(answer) => answer.into_inner().message().await.err(),
+                Err(status) => Some(status),
+            };
+            let code = status.as_ref().map(Status::code);
+            // Some of it is not for everybody, whatever it says.
+            let is_told = code == Some(Code::InvalidArgument) || (is_known && code == Some(Code::PermissionDenied));
+            assert!(is_told, "{method}, {garbage:x?}: {status:?}");
+        }
+    }
+    Ok(())
+}
+
+fn http_path(method: &str) -> anyhow::Result<tonic::codegen::http::uri::PathAndQuery> {
+    Ok(method.parse()?)
+}

@@ -1,0 +1,232 @@
+//! What replicas say to each other.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use unum_chaos_tests::byzantine::{Append, Candidacy, Lies, Member, Payload, Vote, encoded, snapshot_head};
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::Cluster;
+
+/// Terms that honest replicas come to within a test.
+const TERM_MAX: u64 = 1_000;
+
+/// All replicas run, answer, take pushes, and are in no term that only a lie could have brought.
+async fn is_well(cluster: &mut Cluster, value: i64) -> anyhow::Result<()> {
+    let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
+    for id in ids {
+        if let Some((code, log)) = cluster.ended(id)? {
+            anyhow::bail!("replica {id} has ended with {code:?}:\n{log}");
+        }
+        cluster.wait_until_answers(id).await?;
+        publisher(&cluster.client(id)?, "a").push(counter(value)).await?;
+        anyhow::ensure!(read_counter(&cluster.client(id)?, "a").await? == value, "replica {id} does not have {value}");
+    }
+    let term = cluster.term().await?;
+    anyhow::ensure!(term < TERM_MAX, "the group is in term {term}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let member = Member::join(&mut cluster, false).await?;
+    for to in 1..=3 {
+        // A stranger, and a member.
+        for from in [9, member.id, 1 + to % 3] {
+            let mut liar = member.speak(&cluster, from, to).await?;
+            for term in [u64::MAX, u64::MAX - 1, 1 << 48, 1 << 40, 1 << 30] {
+                let vote = Vote { term, replica: from, leads: true };
+                assert!(liar.append(encoded(&Append::heartbeat(vote))).await.is_err(), "term {term} was taken");
+                let candidacy =
+                    Candidacy { vote: Vote { leads: false, ..vote }, last: Some((term, 1 << 40)), transfer: true };
+                assert!(liar.vote(encoded(&candidacy)).await.is_err(), "term {term} was taken");
+                assert!(liar.pre_vote(encoded(&candidacy)).await.is_err());
+                assert!(liar.snapshot(Some(snapshot_head(vote, (term, 1 << 40), &[from])), Vec::new()).await.is_err());
+            }
+        }
+    }
+    is_well(&mut cluster, 1).await?;
+    // Nothing of it is on disk.
+    for id in 1..=3 {
+        assert_eq!(cluster.stop(id)?, Some(0));
+    }
+    cluster.start_all().await?;
+    is_well(&mut cluster, 2).await
+}
+
+/// Term by term, as a member that was elected would have it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
+    const LIES_FOR: Duration = Duration::from_secs(3);
+    let mut cluster = Cluster::start(3).await?;
+    // It may lead, and says so when it is asked.
+    let member = Arc::new(Member::join(&mut cluster, true).await?);
+    let leader = cluster.leader(1).await?;
+    let term = cluster.term().await?;
+    let (follower, other) = (1 + leader % 3, 1 + (leader + 1) % 3);
+    let mut lies = Vec::new();
+    for (from, to) in
+        [(follower, leader), (follower, other), (member.id, leader), (member.id, follower), (member.id, other)]
+    {
+        let mut liar = member.speak(&cluster, from, to).await?;
+        let member = Arc::clone(&member);
+        lies.push(tokio::spawn(async move {
+            let until = Instant::now() + LIES_FOR;
+            for term in term + 1.. {
+                let vote = Vote { term, replica: liar.from, leads: true };
+                member.claim(vote);
+                // What it is answered does not matter.
+                let _ = liar.append(encoded(&Append::heartbeat(vote))).await;
+                if Instant::now() > until {
+                    return;
+                }
+            }
+        }));
+    }
+    let mut served = 0;
+    while !lies.iter().all(tokio::task::JoinHandle::is_finished) {
+        // A busy machine may have an election of its own; one that a liar wins has no end.
+        let client = cluster.client(leader)?.with_timeout(Duration::from_secs(10));
+        publisher(&client, "a").push(counter(served)).await?;
+        served += 1;
+    }
+    assert!(served > 0);
+    is_well(&mut cluster, served).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_word_ends_no_replica() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let member = Member::join(&mut cluster, false).await?;
+    let leader = cluster.leader(1).await?;
+    for to in 1..=3 {
+        let from = 1 + to % 3;
+        let mut liar = member.speak(&cluster, from, to).await?;
+        // The receiver has another data directory, says one.
+        liar.to_store = 5;
+        let vote = Vote { term: 1, replica: from, leads: true };
+        assert!(liar.append(encoded(&Append::heartbeat(vote))).await.is_err());
+        // It has another state, says the same one, at any revision of late.
+        let revision = cluster.client(to)?.status().await?.revision;
+        for revision in revision.saturating_sub(20)..=revision {
+            let _ = liar.report(revision, 1, Vec::new()).await;
+        }
+    }
+    // Data directories of replicas that may come one day.
+    let follower = 1 + leader % 3;
+    let mut liar = member.speak(&cluster, follower, leader).await?;
+    let _ = liar.report(0, 0, (4..10_000).map(|replica| (replica, 1)).collect()).await;
+    is_well(&mut cluster, 1).await?;
+    let newcomer = cluster.next_id();
+    cluster.join(newcomer)?;
+    cluster.wait_until_answers(newcomer).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_raft_snapshot_takes_no_more_than_it_may() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let member = Member::join(&mut cluster, false).await?;
+    let leader = cluster.leader(1).await?;
+    let (term, follower) = (cluster.term().await?, 1 + leader % 3);
+    let mut liar = member.speak(&cluster, leader, follower).await?;
+    let vote = Vote { term, replica: leader, leads: true };
+    let head = snapshot_head(vote, (term, 1 << 40), &[1, 2, 3]);
+    // 8 GiB of zeros, and their version in front.
+    let bomb = bomb()?;
+    assert!(liar.snapshot(Some(head.clone()), vec![bomb.clone()]).await.is_err());
+    assert!(liar.snapshot(None, vec![bomb]).await.is_err());
+    let memory = cluster.metric(follower, "process_resident_memory_bytes");
+    assert!(memory.is_some_and(|bytes| bytes < f64::from(1 << 30)), "{memory:?} bytes");
+    is_well(&mut cluster, 1).await
+}
+
+/// A piece of a raft snapshot: some hundred kilobytes that are gigabytes when they are read.
+fn bomb() -> anyhow::Result<Vec<u8>> {
+    const ZEROS: usize = 64 << 20;
+    const GIGABYTES: usize = 8;
+    // Frames that follow each other are one stream.
+    let frame = zstd::stream::encode_all(&vec![0; ZEROS][..], 1)?;
+    Ok([vec![3], frame.repeat((GIGABYTES << 30) / ZEROS)].concat())
+}
+
+/// A push whose only row has so many values, in a table of one column, as the log has it.
+fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
+    const TEXT: u8 = 4;
+    const INT64: u8 = 2;
+    let key = ("test", node, "", "", Vec::<(&str, &str)>::new(), 15_000u32);
+    let schema = ("odd", vec![("a", TEXT, true, "")]);
+    let row: Vec<(u8, i64)> = values.iter().map(|value| (INT64, *value)).collect();
+    let push = (key, 1u64, 1u64, vec![(schema, vec![row], 0i64)], Vec::<(&str, &str)>::new(), false);
+    let pushes = (0u8, 0i64, vec![(push, 7u64)]);
+    postcard::to_extend(&pushes, vec![1, 0]).expect("it encodes")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let member = Member::join(&mut cluster, false).await?;
+    let leader = cluster.leader(1).await?;
+    let mut liar = member.speak(&cluster, 1 + leader % 3, leader).await?;
+    for garbage in [&[][..], &[1, 0], &[1, 0, 99], &[200, 0, 1], &[3, 0, 1, 2, 3], &[3, 1, 0x28, 0xb5, 0x2f, 0xfd]] {
+        assert!(liar.propose(garbage.to_vec()).await.is_err(), "{garbage:?}");
+    }
+    // These can be read, and are in the log of all.
+    for (node, values) in [("wide", &[1, 2, 3][..]), ("narrow", &[]), ("other type", &[1]), ("UPPER", &[1])] {
+        // What becomes of them is told in many ways.
+        let _ = liar.propose(push_of(node, values)).await;
+    }
+    is_well(&mut cluster, 1).await?;
+    let rows = cluster.client(1)?.query("SELECT * FROM nodes WHERE node_type = 'test' AND id <> 'a'").await?;
+    assert_eq!(rows.row_count(), 0, "{rows:?}");
+    for id in 1..=3 {
+        cluster.kill(id)?;
+    }
+    cluster.start_all().await?;
+    is_well(&mut cluster, 2).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let member = Member::join(&mut cluster, false).await?;
+    let leader = cluster.leader(1).await?;
+    let (term, follower) = (cluster.term().await?, 1 + leader % 3);
+    let mut liar = member.speak(&cluster, leader, follower).await?;
+    let last = cluster.client(follower)?.status().await?.revision;
+    let vote = Vote { term, replica: leader, leads: true };
+    liar.append(encoded(&Append::heartbeat(vote))).await?;
+    // Another entry in the place of one that is committed: a conflict, as Raft calls it, and nothing changes.
+    let entries = vec![((term, last + 1), Payload::Blank)];
+    liar.append(encoded(&Append { vote, after: Some((0, last)), entries, committed: Some((term, last)) })).await?;
+    for (after, entry) in [
+        // A gap, an earlier term, an index that has no next.
+        (Some((term, last)), (term, last + 2)),
+        (Some((term, last)), (term - 1, last + 1)),
+        (Some((term, u64::MAX)), (term, 0)),
+        (None, (0, 1)),
+    ] {
+        let append = Append { vote, after, entries: vec![(entry, Payload::Blank)], committed: Some((term, last)) };
+        let answer = liar.append(encoded(&append)).await;
+        assert!(answer.is_err(), "{after:?} {entry:?}");
+    }
+    // What this version cannot read stays out of the log: it would be there at each start.
+    let newer = Payload::Command(vec![200, 0, 1]);
+    let append = Append { vote, after: Some((term, last)), entries: vec![((term, last + 1), newer)], committed: None };
+    assert!(liar.append(encoded(&append)).await.is_err());
+    is_well(&mut cluster, 1).await
+}
+
+/// Whatever comes to its mind, while the leader dies.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_outlives_a_member_that_lies() -> anyhow::Result<()> {
+    const LIES_FOR: Duration = Duration::from_secs(3);
+    let mut cluster = Cluster::start(4).await?;
+    let lies = Lies::begin(&mut cluster, 1).await?;
+    tokio::time::sleep(LIES_FOR).await;
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    tokio::time::sleep(LIES_FOR).await;
+    cluster.spawn(leader)?;
+    lies.end(&cluster).await?;
+    is_well(&mut cluster, 1).await
+}

@@ -1,0 +1,189 @@
+//! Who comes to a cluster that asks who he is with nothing, with what is over, was taken back or signed by others, or as an agent: each method
+//! of the wire that is not his is closed to him, at both ports.
+
+use std::path::Path;
+use std::time::Duration;
+
+use tonic::Code;
+use tonic::transport::Endpoint;
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Authority, Cluster, Setup, binary, run, until};
+use unum_chaos_tests::harness::host::skip;
+use unum_client::{Certificates, Change, Client, Error, Newcomers, NodeKey};
+use unum_proto::net::connector::{Secured, connect_lazy};
+use unum_proto::wire;
+use unum_proto::wire::config_client::ConfigClient;
+use unum_proto::wire::ingest_client::IngestClient;
+
+use super::connections::Raw;
+
+/// By which somebody shows who he is.
+const OPEN: &[&str] = &["Access/Enroll", "Access/LogIn"];
+/// What an agent has besides, for its own node.
+const OF_AGENTS: &[&str] = &[
+    "Access/Enroll",
+    "Access/LogIn",
+    "Access/Renew",
+    "Admin/Status",
+    "Config/Report",
+    "Config/Watch",
+    "Ingest/Publish",
+    "Ingest/Register",
+    "Ingest/Release",
+];
+
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// All that the wire has, as `Service/Method`.
+fn methods() -> anyhow::Result<Vec<String>> {
+    let mut methods = Vec::new();
+    for file in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto/unum/v1"))? {
+        let mut service = String::new();
+        for line in std::fs::read_to_string(file?.path())?.lines() {
+            let words: Vec<&str> = line.split([' ', '(']).filter(|word| !word.is_empty()).collect();
+            match words[..] {
+                ["service", name, ..] => name.clone_into(&mut service),
+                ["rpc", name, ..] => methods.push(format!("{service}/{name}")),
+                _ => {}
+            }
+        }
+    }
+    Ok(methods)
+}
+
+/// What somebody is told who sends an empty message there; none if he is answered.
+async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow::Result<Option<Code>> {
+    let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
+    let secured = shown.map(|certificates| Secured { certificates: certificates.clone(), to: None });
+    let mut calls = tonic::client::Grpc::new(connect_lazy(&endpoint, PATIENCE, secured));
+    let path = format!("/unum.v1.{method}").parse()?;
+    let call = async {
+        calls.ready().await.map_err(|error| anyhow::anyhow!("{addr} is not there: {error}"))?;
+        let request = tonic::Request::new(futures::stream::iter([Vec::new()]));
+        anyhow::Ok(match calls.streaming(request, path, Raw).await {
+            Ok(answer) => answer.into_inner().message().await.err().map(|status| status.code()),
+            Err(status) => Some(status.code()),
+        })
+    };
+    // Who is kept waiting was let in.
+    tokio::time::timeout(PATIENCE, call).await.unwrap_or(Ok(None))
+}
+
+/// Whether he was told that this is not for him.
+fn is_refused(code: Option<Code>) -> bool {
+    matches!(code, Some(Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented))
+}
+
+/// The same, or his connection ended before he had said anything.
+fn is_kept_out(code: Option<Code>) -> bool {
+    is_refused(code) || matches!(code, Some(Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal))
+}
+
+/// The certificates of the root user as they were made long ago.
+fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
+    let (out, at) = (authority.dir_of("expired"), authority.dir_of("").display().to_string());
+    let (program, out_text) = (binary("unum")?.display().to_string(), out.display().to_string());
+    let issue = ["-f", "-400d", &program, "cert", "issue", "user/root", "--authority", &at, "--out", &out_text];
+    match run(Path::new("faketime"), &issue, "") {
+        Ok(done) => {
+            anyhow::ensure!(done.code == Some(0), "{done:?}");
+            Ok(Some(Certificates::read(&out)?))
+        }
+        Err(_) => Ok(None),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let authority = cluster.authority.clone().expect("it has one");
+    let root = cluster.client(1)?;
+    publisher(&root, "a").push(counter(7)).await?;
+
+    let others = Authority::make(&cluster.dir().join("others"))?;
+    let revoked = authority.certificates("node/test/gone")?;
+    root.query("REVOKE CERTIFICATES OF 'node/test/gone'").await?;
+    let gone = Client::builder(cluster.endpoints()).certificates(Some(revoked.clone())).build()?;
+    let is_cut_off = async || matches!(gone.status().await, Err(Error::NotPermitted(_))).then_some(());
+    until("what was revoked counts no more", is_cut_off).await?;
+    // What is open to whoever comes so far as to say something.
+    let mut strangers = vec![
+        ("nobody", Some(authority.believed()?), Some(OPEN)),
+        ("somebody without TLS", None, None),
+        ("the root of another cluster", Some(others.operator()?), None),
+        ("an agent whose certificate was revoked", Some(revoked), Some(OPEN)),
+        ("an agent", Some(authority.certificates("node/test/a")?), Some(OF_AGENTS)),
+    ];
+    match expired(&authority)? {
+        Some(certificates) => strangers.push(("a root whose certificate is over", Some(certificates), None)),
+        None => skip("there is no faketime to make a certificate that is over"),
+    }
+    let methods = methods()?;
+    let has = |method: &str| methods.iter().any(|known| known == method);
+    assert!(OF_AGENTS.iter().all(|method| has(method)) && has("Replica/Vote"), "{methods:?}");
+    let (clients, peers) = (cluster.member(1).addr.clone(), cluster.member(1).peer_addr.clone());
+    // Who may, is answered by the same means.
+    assert_eq!(told(&clients, Some(&authority.operator()?), "Admin/Status").await?, None);
+    let by_replica = told(&peers, Some(&authority.certificates("replica/2")?), "Replica/Owns").await?;
+    assert!(!is_kept_out(by_replica), "{by_replica:?}");
+    for (who, shown, open) in &strangers {
+        for method in &methods {
+            let at_peers = told(&peers, shown.as_ref(), method).await?;
+            assert!(is_kept_out(at_peers), "{who} calls {method} where replicas speak: {at_peers:?}");
+            if !open.is_some_and(|open| open.contains(&method.as_str())) {
+                let code = told(&clients, shown.as_ref(), method).await?;
+                let is_closed = if open.is_some() { is_refused(code) } else { is_kept_out(code) };
+                assert!(is_closed, "{who} calls {method}: {code:?}");
+            }
+        }
+    }
+    assert_eq!(read_counter(&root, "a").await?, 7);
+    Ok(())
+}
+
+/// He may call what users call, and is told no by what it says.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_may_read_does_nothing_else() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let (root, addr) = (cluster.client(1)?, cluster.member(1).addr.clone());
+    publisher(&root, "a").push(counter(7)).await?;
+    root.query("CREATE USER ann").await?;
+    root.query("GRANT reader TO ann").await?;
+    let certificates = cluster.authority.as_ref().expect("it has one").certificates("user/ann")?;
+    let ann = Client::builder([&addr]).certificates(Some(certificates.clone())).build()?;
+    assert_eq!(read_counter(&ann, "a").await?, 7);
+
+    let node = NodeKey::parse("test", "a")?;
+    let of_type = Newcomers::OfType(node.node_type.clone());
+    let change = async |change: Change| ann.change(change).await.map(drop);
+    for (what, done) in [
+        ("pushes in the name of a node", publisher(&ann, "a").push(counter(8)).await.map(drop)),
+        ("pushes a node of his own", publisher(&ann, "ann").push(counter(8)).await.map(drop)),
+        ("removes a node", change(Change::RemoveNode { node: node.clone() }).await),
+        ("removes a replica", change(Change::RemoveMember { id: 1.into(), force: true }).await),
+        ("takes everything home", ann.backup(true, Vec::new()).await.map(drop)),
+        ("lets agents in", ann.create_enrolment_token(&of_type, PATIENCE, 1).await.map(drop)),
+        ("lets a replica in", ann.create_enrolment_token(&Newcomers::Replica(4.into()), PATIENCE, 1).await.map(drop)),
+        ("renews a node's certificate", ann.renew(&[4; 65]).await.map(drop)),
+        ("sets a node's settings", ann.query("SET CONFIG ALL log.level = 'debug'").await.map(drop)),
+        ("makes himself an admin", ann.query("GRANT admin TO ann").await.map(drop)),
+        ("ends others", ann.query("REVOKE CERTIFICATES OF 'user/root'").await.map(drop)),
+        ("drops a table", ann.query("DROP TABLE cluster_counter").await.map(drop)),
+    ] {
+        assert!(matches!(done, Err(Error::NotPermitted(_))), "a reader {what}: {done:?}");
+    }
+    let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
+    let channel = connect_lazy(&endpoint, PATIENCE, Some(Secured { certificates, to: None }));
+    let (mut config, mut ingest) = (ConfigClient::new(channel.clone()), IngestClient::new(channel));
+    let node = || Some(wire::NodeKey::from(&node));
+    let watched = config.watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32] }).await.map(drop);
+    let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);
+    let released = ingest.release(wire::ReleaseRequest { node: node(), epoch: 1 }).await.map(drop);
+    for done in [watched, reported, released] {
+        assert_eq!(done.as_ref().map_err(tonic::Status::code), Err(Code::PermissionDenied), "{done:?}");
+    }
+    assert_eq!(read_counter(&root, "a").await?, 7);
+    Ok(())
+}

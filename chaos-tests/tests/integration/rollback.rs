@@ -1,0 +1,146 @@
+//! Directories that are put back to what they were: a machine's snapshot, a folder that was copied.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_client::Consistency;
+
+const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
+
+/// How long nothing may be answered that was answered otherwise before.
+const WATCHED: Duration = Duration::from_secs(8);
+
+/// As somebody copies it.
+fn copy_back(cluster: &Cluster, id: u64, saved: &Path) -> anyhow::Result<()> {
+    let dir = &cluster.member(id).data_dir;
+    std::fs::remove_dir_all(dir)?;
+    Ok(std::fs::rename(saved, dir)?)
+}
+
+/// A follower, and the other one.
+async fn followers(cluster: &Cluster) -> anyhow::Result<(u64, u64, u64)> {
+    let leader = cluster.leader(1).await?;
+    Ok((leader, 1 + leader % 3, 1 + (leader + 1) % 3))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let (leader, past, other) = followers(&cluster).await?;
+    let mut pushing = publisher(&cluster.client(leader)?, "a");
+    pushing.push(counter(1)).await?;
+    cluster.kill(past)?;
+    let saved = cluster.copy_directory(past)?;
+    for value in 2..=21 {
+        pushing.push(counter(value)).await?;
+    }
+    let revision = pushing.push(counter(22)).await?.revision;
+    // It gets all at once, and nothing comes after that.
+    cluster.spawn(past)?;
+    // Who hears in its own time how far another one is remembers that.
+    let client = cluster.client(other)?;
+    let known = format!("SELECT 1 FROM replicas WHERE id = {past} AND applied >= {revision}");
+    let is_known = async || client.query(&known).await.ok().filter(|rows| rows.row_count() == 1).map(drop);
+    until("the others know what it has", is_known).await?;
+
+    // Who leads would give it all again before it has heard what it had.
+    cluster.kill(leader)?;
+    cluster.kill(past)?;
+    cluster.roll_back(past, &saved)?;
+    cluster.spawn(past)?;
+    cluster.wait_until_answers(past).await?;
+    assert_eq!(read_counter(&cluster.client(past)?, "a").await?, 22);
+    let log = cluster.log(past);
+    assert!(log.contains("the data directory was rolled back: this replica"), "{log}");
+    until("it has all again", async || {
+        cluster.log(past).contains("caught up to its last known log position").then_some(())
+    })
+    .await?;
+    cluster.spawn(leader)?;
+    cluster.wait_until_answers(leader).await?;
+    // It counts again.
+    cluster.kill(other)?;
+    pushing.push(counter(23)).await?;
+    Ok(())
+}
+
+/// Three that are killed: the leader has all that was acknowledged, another one had it, and a directory of before, and the third was away.
+async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
+    // A busy machine elects nobody in between.
+    let mut cluster = Cluster::start_with(3, PATIENT).await?;
+    let (leader, past, away) = followers(&cluster).await?;
+    let mut pushing = publisher(&cluster.client(leader)?, "a");
+    pushing.push(counter(1)).await?;
+    cluster.kill(past)?;
+    let saved = cluster.copy_directory(past)?;
+    cluster.spawn(past)?;
+    cluster.wait_until_answers(past).await?;
+    cluster.kill(away)?;
+    for value in 2..=20 {
+        pushing.push(counter(value)).await?;
+    }
+    cluster.kill(past)?;
+    cluster.kill(leader)?;
+    Ok((cluster, [leader, past, away], saved))
+}
+
+/// The only one that has what was acknowledged is away: with a copied directory there is no majority without it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Result<()> {
+    let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
+    copy_back(&cluster, past, &saved)?;
+    cluster.spawn(past)?;
+    cluster.spawn(away)?;
+    let waits = async || cluster.log(past).contains("the data directory was copied: this replica").then_some(());
+    until("it says that it waits", waits).await?;
+    let began = Instant::now();
+    while began.elapsed() < WATCHED {
+        for id in [past, away] {
+            assert!(!cluster.answers(id).await, "replica {id} answers without what was acknowledged");
+        }
+    }
+    cluster.spawn(leader)?;
+    for id in 1..=3 {
+        cluster.wait_until_answers(id).await?;
+        assert_eq!(read_counter(&cluster.client(id)?, "a").await?, 20);
+    }
+    Ok(())
+}
+
+/// Nobody can know that a machine was put back while the only one that has the rest is away. When that one returns, it does not answer with what the
+/// group never had.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow::Result<()> {
+    let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
+    cluster.roll_back(past, &saved)?;
+    cluster.spawn(past)?;
+    cluster.spawn(away)?;
+    cluster.wait_until_answers(past).await?;
+    let client = cluster.client(past)?;
+    let mut going_on = publisher(&client, "b");
+    for value in 1..=40 {
+        going_on.push(counter(value)).await?;
+    }
+
+    cluster.spawn(leader)?;
+    // The pushes of 2 to 20, and what replicas said of themselves meanwhile.
+    let counted = async || {
+        let sql = format!("SELECT value FROM alarms WHERE alarm = 'left_behind' AND replica = {leader}");
+        client.query(&sql).await.ok()?.rows().next()?.get::<u64>("value").ok().filter(|value| *value >= 19)
+    };
+    let only_there = until("the others know what only it has", counted).await?;
+    assert!(only_there < 1_000, "{only_there} revisions");
+    let began = Instant::now();
+    while began.elapsed() < WATCHED {
+        for consistency in [Consistency::Linearizable, Consistency::Stale] {
+            let asked = cluster.client(leader)?.with_timeout(Duration::from_millis(500)).with_consistency(consistency);
+            let told = read_counter(&asked, "a").await;
+            assert!(told.as_ref().map_or(true, |told| *told == 1), "the group never had {told:?}");
+        }
+    }
+    assert!(cluster.ended(leader)?.is_none(), "it says what it has as long as it runs");
+    assert_eq!(read_counter(&client, "b").await?, 40);
+    Ok(())
+}

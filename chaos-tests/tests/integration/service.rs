@@ -1,0 +1,119 @@
+//! `unumd` and agents as services of their system: signals, logs that nobody reads, and a service manager that listens.
+
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_client::Client;
+
+/// How soon a process ends that is asked to; what a busy machine needs beside is not its own.
+const END_LIMIT: Duration = Duration::from_secs(1);
+const BUSY: Duration = Duration::from_secs(4);
+
+/// Runs what follows with all that it says going to a pipe which is held open, and read by nobody.
+const READ_BY_NOBODY: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
+
+async fn number(client: &Client, sql: &str) -> Option<i64> {
+    client.query(sql).await.ok()?.rows().next()?.get::<i64>("n").ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_nobody_reads_holds_up_nobody() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(1, "")?;
+    let pipe = |name: &str| cluster.dir().join(name).display().to_string();
+    let (of_replica, of_agent) = (pipe("replica.pipe"), pipe("agent.pipe"));
+    cluster.spawn_under(1, &["env", "UNUM_LOG=trace", "sh", "-c", READ_BY_NOBODY, &of_replica])?;
+    cluster.wait_until_answers(1).await?;
+    until("lines are lost", async || cluster.metric(1, "unum_log_lines_lost_total").filter(|lost| *lost > 0.0)).await?;
+    cluster.wait_until_answers(1).await?;
+
+    let words = ["RUST_LOG=trace", "sh", "-c", READ_BY_NOBODY, &of_agent, &binary("unum")?.display().to_string()]
+        .map(str::to_owned);
+    let agent = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "20ms", "--endpoints"].map(str::to_owned);
+    let args = [&words[..], &agent[..], &[cluster.endpoints().join(",")]].concat();
+    let agent = Process::spawn(Path::new("env"), &args, &cluster.dir().join("agent.log"))?;
+    // Each says more than a page, and a pipe has sixteen.
+    let (client, sequence) = (cluster.client(1)?, "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'");
+    until("the agent pushes", async || number(&client, sequence).await.filter(|now| *now > 100)).await?;
+    let began = Instant::now();
+    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(cluster.stop(1)?, Some(0));
+    assert!(began.elapsed() < 2 * END_LIMIT + BUSY, "it took {:?} to end both", began.elapsed());
+    Ok(())
+}
+
+/// A group that takes a connection and says nothing: the start waits for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_ends_while_it_starts() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(1, "")?;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let at = silent.local_addr()?.to_string();
+    let position = cluster.serve_args(1).iter().position(|arg| arg == "--single").expect("it is alone");
+    let mut args = cluster.serve_args(1);
+    args.splice(position.., ["--join".to_owned(), at]);
+    let replica = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("joins.log"))?;
+    // It asks: so it is in the midst of its start.
+    let asked = tokio::task::spawn_blocking(move || silent.accept());
+    let _connection = tokio::time::timeout(PATIENCE, asked).await???;
+    let began = Instant::now();
+    assert_eq!(replica.terminate(PATIENCE)?, Some(0));
+    assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
+    // The directory is as good as before.
+    cluster.spawn(1)?;
+    cluster.wait_until_answers(1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signals_have_a_replica_read_its_file_and_say_how_it_is() -> anyhow::Result<()> {
+    let cluster = Cluster::start_with(1, "[sql]\nresult_rows_max = 1000\n").await?;
+    let args = cluster.serve_args(1);
+    let file = args.iter().skip_while(|arg| *arg != "--config").nth(1).expect("a file");
+    let client = cluster.client(1)?;
+    let rows = "SELECT CAST(value AS SIGNED) AS n FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
+    until("the first value is there", async || number(&client, rows).await.filter(|rows| *rows == 1000)).await?;
+    // What is wrong changes nothing.
+    std::fs::write(file, "[sql]\nresult_rows_max = 500\nqueries_max = 0\n")?;
+    cluster.signal(1, "HUP")?;
+    until("it is refused", async || cluster.log(1).contains("sql.queries_max is 0; use 1 or more").then_some(()))
+        .await?;
+    std::fs::write(file, "[sql]\nresult_rows_max = 700\n[raft]\nheartbeat_interval_ms = 50\n")?;
+    cluster.signal(1, "HUP")?;
+    until("the second value is there", async || number(&client, rows).await.filter(|rows| *rows == 700)).await?;
+    let named = "at_start=\"raft.heartbeat_interval_ms\"";
+    until("what holds later is named", async || cluster.log(1).contains(named).then_some(())).await?;
+    cluster.signal(1, "USR1")?;
+    until("it says how it is", async || {
+        let log = cluster.log(1);
+        ["replica 1 leads 1 replicas, term", ": leader, last entry", "catalog: revision", "disk: "]
+            .iter()
+            .all(|part| log.contains(part))
+            .then_some(())
+    })
+    .await
+}
+
+/// As systemd(1) has it: a socket in the environment, and a word a line.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_service_manager_hears_how_a_replica_is() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare(1, "")?;
+    let path = cluster.dir().join("notify");
+    let socket = UnixDatagram::bind(&path)?;
+    socket.set_read_timeout(Some(PATIENCE))?;
+    let heard = |wanted: &str| -> anyhow::Result<()> {
+        let mut message = [0; 4096];
+        loop {
+            let length = socket.recv(&mut message)?;
+            if String::from_utf8_lossy(&message[..length]).lines().any(|line| line.starts_with(wanted)) {
+                return Ok(());
+            }
+        }
+    };
+    let environment = format!("NOTIFY_SOCKET={}", path.display());
+    cluster.spawn_under(1, &["env", &environment, "WATCHDOG_USEC=400000"])?;
+    heard("READY=1")?;
+    heard("WATCHDOG=1")?;
+    heard("STATUS=replica 1 leads")?;
+    assert_eq!(cluster.stop(1)?, Some(0));
+    heard("STOPPING=1")
+}

@@ -1,0 +1,49 @@
+//! A cluster as `unum setup` makes it, by what it says is to be done.
+
+use std::path::{Path, PathBuf};
+
+use unum_chaos_tests::harness::cluster::{Finished, Process, binary, ports, run, until};
+
+/// Runs `unum` as somebody whose profiles are in that directory.
+fn unum(home: &Path, args: &[&str]) -> anyhow::Result<Finished> {
+    let program = binary("unum")?.display().to_string();
+    let config = format!("XDG_CONFIG_HOME={}", home.display());
+    run(Path::new("env"), &[&[config.as_str(), "UNUM_PASSWORD=a b", &program], args].concat(), "")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (home, out) = (dir.path().join("home"), dir.path().join("cluster"));
+    let out_text = out.display().to_string();
+    let hosts =
+        (0..3).map(|_| Ok(format!("127.0.0.1:{}", ports::free_in_a_row(7)?))).collect::<anyhow::Result<Vec<_>>>()?;
+    let setup = ["setup", "--replicas", &hosts.join(","), "--out", &out_text];
+    let done = unum(&home, &setup)?;
+    assert_eq!(done.code, Some(0), "{done:?}");
+    // What is there is somebody's.
+    let again = unum(&home, &setup)?;
+    assert!(again.code == Some(1) && again.stderr.contains("--out"), "{again:?}");
+
+    let mut replicas = Vec::new();
+    for id in 1..=3 {
+        let folder = out.join(format!("replica-{id}"));
+        // As its unit does, but for the directory, which is one of this host.
+        let (at, program) = (folder.display().to_string(), binary("unumd")?.display().to_string());
+        let words = ["-C", &at, &program, "serve", "--config", "unumd.toml", "--data-dir", "data"].map(str::to_owned);
+        replicas.push(Process::spawn(&PathBuf::from("env"), &words, &folder.join("log"))?);
+    }
+    let founded =
+        until("the group is founded", async || unum(&home, &["init"]).ok().filter(|done| done.code == Some(0)));
+    assert!(founded.await?.stdout.contains("bootstrapped with replicas 1, 2, 3"));
+    let asked = |user: &str| unum(&home, &["sql", "--format", "csv", "--user", user, "-e", "SELECT current_user()"]);
+    let made =
+        unum(&home, &["sql", "--bail", "-e", "CREATE USER bob IDENTIFIED BY 'a b'", "-e", "GRANT reader TO bob"])?;
+    assert_eq!(made.code, Some(0), "{made:?}");
+    // He is not taken for the owner of the profile's certificate.
+    assert!(asked("bob")?.stdout.contains("bob"), "{:?}", asked("bob")?);
+    assert_eq!(asked("ann")?.code, Some(4));
+    let wrong = unum(&home, &["status", "--profile", "other"])?;
+    assert!(wrong.code == Some(2) && wrong.stderr.contains("profiles/other"), "{wrong:?}");
+    Ok(())
+}

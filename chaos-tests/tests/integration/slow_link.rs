@@ -1,0 +1,119 @@
+//! A raft snapshot on its way to a replica behind a link that is narrow, and breaks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use unum_chaos_tests::counter::{counter_with, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
+
+/// What the link carries towards the replica, in milliseconds and bytes each.
+const TURN: Duration = Duration::from_millis(20);
+const TURN_BYTES: usize = 64 * 1024;
+
+const NODES: usize = 80;
+const NODE_BYTES: usize = 60 * 1024;
+
+/// A link to an address. One connection breaks, when it has carried so much.
+async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) -> anyhow::Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let addr = listener.local_addr()?.to_string();
+    tokio::spawn(async move {
+        while let Ok((near, _)) = listener.accept().await {
+            let (to, breaks_at, carried) = (to.clone(), Arc::clone(&breaks_at), Arc::clone(&carried));
+            tokio::spawn(async move {
+                let Ok(far) = TcpStream::connect(to).await else { return };
+                let ((mut from_near, mut to_near), (mut from_far, mut to_far)) = (near.into_split(), far.into_split());
+                let there = async {
+                    let (mut buffer, mut own) = (vec![0; TURN_BYTES], 0);
+                    while let Ok(read @ 1..) = from_near.read(&mut buffer).await {
+                        tokio::time::sleep(TURN.mul_f64(read as f64 / TURN_BYTES as f64)).await;
+                        own += read as u64;
+                        carried.fetch_add(read as u64, Ordering::Relaxed);
+                        // Only the first that comes so far.
+                        let limit = breaks_at.load(Ordering::Relaxed);
+                        if own > limit && breaks_at.swap(u64::MAX, Ordering::Relaxed) == limit {
+                            return;
+                        }
+                        if to_far.write_all(&buffer[..read]).await.is_err() {
+                            return;
+                        }
+                    }
+                };
+                // Whichever ends, both connections do.
+                tokio::select! {
+                    () = there => {}
+                    _ = tokio::io::copy(&mut from_far, &mut to_near) => {}
+                }
+            });
+        }
+    });
+    Ok(addr)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_raft_snapshot_goes_on_where_it_broke_off() -> anyhow::Result<()> {
+    let config = "[raft]\nraft_snapshot_entries = 10\nraft_log_entries_kept = 5\n";
+    // What encrypts holds back what a link does not take at once.
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, config) })?;
+    cluster.start_all().await?;
+    let authority = cluster.authority.clone().expect("it has one");
+    let certs = authority.issue("replica/2")?.display().to_string();
+    let client = cluster.client(1)?;
+    for node in 0..NODES {
+        let ack = publisher(&client, &format!("n{node}")).push(counter_with(node as i64, NODE_BYTES)).await?;
+        assert_eq!(ack.refused, []);
+    }
+    // All of it is in a raft snapshot, and little comes after.
+    let built = |cluster: &Cluster| cluster.metric(1, "unum_raft_snapshots_asked_total").unwrap_or(0.0);
+    let before = built(&cluster);
+    let mut small = publisher(&client, "small");
+    let mut value = 0;
+    let again = async || {
+        value += 1;
+        small.push(counter_with(value, 0)).await.ok()?;
+        (built(&cluster) >= before + 2.0).then_some(())
+    };
+    until("a raft snapshot was built since", again).await?;
+    let file = cluster.dir().join("backup").display().to_string();
+    let operator = authority.issue("user/root")?.display().to_string();
+    let endpoint = ["--endpoints", &cluster.member(1).addr, "--certs", &operator];
+    let saved = run(&binary("unum")?, &[&["backup", "save", &file][..], &endpoint].concat(), "")?;
+    assert_eq!(saved.code, Some(0), "{saved:?}");
+    let bytes = std::fs::metadata(&file)?.len();
+
+    let (own, peers) = (free_address()?, free_address()?);
+    let (carried, breaks_at) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(bytes * 3 / 5)));
+    let link = link(peers.clone(), Arc::clone(&breaks_at), Arc::clone(&carried)).await?;
+    let data_dir = cluster.dir().join("2").display().to_string();
+    let http = free_address()?;
+    let args = ["serve", "--id", "2", "--data-dir", &data_dir, "--listen", &own, "--http-listen", &http];
+    let joins = [
+        "--certs",
+        &certs,
+        "--join",
+        &cluster.member(1).addr,
+        "--mysql-listen",
+        "none",
+        "--peer-listen",
+        &peers,
+        "--advertise",
+        &link,
+    ];
+    let args: Vec<String> = args.into_iter().chain(joins).map(str::to_owned).collect();
+    let mut joiner = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("2.log"))?;
+
+    let client = unum_client::Client::builder([own]).timeout(Duration::from_secs(2));
+    let client = client.certificates(Some(authority.operator()?)).build()?;
+    let last = format!("n{}", NODES - 1);
+    let has_all = async || read_counter(&client, &last).await.ok().filter(|value| *value == NODES as i64 - 1);
+    until("the replica behind the link has all", has_all).await?;
+    assert_eq!(joiner.ended()?, None, "a transfer that breaks ends nobody");
+    assert_eq!(breaks_at.load(Ordering::Relaxed), u64::MAX, "the link never broke");
+    let carried = carried.load(Ordering::Relaxed);
+    assert!(carried > bytes, "it came by another way: {carried} of {bytes} bytes");
+    assert!(carried < bytes * 14 / 10, "it began anew: {carried} bytes for {bytes}");
+    Ok(())
+}

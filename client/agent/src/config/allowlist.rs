@@ -1,0 +1,86 @@
+//! Which keys of a node may be set from elsewhere: its own operator has the last word, whoever is granted CONFIG.
+
+use std::str::FromStr;
+
+use regex::Regex;
+use unum_proto::model::{ConfigOutcome, Invalid};
+use unum_sdk::config::ConfigRequest;
+
+/// Keys by their names, in which `*` stands for anything: `log.*,raftstore.store-pool-size`. All of them, unless some are named.
+#[derive(Debug, Clone, Default)]
+pub struct SettableKeys(Option<Regex>);
+
+impl FromStr for SettableKeys {
+    type Err = Invalid;
+
+    fn from_str(text: &str) -> Result<Self, Invalid> {
+        let keys = text.split(',').map(str::trim).filter(|key| !key.is_empty());
+        let patterns: Vec<String> = keys.map(|key| regex::escape(key).replace(r"\*", ".*")).collect();
+        // Without any nothing may be set.
+        let regex = if patterns.is_empty() { "[^\\s\\S]".to_owned() } else { format!("^(?:{})$", patterns.join("|")) };
+        let regex = Regex::new(&regex);
+        regex
+            .map(|regex| Self(Some(regex)))
+            .map_err(|e| Invalid::new(e.to_string(), "list fewer keys, or use a pattern such as log.*"))
+    }
+}
+
+impl SettableKeys {
+    fn has(&self, key: &str) -> bool {
+        self.0.as_ref().is_none_or(|keys| keys.is_match(key))
+    }
+
+    /// Sets those that may be set, and refuses the others; what came of each, in their order.
+    pub async fn set<F: Future<Output = Vec<ConfigOutcome>>>(
+        &self,
+        requests: Vec<ConfigRequest>,
+        set: impl FnOnce(Vec<ConfigRequest>) -> F,
+    ) -> Vec<ConfigOutcome> {
+        let keys: Vec<String> = requests.iter().map(|request| request.key.clone()).collect();
+        let settable: Vec<ConfigRequest> = requests.into_iter().filter(|request| self.has(&request.key)).collect();
+        let outcomes = if settable.is_empty() { Vec::new() } else { set(settable).await };
+        let mut outcomes = outcomes.into_iter();
+        let outcome = |key: String| match self.has(&key) {
+            true => {
+                outcomes.next().unwrap_or_else(|| ConfigOutcome::Failed("no outcome was reported for this key".into()))
+            }
+            false => ConfigOutcome::Rejected(format!("the node's agent does not allow setting {key} (--config-keys)")),
+        };
+        keys.into_iter().map(outcome).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_named_with_stars() {
+        for (keys, settable, others) in [
+            ("log.*, raftstore.store-pool-size", "log.level", "raftstore.store-pool-sizes"),
+            ("log.*, raftstore.store-pool-size", "raftstore.store-pool-size", "catalog.level"),
+            ("*", "anything", "\n"),
+            ("a.b", "a.b", "axb"),
+        ] {
+            let keys: SettableKeys = keys.parse().unwrap();
+            assert!(keys.has(settable) && !keys.has(others), "{keys:?}");
+        }
+        assert!(!"".parse::<SettableKeys>().unwrap().has("log.level"));
+        assert!(SettableKeys::default().has("log.level"));
+    }
+
+    #[tokio::test]
+    async fn what_may_not_be_set_reaches_nobody() {
+        let request = |key: &str| ConfigRequest { change: 1.into(), key: key.into(), value: "1".into(), attempt: 1 };
+        let keys: SettableKeys = "a,c".parse().unwrap();
+        let set = async |requests: Vec<ConfigRequest>| {
+            assert_eq!(requests.iter().map(|request| request.key.as_str()).collect::<Vec<_>>(), ["a", "c"]);
+            vec![ConfigOutcome::Applied, ConfigOutcome::NeedsRestart]
+        };
+        let outcomes = keys.set(vec![request("a"), request("b"), request("c")], set).await;
+        assert!(matches!(
+            &outcomes[..],
+            [ConfigOutcome::Applied, ConfigOutcome::Rejected(why), ConfigOutcome::NeedsRestart] if why.contains("setting b")
+        ));
+    }
+}

@@ -1,0 +1,352 @@
+//! A configuration file as a target of `unum agent --config-file`.
+//!
+//! Its settings are the node's keys, their names joined by dots. One value at a time is replaced where it stands; all else
+//! of the text stays as it is, comments, encoding and line ends included. What was written is read again, by the same parser, before it
+//! takes the place of the old file: only that one key may differ, and it has exactly the new value. What cannot be written so is
+//! refused.
+//!
+//! A format is a file here: what a text says, and how a value stands in it.
+
+mod deprecated;
+mod directives;
+mod encoding;
+mod ini;
+mod mysql;
+mod nginx;
+mod postgresql;
+mod scalar;
+mod systemd;
+mod toml;
+mod yaml;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use unum_host::{Contents, Program, SharedFile};
+use unum_proto::model::ConfigOutcome;
+use unum_sdk::config::ConfigEntry;
+
+#[allow(deprecated)]
+pub use self::deprecated::Former;
+use self::directives::Kind;
+use self::encoding::Encoded;
+use self::scalar::{Scalar, Scalars};
+
+/// Bytes of a file that is taken.
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// How a file is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// `[section]`, `key = "text"`.
+    Toml,
+    /// `section:`, `  key: text`.
+    Yaml,
+    /// `[section]`, `key = text`.
+    Ini,
+    /// Option files of MySQL and MariaDB.
+    MySql,
+    /// `postgresql.conf`.
+    PostgreSql,
+    /// Units of systemd.
+    Systemd,
+    /// `redis.conf`.
+    Redis,
+    /// `sshd_config`.
+    Ssh,
+    /// `nginx.conf`.
+    Nginx,
+}
+
+/// The formats by name, and by how the names of their files end.
+const FORMATS: [(Format, &str, &[&str]); 9] = [
+    (Format::Toml, "toml", &[".toml"]),
+    (Format::Yaml, "yaml", &[".yaml", ".yml"]),
+    (Format::PostgreSql, "postgresql", &["postgresql.conf", "postgresql.auto.conf"]),
+    (Format::Redis, "redis", &["redis.conf", "sentinel.conf", "valkey.conf"]),
+    (Format::Nginx, "nginx", &["nginx.conf"]),
+    (
+        Format::Systemd,
+        "systemd",
+        &[
+            ".service",
+            ".socket",
+            ".timer",
+            ".mount",
+            ".path",
+            ".slice",
+            "system.conf",
+            "user.conf",
+            "journald.conf",
+            "logind.conf",
+            "resolved.conf",
+            "timesyncd.conf",
+            "networkd.conf",
+            ".network",
+            ".netdev",
+        ],
+    ),
+    (Format::Ssh, "ssh", &["sshd_config", "ssh_config"]),
+    (Format::MySql, "mysql", &[".cnf", "my.ini", ".my.cnf"]),
+    (Format::Ini, "ini", &[".ini", ".cfg"]),
+];
+
+impl std::str::FromStr for Format {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let name = text.to_lowercase();
+        let name = match name.as_str() {
+            "yml" => "yaml",
+            "cnf" | "conf" | "cfg" => "ini",
+            name => name,
+        };
+        let found = FORMATS.iter().find(|(_, known, _)| *known == name);
+        found.map(|(format, ..)| *format).ok_or_else(|| {
+            let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
+            format!("unknown config file format {text:?}; use one of {}", names.join(", "))
+        })
+    }
+}
+
+impl Format {
+    /// The format that a file's name says.
+    fn of_file(path: &Path) -> Result<Self, String> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        let found = FORMATS.iter().find(|(.., ends)| ends.iter().any(|end| name.ends_with(end)));
+        found.map(|(format, ..)| *format).ok_or_else(|| {
+            let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
+            format!(
+                "cannot infer the format of {} from its name; specify --config-format: {}",
+                path.display(),
+                names.join(", ")
+            )
+        })
+    }
+
+    fn parse(self, text: &str) -> Result<Scalars, String> {
+        match self {
+            Self::Toml => toml::parse(text),
+            Self::Yaml => yaml::parse(text),
+            Self::Ini => ini::parse(text),
+            Self::MySql => mysql::parse(text),
+            Self::PostgreSql => postgresql::parse(text),
+            Self::Systemd => systemd::parse(text),
+            Self::Redis => directives::parse(text, Kind::Redis),
+            Self::Ssh => directives::parse(text, Kind::Ssh),
+            Self::Nginx => nginx::parse(text),
+        }
+    }
+
+    /// A value in the place of `raw`.
+    fn write(self, value: &str, scalar: &Scalar, raw: &str) -> Result<String, String> {
+        match self {
+            Self::Toml => toml::write(value, &scalar.data_type, scalar.style),
+            Self::Yaml => yaml::write(value, scalar, raw),
+            Self::Ini => ini::write(value, scalar.style, raw),
+            Self::MySql => mysql::write(value, scalar.style, raw),
+            Self::PostgreSql => postgresql::write(value, scalar.style),
+            Self::Systemd => systemd::write(value),
+            Self::Redis => directives::write(value, scalar.style, Kind::Redis),
+            Self::Ssh => directives::write(value, scalar.style, Kind::Ssh),
+            Self::Nginx => nginx::write(value, scalar.style),
+        }
+    }
+
+    /// The keys of a file.
+    fn entries(self, bytes: &[u8]) -> Result<Vec<ConfigEntry>, String> {
+        let scalars = self.parse(&Encoded::of(bytes)?.text)?;
+        let entry = |(key, scalar): (String, Scalar)| ConfigEntry {
+            value: scalar.value,
+            default: scalar.default,
+            ..ConfigEntry::new(key, "", scalar.data_type)
+        };
+        Ok(scalars.into_iter().map(entry).collect())
+    }
+
+    /// The key as the file writes it: to MySQL's a hyphen is as good as an underscore.
+    fn spelled(self, bytes: &[u8], key: &str) -> Option<String> {
+        let plain = |key: &str| key.replace('-', "_");
+        let keys = self.parse(&Encoded::of(bytes).ok()?.text).ok()?;
+        keys.into_keys().find(|own| self == Self::MySql && plain(own) == plain(key))
+    }
+
+    /// The file with a key that it lacks, in the section that the key names. None if it has it, or has no sections as MySQL's do.
+    fn with_key(self, bytes: &[u8], key: &str) -> Option<Vec<u8>> {
+        let encoded = Encoded::of(bytes).ok()?;
+        let text = &encoded.text;
+        let (section, name) = key.split_once('.').filter(|_| self == Self::MySql)?;
+        if self.parse(text).ok()?.contains_key(key) {
+            return None;
+        }
+        let header = format!("[{section}]");
+        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        let at = lines.iter().position(|line| line.trim() == header).unwrap_or_else(|| {
+            lines.push(header);
+            lines.len() - 1
+        });
+        lines.insert(at + 1, format!("{name} = x"));
+        let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        encoded.bytes_of(&(lines.join(end) + end)).ok()
+    }
+
+    /// The file with another value of one key: the new text is read again, and nothing else in it may differ.
+    fn replaced(self, bytes: &[u8], key: &str, value: &str) -> Result<Vec<u8>, ConfigOutcome> {
+        let encoded = Encoded::of(bytes).map_err(ConfigOutcome::Failed)?;
+        let before = &encoded.text;
+        let scalars = self.parse(before).map_err(ConfigOutcome::Failed)?;
+        let Some(scalar) = scalars.get(key) else {
+            return Err(ConfigOutcome::Rejected(format!("unknown key {key}")));
+        };
+        scalar.data_type.check(value).map_err(|remedy| {
+            ConfigOutcome::Rejected(format!("{key} is of type {} in the file; {remedy}", scalar.data_type))
+        })?;
+        let written = self.write(value, scalar, &before[scalar.at.clone()]);
+        let written = written.map_err(|why| ConfigOutcome::Rejected(format!("{key}: {why}")))?;
+        let (ahead, behind) = &scalar.around;
+        let after = format!("{}{ahead}{written}{behind}{}", &before[..scalar.at.start], &before[scalar.at.end..]);
+        // Set, it is no comment any more, and may be of a list.
+        let others = |scalars: &Scalars| -> BTreeMap<String, (Option<String>, Option<String>)> {
+            let others = scalars.iter().filter(|(other, _)| *other != key);
+            others.map(|(key, scalar)| (key.clone(), (scalar.value.clone(), scalar.default.clone()))).collect()
+        };
+        let check =
+            self.parse(&after).map_err(|e| ConfigOutcome::Rejected(format!("cannot set {key} to {value:?}: {e}")))?;
+        let is_set = |now: &Scalar| now.value.as_ref().is_some_and(|now| scalar.data_type.same(now, value));
+        if !check.get(key).is_some_and(is_set) || others(&check) != others(&scalars) {
+            let why = format!(
+                "cannot set {key} to {value:?}: the value would not read back unchanged, or another \
+                 setting would change; edit the file manually"
+            );
+            return Err(ConfigOutcome::Rejected(why));
+        }
+        encoded.bytes_of(&after).map_err(|why| ConfigOutcome::Rejected(format!("{key}: {why}")))
+    }
+}
+
+/// A file that is a node's configuration.
+#[derive(Debug)]
+pub struct ConfigFile {
+    file: SharedFile,
+    format: Format,
+    /// What it had when it was last read.
+    known: Option<Contents>,
+    /// Whether a key that it lacks is written, too.
+    adds: bool,
+}
+
+/// A change of a file, of which single keys can be taken back.
+#[derive(Debug)]
+pub struct Changed {
+    before: Vec<u8>,
+    after: Contents,
+    set: Vec<(String, String)>,
+}
+
+impl ConfigFile {
+    /// A file, in the format that its name says if none is given.
+    ///
+    /// # Errors
+    /// When neither says how it is written.
+    pub fn new(program: &Program, path: PathBuf, format: Option<Format>) -> Result<Self, String> {
+        let format = format.map_or_else(|| Format::of_file(&path), Ok)?;
+        Ok(Self { file: SharedFile::new(program, path, FILE_BYTES_MAX), format, known: None, adds: false })
+    }
+
+    /// The same, where a key that it lacks is written, too: whoever sets it knows that there is such a key.
+    #[must_use]
+    pub fn adding(self) -> Self {
+        Self { adds: true, ..self }
+    }
+
+    /// Its keys.
+    ///
+    /// # Errors
+    /// Why it cannot be read, or what is wrong in it.
+    pub async fn read(&mut self) -> Result<Vec<ConfigEntry>, String> {
+        let contents = self.contents().await?;
+        self.format.entries(&contents.bytes).map_err(|e| self.told(e))
+    }
+
+    /// Sets one key.
+    ///
+    /// # Errors
+    /// What came of it instead; the file is as it was, unless it did not answer.
+    pub async fn set(&mut self, key: &str, value: &str) -> Result<Changed, ConfigOutcome> {
+        let (changed, mut refused) = self.set_all(&[(key.to_owned(), value.to_owned())]).await?;
+        match refused.remove(key) {
+            Some(outcome) => Err(outcome),
+            None => Ok(changed),
+        }
+    }
+
+    /// Sets several keys in one step; gives back what came of those that were not set.
+    ///
+    /// # Errors
+    /// What came of all of them: the file is as it was, unless it did not answer.
+    pub async fn set_all(
+        &mut self,
+        values: &[(String, String)],
+    ) -> Result<(Changed, BTreeMap<String, ConfigOutcome>), ConfigOutcome> {
+        let before = self.contents().await.map_err(ConfigOutcome::Failed)?;
+        let mut bytes = before.bytes.clone();
+        let (mut set, mut refused) = (Vec::new(), BTreeMap::new());
+        for (key, value) in values {
+            let spelled = if self.adds { self.format.spelled(&bytes, key) } else { None };
+            let own = spelled.as_ref().unwrap_or(key);
+            let begun = if self.adds { self.format.with_key(&bytes, own) } else { None };
+            match self.format.replaced(begun.as_ref().unwrap_or(&bytes), own, value) {
+                Ok(with) => {
+                    bytes = with;
+                    set.push((own.clone(), value.clone()));
+                }
+                Err(outcome) => {
+                    refused.insert(key.clone(), outcome.map_why(|why| self.told(why)));
+                }
+            }
+        }
+        let stamp = match set.is_empty() {
+            true => before.stamp,
+            false => self.file.replace(&before, bytes.clone()).await.map_err(ConfigOutcome::Failed)?,
+        };
+        let after = Contents { bytes, stamp };
+        self.known = Some(after.clone());
+        Ok((Changed { before: before.bytes, after, set }, refused))
+    }
+
+    /// Takes these keys of a change back, if nobody has changed the file since.
+    ///
+    /// # Errors
+    /// Why the file stays as it is.
+    pub async fn take_back(&mut self, changed: Changed, keys: &[&str]) -> Result<(), String> {
+        let mut bytes = changed.before;
+        for (key, value) in changed.set.iter().filter(|(key, _)| !keys.contains(&key.as_str())) {
+            let with = self.format.replaced(&bytes, key, value);
+            bytes = with.map_err(|outcome| {
+                self.told(format!("cannot keep {key} while reverting the other keys: {outcome:?}"))
+            })?;
+        }
+        if bytes != changed.after.bytes {
+            let stamp = self.file.replace(&changed.after, bytes.clone()).await?;
+            self.known = Some(Contents { bytes, stamp });
+        }
+        Ok(())
+    }
+
+    async fn contents(&mut self) -> Result<Contents, String> {
+        let known = self.known.take();
+        let contents = match self.file.read(known.as_ref().map(|known| known.stamp)).await? {
+            Some(contents) => contents,
+            None => known.ok_or("internal error: the file is reported as unchanged but is not cached")?,
+        };
+        self.known = Some(contents.clone());
+        Ok(contents)
+    }
+
+    fn told(&self, why: impl std::fmt::Display) -> String {
+        format!("{}: {why}", self.file.path().display())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,59 @@
+//! `unum agent --config agent.toml --check`.
+
+use std::path::Path;
+
+use futures::future::join_all;
+use unum_host::{Program, SharedFile};
+use unum_sdk::{Error, NodeKey};
+
+use super::manifest::{FILE_BYTES_MAX, File};
+use super::source;
+use crate::sources::Reading;
+
+/// Writes one line of the report.
+pub type Print = fn(&str) -> Result<(), Error>;
+
+/// Asks every source once, and says what would be published, what is missing, and what mends it.
+pub async fn run(path: &Path, program: &Program, print: Print) -> Result<(), Error> {
+    let told = |why: String| Error::Refused(format!("{}: {why}", path.display()));
+    let mut shared = SharedFile::new(program, path, FILE_BYTES_MAX);
+    let contents = shared.read(None).await.map_err(Error::Refused)?;
+    let file = File::parse(&contents.map(|contents| contents.bytes).unwrap_or_default()).map_err(told)?;
+    let mut sources = Vec::new();
+    for node in &file.nodes {
+        sources.extend(node.numbered(Some(program)).map_err(told)?);
+    }
+    let mut failing = 0;
+    // All are asked at once, so that those which hang cost their time together.
+    let readings = join_all(sources.iter().map(|source| source::read(source, &source.wanted))).await;
+    for (source, reading) in sources.iter().zip(readings) {
+        let title = format!("{} {} {}", source.node, source.name, source.spec.address());
+        match reading {
+            Err(why) => {
+                failing += 1;
+                print(&format!("{title}: FAILS: {why}"))?;
+            }
+            Ok(reading) => {
+                print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
+                show(&source.node, &reading, print)?;
+            }
+        }
+    }
+    match failing {
+        0 => Ok(()),
+        failing => Err(Error::Refused(format!("{failing} of the configured sources failed the check"))),
+    }
+}
+
+/// What a reading has, and what it lacks.
+fn show(node: &NodeKey, reading: &Reading, print: Print) -> Result<(), Error> {
+    let own = reading.tables.iter().map(|table| (node, table));
+    let cluster = reading.cluster.iter().flat_map(|cluster| cluster.tables.iter().map(|table| (&cluster.node, table)));
+    for (owner, table) in own.chain(cluster) {
+        print(&format!("  {} of {owner}: {} rows", table.schema.name, table.rows.len()))?;
+    }
+    if let Some(entries) = &reading.config {
+        print(&format!("  config: {} settings", entries.len()))?;
+    }
+    reading.missing.iter().try_for_each(|missing| print(&format!("  missing {missing}")))
+}

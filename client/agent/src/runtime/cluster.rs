@@ -1,0 +1,104 @@
+//! Clusters as nodes: what a source says of the cluster that its node is of.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
+use unum_host::Program;
+use unum_sdk::config::config_table;
+use unum_sdk::{Client, Error, NodeDescription, NodeKey};
+
+use super::feed::{Feeder, News};
+use super::node_info::HostInfo;
+use super::push_loop::{Node, ttl_of};
+use super::settings::{self, Settings};
+use super::source::{Numbered, Shared};
+use crate::config::SettableKeys;
+use crate::runtime::lease::{Kind, publisher};
+use crate::sources;
+
+/// What nodes have in common.
+#[derive(Clone)]
+pub struct Common {
+    pub client: Client,
+    pub program: Program,
+    pub state_dir: Option<PathBuf>,
+    /// The only settings that SQL may set.
+    pub config_keys: SettableKeys,
+    pub host: HostInfo,
+    /// The clusters that are published: each gives its name back when it ends.
+    pub clusters: TaskTracker,
+}
+
+/// What is a cluster's and no node's is published under the cluster's name, as long as the source of it has it: as long as its member
+/// leads. Then the name is given back, and whoever reads the next leader takes it.
+pub async fn publish(
+    mut clusters: mpsc::Receiver<(usize, Option<sources::Cluster>)>,
+    sources: Vec<Numbered>,
+    common: Common,
+) {
+    let mut running: BTreeMap<usize, Cluster> = BTreeMap::new();
+    while let Some((number, cluster)) = clusters.recv().await {
+        let Some(sources::Cluster { node: key, mut tables, config }) = cluster else {
+            running.remove(&number);
+            continue;
+        };
+        if running.get(&number).is_none_or(|cluster| cluster.key != key || cluster.task.is_finished()) {
+            let Some(source) = sources.iter().find(|source| source.number == number) else { continue };
+            match Cluster::begin(&key, source, &common) {
+                Ok(cluster) => drop(running.insert(number, cluster)),
+                Err(error) => {
+                    tracing::info!(node = %key, %error, "cannot publish the source's cluster-wide tables yet");
+                    continue;
+                }
+            }
+        }
+        if let Some(cluster) = running.get(&number) {
+            if let Some(entries) = config {
+                tables.extend(config_table(entries.clone()));
+                cluster.shared.set_config(number, entries).await;
+            }
+            cluster.feeder.push(News { tables, ..News::default() }).await;
+        }
+    }
+}
+
+/// The node that a cluster is. Dropping it gives the name back: also where the node that it was read for ends.
+struct Cluster {
+    key: NodeKey,
+    shared: Shared,
+    feeder: Feeder,
+    task: JoinHandle<()>,
+    _end: DropGuard,
+}
+
+impl Cluster {
+    fn begin(key: &NodeKey, source: &Numbered, common: &Common) -> Result<Self, Error> {
+        let mut described = NodeDescription::new(key.clone());
+        described.ttl_ms = ttl_of(source.spec.interval).as_millis().try_into().unwrap_or(u32::MAX);
+        let publisher = publisher(&common.client, described, Kind::Agent, common.state_dir.as_deref())?;
+        let mut node = Node::new(publisher, false);
+        let feeder = node.feeder();
+        let shared = Shared::default();
+        let sources = vec![source.clone()];
+        let of = Settings {
+            sources,
+            shared: shared.clone(),
+            feeder: feeder.clone(),
+            keys: common.config_keys.clone(),
+            is_cluster: true,
+        };
+        settings::start(&mut node, of, &common.program).map_err(Error::Refused)?;
+        let end = CancellationToken::new();
+        let ended = end.clone();
+        let task = common.clusters.spawn(async move {
+            if let Err(error) = node.run(ended.cancelled()).await {
+                tracing::warn!(%error, "stopped publishing the source's cluster-wide tables");
+            }
+        });
+        Ok(Self { key: key.clone(), shared, feeder, task, _end: end.drop_guard() })
+    }
+}

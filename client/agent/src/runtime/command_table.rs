@@ -1,0 +1,68 @@
+//! Tables that commands print: `unum agent --table NAME='command'`.
+
+use std::time::Duration;
+
+use clap::Args;
+use unum_host::Program;
+use unum_sdk::{Error, TableName};
+
+use super::feed::News;
+use super::push_loop::Node;
+use crate::sources;
+use crate::sources::{Kind, SourceSpec, Wanted};
+
+/// The flags that define command tables.
+#[derive(Debug, Args)]
+pub struct TablesArgs {
+    /// Publish the output of COMMAND as table NAME, in any format that `unum push` detects. Each run replaces the
+    /// previous rows. Can be repeated.
+    #[arg(long = "table", value_name = "NAME=COMMAND", value_parser = parse_table)]
+    tables: Vec<(TableName, String)>,
+    /// Time between runs of each --table command.
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
+    every: Duration,
+    /// Timeout for each run of a --table command.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    table_timeout: Duration,
+}
+
+fn parse_table(text: &str) -> Result<(TableName, String), String> {
+    let (name, command) = text.split_once('=').ok_or_else(|| {
+        format!("invalid table definition {text:?}; use NAME='command', for example disks='lsblk -J'")
+    })?;
+    let name = name.trim().parse::<TableName>().map_err(|e| e.to_string())?;
+    if command.trim().is_empty() {
+        Err(format!("the table {name} has no command; use {name}='command'"))
+    } else {
+        Ok((name, command.to_owned()))
+    }
+}
+
+/// Runs the commands for the node, each by itself: one that hangs keeps no other from being run.
+pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(), Error> {
+    for (name, command) in args.tables {
+        let spec = SourceSpec {
+            table: Some(name.to_string()),
+            command: Some(command),
+            interval: args.every,
+            timeout: args.table_timeout,
+            ..SourceSpec::new(Kind::Command)
+        };
+        let source = sources::open(&spec, program).map_err(Error::Refused)?;
+        let feeder = node.feeder();
+        node.feed(async move {
+            let mut rounds = feeder.rounds(spec.interval);
+            loop {
+                rounds.next().await;
+                let news = match source.read(&Wanted::default()).await {
+                    Ok(reading) => News { tables: reading.tables, ..News::default() },
+                    Err(why) => {
+                        News { failed: vec![(name.to_string(), format!("--table command: {why}"))], ..News::default() }
+                    }
+                };
+                feeder.push(news).await;
+            }
+        });
+    }
+    Ok(())
+}

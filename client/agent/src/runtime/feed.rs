@@ -1,0 +1,106 @@
+//! What goes into a node's pushes: each feed reads by itself, so that one that hangs keeps no other from being heard.
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Interval, MissedTickBehavior};
+use unum_sdk::TableSnapshot;
+
+/// The shortest time between two rounds.
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+/// What a feed has read.
+#[derive(Debug, Default)]
+pub struct News {
+    /// Tables to push.
+    pub tables: Vec<TableSnapshot>,
+    /// Tables that cannot be read, and why.
+    pub failed: Vec<(String, String)>,
+    /// Tables that are as they were pushed last.
+    pub unchanged: Vec<String>,
+    /// What of the host does not answer; none if this feed does not read it.
+    pub unread: Option<Vec<String>>,
+}
+
+/// News on their way to their node.
+#[derive(Debug)]
+pub struct Delivery {
+    pub news: News,
+    /// Told whether it is in the catalog.
+    pub told: oneshot::Sender<bool>,
+}
+
+/// A feed's way to its node.
+#[derive(Debug, Clone)]
+pub struct Feeder {
+    deliveries: mpsc::Sender<Delivery>,
+    again: watch::Receiver<u64>,
+}
+
+/// Asks all feeds of a node to read again at once.
+#[derive(Debug, Clone)]
+pub struct Again(watch::Sender<u64>);
+
+/// Both sides of a node's feeds.
+pub fn feeds(again: &Again) -> (Feeder, mpsc::Receiver<Delivery>) {
+    // Whoever has news waits until they are taken: there is never more than one of each feed.
+    let (sender, deliveries) = mpsc::channel(1);
+    (Feeder { deliveries: sender, again: again.0.subscribe() }, deliveries)
+}
+
+impl Default for Again {
+    fn default() -> Self {
+        Self(watch::Sender::new(0))
+    }
+}
+
+impl Again {
+    /// From now on everything is read again.
+    pub fn ask(&self) {
+        self.0.send_modify(|times| *times += 1);
+    }
+}
+
+impl Feeder {
+    /// Returns when the node has tried to push it, and whether it is in the catalog.
+    pub async fn push(&self, news: News) -> bool {
+        let (told, answer) = oneshot::channel();
+        self.deliveries.send(Delivery { news, told }).await.is_ok() && answer.await.unwrap_or(false)
+    }
+
+    /// The moments at which a feed reads: now, then every interval, and whenever somebody asks.
+    pub fn rounds(&self, every: Duration) -> Rounds {
+        let mut interval = tokio::time::interval(every.max(INTERVAL_MIN));
+        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut again = self.again.clone();
+        again.mark_unchanged();
+        Rounds { interval, again }
+    }
+}
+
+/// See [`Feeder::rounds`].
+#[derive(Debug)]
+pub struct Rounds {
+    interval: Interval,
+    again: watch::Receiver<u64>,
+}
+
+impl Rounds {
+    /// Returns after a pause, or when somebody asks.
+    pub async fn wait(&mut self, pause: Duration) {
+        tokio::select! {
+            () = tokio::time::sleep(pause) => {}
+            Ok(()) = self.again.changed() => {}
+        }
+        self.interval.reset_immediately();
+    }
+
+    /// Returns at the next one.
+    pub async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interval.tick() => {}
+            // An error is a node that ends, and this with it.
+            Ok(()) = self.again.changed() => self.interval.reset(),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The host itself as a node: all that [`HostTables`] reads.
+
+use std::time::Duration;
+
+use unum_host::collect::HostTables;
+use unum_sdk::NodeDescription;
+
+use super::feed::{Feeder, News};
+use super::push_loop::new_ip;
+
+/// Reads the host every interval.
+pub async fn feed(
+    mut tables: HostTables,
+    mut node: NodeDescription,
+    follows_route: bool,
+    every: Duration,
+    feeder: Feeder,
+) {
+    let mut rounds = feeder.rounds(every);
+    loop {
+        rounds.next().await;
+        if let Some(ip) = new_ip(&node.ip).filter(|_| follows_route) {
+            node.ip = ip;
+        }
+        match tables.collect(&node).await {
+            Ok(collected) => {
+                let news = News { tables: collected.tables, unread: Some(collected.unread), ..News::default() };
+                if feeder.push(news).await {
+                    tables.acknowledged();
+                }
+            }
+            Err(error) => tracing::error!(%error, "collected host data is invalid or exceeds a limit"),
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! `agent.toml`: which nodes there are, and their sources.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer};
+use unum_host::Program;
+use unum_host::collect::PUBLISHED_TABLES;
+use unum_proto::model::secrets::{is_secret, is_secret_value};
+use unum_sdk::NodeKey;
+
+use super::source::Numbered;
+use crate::sources;
+use crate::sources::{SourceSpec, Wanted};
+
+/// Bytes of the file.
+pub const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// What the file says.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct File {
+    /// Replicas to push to; `--endpoints` if there are none.
+    #[serde(default)]
+    pub endpoints: Vec<String>,
+    /// Where the ids of the nodes' publishers are kept.
+    pub state_dir: Option<PathBuf>,
+    /// The only settings that SQL may set here: names, in which `*` stands for anything.
+    pub config_keys: Option<Vec<String>>,
+    #[serde(default, rename = "node")]
+    pub nodes: Vec<NodeSpec>,
+}
+
+/// A node.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeSpec {
+    #[serde(rename = "type")]
+    pub node_type: String,
+    pub id: String,
+    /// Its address as others know it; found out if left out.
+    pub ip: Option<String>,
+    /// The version of what runs there; its sources say it if it is left out.
+    pub version: Option<String>,
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    #[serde(default, deserialize_with = "ttl")]
+    pub ttl: Option<Duration>,
+    /// Between two pushes of `node_info`.
+    #[serde(default = "interval", deserialize_with = "sources::duration")]
+    pub interval: Duration,
+    /// Whether it is the host itself: with `load`, `processes`, `hardware` and `systeminfo`.
+    #[serde(default)]
+    pub host: bool,
+    /// Whether `processes` has command lines, masked as far as they can be.
+    #[serde(default)]
+    pub command_lines: bool,
+    #[serde(default, rename = "source")]
+    pub sources: Vec<SourceSpec>,
+}
+
+pub fn interval() -> Duration {
+    Duration::from_secs(5)
+}
+
+fn ttl<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    sources::duration(deserializer).map(Some)
+}
+
+impl File {
+    pub fn parse(text: &[u8]) -> Result<Self, String> {
+        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}"))?;
+        let file: Self = toml::from_str(text).map_err(|e| mistake(text, &e))?;
+        let mut keys = Vec::new();
+        for node in &file.nodes {
+            let key = node.key()?;
+            if keys.contains(&key) {
+                return Err(format!("duplicate node {key}; give each node a unique id"));
+            }
+            node.numbered(None)?;
+            keys.push(key);
+        }
+        match file.nodes.is_empty() {
+            true => Err("no nodes are defined; add a [[node]] section with type and id".into()),
+            false => Ok(file),
+        }
+    }
+}
+
+/// What is wrong, and in which line; not the line itself, which may have a password.
+fn mistake(text: &str, error: &toml::de::Error) -> String {
+    let at = error.span().map_or(0, |span| span.start.min(text.len()));
+    let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
+    let line = text.lines().nth(number - 1).unwrap_or_default();
+    let key = line.split('=').next().unwrap_or_default().trim();
+    // On a line without `=`, `key` includes the value.
+    let name = key.trim_start_matches(['"', '\'']);
+    let name = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+    // In an inline table, `password` need not be the first key of the line.
+    let assigned = text.get(..at).and_then(|before| before.trim_end().strip_suffix('='));
+    let name = if assigned.is_some_and(|before| before.trim_end().ends_with("password")) { "password" } else { name };
+    match is_secret(key) || is_secret(name) || is_secret_value(line) || line.contains("://") {
+        true if name == "password" => format!(
+            "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
+             {{ credential = \"NAME\" }}, set once in a [[node.source]] section"
+        ),
+        true => format!(
+            "line {number}: invalid entry for {name}; check the key name and the quoting \
+             (the value is hidden because it may contain a secret)"
+        ),
+        false => format!("line {number}: {}", error.message().trim_end().replace('\n', ", ")),
+    }
+}
+
+impl NodeSpec {
+    pub fn key(&self) -> Result<NodeKey, String> {
+        NodeKey::parse(&self.node_type, &self.id).map_err(|e| e.to_string())
+    }
+
+    /// Its sources; with a program, such that can be read. Two that fill the same table are told.
+    pub fn numbered(&self, program: Option<&Program>) -> Result<Vec<Numbered>, String> {
+        let key = self.key()?;
+        // What the agent has of the node itself.
+        let own = ["sources", "node_info"].iter().copied();
+        let hosts = PUBLISHED_TABLES.iter().map(|table| table.name).filter(|_| self.host);
+        let mut filled: BTreeMap<String, String> =
+            own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
+        let mut numbered = Vec::new();
+        for (number, spec) in self.sources.iter().enumerate() {
+            let alike = self.sources.iter().filter(|other| other.kind == spec.kind).count();
+            let before = self.sources[..number].iter().filter(|other| other.kind == spec.kind).count();
+            let name = if alike > 1 { format!("{}_{}", spec.kind, before + 1) } else { spec.kind.to_string() };
+            let told = |why: String| format!("source {name} of node {key}: {why}");
+            let wanted = Wanted::of(spec.kind, spec.tables.as_deref()).map_err(told)?;
+            // Settings of several sources are one table; any other is one source's.
+            let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
+            if spec.table.as_deref() == Some("config") {
+                return Err(told(
+                    "the table name config is reserved for database settings; choose a different table name".into(),
+                ));
+            }
+            for table in own.filter(|table| table != "config") {
+                if let Some(other) = filled.insert(table.clone(), name.clone()) {
+                    let remedy = match spec.table {
+                        Some(_) => "choose a different table name",
+                        None => "select the tables of each source with tables = [\"…\"]",
+                    };
+                    let why = format!("{other} already publishes the table {table}; {remedy}");
+                    return Err(told(why));
+                }
+            }
+            let Some(program) = program else { continue };
+            let source = Arc::from(sources::open(spec, program).map_err(told)?);
+            numbered.push(Numbered {
+                number,
+                node: key.clone(),
+                name: name.clone(),
+                spec: spec.clone(),
+                source,
+                wanted,
+            });
+        }
+        Ok(numbered)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::File;
+
+    #[test]
+    fn an_invalid_password_lists_the_valid_forms_without_the_secret() {
+        let parse = |rest: &str| File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{rest}\n").as_bytes());
+        let source = |line: &str| format!("[[node.source]]\nkind = 'mysql'\n{line}");
+        for rest in [
+            source("password=\"hush\""),
+            source("password = hush"),
+            source("password: hush"),
+            source("password = { hush = 'hush' }"),
+            "source = [{ kind = 'mysql', password = 'hush' }]".to_owned(),
+        ] {
+            let why = parse(&rest).unwrap_err();
+            assert!(["{ file = ", "{ env = ", "{ credential = "].iter().all(|form| why.contains(form)), "{why}");
+            assert!(!why.contains("hush"), "{why}");
+        }
+        for form in ["file", "env", "credential"] {
+            parse(&source(&format!("password = {{ {form} = 'x' }}"))).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_told_without_what_is_secret() {
+        let file = |line: &str| {
+            format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
+        };
+        for (line, told) in [
+            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; check"),
+            ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
+            ("password: \"hush\"", "line 6: password must be"),
+            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; check"),
+            ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
+        ] {
+            let why = File::parse(file(line).as_bytes()).unwrap_err();
+            assert!(why.contains(told) && !why.contains("hush"), "{why}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! `node_info` of nodes that are programs: the host is read once for all of them.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use unum_host::Program;
+use unum_host::collect::{HostTables, info_of_program};
+use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
+
+use super::feed::{Feeder, News};
+use super::push_loop::new_ip;
+use super::source::Shared;
+use crate::sources::ProcessWatch;
+
+/// The host as it was read last; none if it was not yet.
+pub type HostInfo = watch::Receiver<Option<TableSnapshot>>;
+
+/// Reads the host every interval, for whoever wants to know.
+pub fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output = ()> + use<>) {
+    let (sender, receiver) = watch::channel(None);
+    let mut tables = HostTables::new(program, 0);
+    let read = async move {
+        // Whose row it is says whoever publishes it.
+        let Ok(key) = NodeKey::parse("host", "host") else { return };
+        let node = NodeDescription::new(key);
+        let mut ticks = tokio::time::interval(every);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        loop {
+            ticks.tick().await;
+            match tables.collect_info(&node).await {
+                Ok((info, _)) => drop(sender.send_replace(Some(info))),
+                Err(error) => tracing::error!(%error, "collected host data is invalid or exceeds a limit"),
+            }
+        }
+    };
+    (receiver, read)
+}
+
+/// Publishes what is known of a node's process, and of this host if it runs here.
+pub async fn feed(
+    mut node: NodeDescription,
+    host: Option<HostInfo>,
+    follows_route: bool,
+    mut process: ProcessWatch,
+    shared: Shared,
+    (every, feeder): (Duration, Feeder),
+) {
+    let mut rounds = feeder.rounds(every);
+    loop {
+        rounds.next().await;
+        if let Some(ip) = new_ip(&node.ip).filter(|_| follows_route) {
+            node.ip = ip;
+        }
+        let (said, version) = shared.process().await;
+        if let Some(version) = version {
+            node.version = version;
+        }
+        let (facts, cpu) = process.look(said).await;
+        let host = host.as_ref().and_then(|host| host.borrow().clone());
+        match info_of_program(&node, host.as_ref(), &facts, cpu) {
+            Ok(info) => drop(feeder.push(News { tables: vec![info], ..News::default() }).await),
+            Err(error) => {
+                tracing::error!(node = %node.key, %error, "node_info reported by the sources is invalid or exceeds a limit")
+            }
+        }
+    }
+}

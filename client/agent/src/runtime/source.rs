@@ -1,0 +1,256 @@
+//! The databases of a node: each is read by itself, under a limit of time; one that fails or hangs is asked less often, and costs only
+//! itself. How they are is the node's table `sources`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use tokio::sync::Mutex;
+use unum_proto::schemas;
+use unum_sdk::config::{ConfigEntry, config_table};
+use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
+
+use super::feed::{Feeder, News};
+use crate::sources::{Cluster, Kind, ProcessFacts, Reading, Source, SourceSpec, Wanted};
+
+/// The longest pause before a source that fails is asked again.
+const BACK_OFF_MAX: Duration = Duration::from_secs(60);
+
+/// Characters of what is told of a source.
+const MESSAGE_CHARS_MAX: usize = 1_000;
+
+/// What the sources of a node know together. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Shared(Arc<Mutex<Known>>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// By the source's number.
+    states: BTreeMap<usize, State>,
+    process: BTreeMap<usize, ProcessFacts>,
+    versions: BTreeMap<usize, String>,
+    config: BTreeMap<usize, Vec<ConfigEntry>>,
+    /// What is to be told of settings, besides.
+    notes: BTreeMap<usize, String>,
+}
+
+/// How a source is.
+#[derive(Debug, Clone, Default)]
+struct State {
+    name: String,
+    kind: String,
+    address: String,
+    version: Option<String>,
+    message: Option<String>,
+    last_success_us: Option<i64>,
+    failures: u64,
+    next_try_us: Option<i64>,
+    /// By name: the rows and bytes of the last time.
+    tables: BTreeMap<String, (u64, u64)>,
+    /// What its tables lack, by name: some are read seldom.
+    missing: BTreeMap<&'static str, String>,
+    duration: Duration,
+}
+
+fn now_us() -> i64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    since_epoch.as_micros().try_into().unwrap_or(i64::MAX)
+}
+
+impl Shared {
+    /// What all sources say of the node's process, and the version of the first that tells one.
+    pub async fn process(&self) -> (ProcessFacts, Option<String>) {
+        let known = self.0.lock().await;
+        let facts = known.process.values().cloned().fold(ProcessFacts::default(), ProcessFacts::or);
+        (facts, known.versions.values().next().cloned())
+    }
+
+    /// The node's settings: of a key that several sources have, the first one's. And whose each is.
+    pub async fn config(&self) -> BTreeMap<String, (usize, ConfigEntry)> {
+        let mut merged = BTreeMap::new();
+        for (source, entries) in &self.0.lock().await.config {
+            for entry in entries {
+                merged.entry(entry.key.clone()).or_insert_with(|| (*source, entry.clone()));
+            }
+        }
+        merged
+    }
+
+    /// A source's settings, as it says now.
+    pub async fn set_config(&self, source: usize, entries: Vec<ConfigEntry>) {
+        self.0.lock().await.config.insert(source, entries);
+    }
+
+    /// Something that is to be known of a source's settings; none: no more.
+    pub async fn note(&self, source: usize, note: Option<String>) {
+        let mut known = self.0.lock().await;
+        match note {
+            Some(note) => drop(known.notes.insert(source, note)),
+            None => drop(known.notes.remove(&source)),
+        }
+    }
+
+    async fn table(&self) -> Option<TableSnapshot> {
+        let known = self.0.lock().await;
+        let mut table = Table::new(schemas::SOURCES.name, schemas::SOURCES.columns).ok()?;
+        for (number, state) in &known.states {
+            table = table.row(state.row(known.notes.get(number)));
+        }
+        Some(table.snapshot())
+    }
+}
+
+impl State {
+    fn row(&self, note: Option<&String>) -> Vec<Value> {
+        let texts = self.message.iter().chain(note).map(String::as_str).collect::<Vec<_>>().join("; ");
+        let message: String = texts.chars().take(MESSAGE_CHARS_MAX).collect();
+        let state = match (self.failures, &self.message) {
+            (0, None) => "ok",
+            (0, Some(_)) => "partial",
+            _ => "failing",
+        };
+        let time = |at: Option<i64>| at.map_or(Value::Null, Value::Timestamp);
+        let text = |text: &str| if text.is_empty() { Value::Null } else { text.into() };
+        vec![
+            self.name.as_str().into(),
+            self.kind.as_str().into(),
+            text(&self.address),
+            self.version.as_deref().map_or(Value::Null, Value::from),
+            state.into(),
+            text(&message),
+            time(self.last_success_us),
+            self.failures.into(),
+            time(self.next_try_us),
+            text(&self.tables.keys().map(String::as_str).collect::<Vec<_>>().join(", ")),
+            self.tables.values().map(|(rows, _)| rows).sum::<u64>().into(),
+            self.tables.values().map(|(_, bytes)| bytes).sum::<u64>().into(),
+            ((self.duration.as_secs_f64() * 1e4).round() / 1e4).into(),
+        ]
+    }
+}
+
+/// A source of a node, and its number among them.
+#[derive(Debug, Clone)]
+pub struct Numbered {
+    pub number: usize,
+    /// Whose it is.
+    pub node: NodeKey,
+    /// As it is called in `sources`.
+    pub name: String,
+    pub spec: SourceSpec,
+    pub source: Arc<dyn Source>,
+    pub wanted: Wanted,
+}
+
+impl Numbered {
+    /// Whether it has tables that are the cluster's, now and then.
+    fn has_clusters(&self) -> bool {
+        self.spec.kind == Kind::Pd
+    }
+}
+
+/// What a source has of its cluster, by the source's number; none while it has nothing.
+pub type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
+
+/// One reading, under its limit of time.
+pub async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
+    match tokio::time::timeout(source.spec.timeout, source.source.read(wanted)).await {
+        Ok(read) => read,
+        Err(_) => Err(format!("no answer within {}", humantime::format_duration(source.spec.timeout))),
+    }
+}
+
+/// Reads a source every interval, and publishes what it says and how it is.
+pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
+    let mut rounds = feeder.rounds(source.spec.interval);
+    let mut read_at: BTreeMap<&'static str, Instant> = BTreeMap::new();
+    let mut state = State {
+        name: source.name.clone(),
+        kind: source.spec.kind.to_string(),
+        address: source.spec.address(),
+        ..State::default()
+    };
+    loop {
+        rounds.next().await;
+        let wanted = source.wanted.due(&read_at);
+        let began = Instant::now();
+        let read = read(&source, &wanted).await;
+        state.duration = began.elapsed();
+        let mut news = News::default();
+        let pause = match read {
+            Ok(reading) => {
+                // Settings that did not come are asked for again the next time.
+                let is_read = |table: &&&str| {
+                    **table != "config" || reading.missing.iter().all(|missing| missing.table != "config")
+                };
+                read_at.extend(wanted.names().iter().filter(is_read).map(|table| (*table, began)));
+                if state.failures > 0 {
+                    tracing::info!(node = %source.node, source = source.name, "source recovered");
+                }
+                news.tables = take((&source, &wanted), &shared, &mut state, reading, &clusters).await;
+                None
+            }
+            Err(why) => {
+                if state.failures == 0 {
+                    tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
+                }
+                state.failures += 1;
+                state.message = Some(why);
+                let doubled = source.spec.interval * 2u32.saturating_pow(state.failures.min(16) as u32);
+                let pause = doubled.min(BACK_OFF_MAX).max(source.spec.interval);
+                if source.has_clusters() {
+                    // Whoever leads now has it. An error is an agent that ends.
+                    let _ = clusters.send((source.number, None)).await;
+                }
+                state.next_try_us = Some(now_us() + i64::try_from(pause.as_micros()).unwrap_or(0));
+                Some(pause)
+            }
+        };
+        shared.0.lock().await.states.insert(source.number, state.clone());
+        news.tables.extend(shared.table().await);
+        feeder.push(news).await;
+        if let Some(pause) = pause {
+            rounds.wait(pause).await;
+        }
+    }
+}
+
+/// What a reading says goes where it belongs; gives the tables of the node.
+async fn take(
+    (source, wanted): (&Numbered, &Wanted),
+    shared: &Shared,
+    state: &mut State,
+    reading: Reading,
+    clusters: &Clusters,
+) -> Vec<TableSnapshot> {
+    let Reading { mut tables, config, missing, process, version, cluster } = reading;
+    wanted.names().iter().for_each(|table| drop(state.missing.remove(table)));
+    let missing = missing.iter().filter(|missing| wanted.has(missing.table));
+    state.missing.extend(missing.map(|missing| (missing.table, missing.to_string())));
+    let told: Vec<_> = state.missing.values().map(String::as_str).collect();
+    state.message = (!told.is_empty()).then(|| told.join("; "));
+    (state.failures, state.next_try_us, state.last_success_us) = (0, None, Some(now_us()));
+    state.version.clone_from(&version);
+    if source.has_clusters() {
+        // An error is an agent that ends.
+        let _ = clusters.send((source.number, cluster)).await;
+    }
+    let changed = {
+        let mut known = shared.0.lock().await;
+        known.process.insert(source.number, process);
+        known.versions.extend(version.map(|version| (source.number, version)));
+        config.map(|entries| known.config.insert(source.number, entries)).is_some()
+    };
+    if changed {
+        let merged = shared.config().await.into_values().map(|(_, entry)| entry);
+        match config_table(merged) {
+            Ok(table) => tables.push(table),
+            Err(error) => state.message = Some(format!("config: {error}")),
+        }
+    }
+    state.tables.extend(tables.iter().map(|table| {
+        let bytes = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum();
+        (table.schema.name.to_string(), (table.rows.len() as u64, bytes))
+    }));
+    tables
+}

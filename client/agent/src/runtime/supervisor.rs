@@ -1,0 +1,236 @@
+//! `unum agent --config agent.toml`: the nodes of a host, and the databases that are read for them.
+//!
+//! The file is read again when it changes and at SIGHUP. What it says of a node decides whether that goes on: one whose words are the same
+//! does. A file with a mistake is told, and the nodes of before go on.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use unum_host::collect::{HostTables, PROCESSES_DEFAULT, host_ip};
+use unum_host::{Program, SharedFile, Stamp, signal};
+use unum_sdk::{Client, Error, NodeDescription, NodeKey};
+
+use super::cluster::{self, Common};
+use super::feed::Again;
+use super::manifest::{FILE_BYTES_MAX, File, NodeSpec, interval};
+use super::push_loop::{Node, ttl_of};
+use super::settings::{self, Settings};
+use super::source::{self, Numbered, Shared};
+use super::{host, node_info};
+use crate::config::SettableKeys;
+use crate::runtime::lease::{Kind, publisher, state_answers};
+use crate::sources::ProcessWatch;
+
+/// Between two looks at the file.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Before a node whose publishing ended is begun again.
+const RESTART_PAUSE: Duration = Duration::from_secs(10);
+
+/// A node that runs.
+#[derive(Debug)]
+struct Running {
+    spec: NodeSpec,
+    again: Again,
+    end: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+/// Publishes the nodes of the file until a signal arrives. `connect` receives the file's endpoints, which may be empty.
+pub async fn run(
+    path: PathBuf,
+    connect: impl FnOnce(&[String]) -> Result<Client, Error>,
+    program: &Program,
+) -> Result<(), Error> {
+    let end = signal::end();
+    tokio::pin!(end);
+    let mut hangups = signal::hangups();
+    let mut shared = SharedFile::new(program, &path, FILE_BYTES_MAX);
+    let told = |why: String| Error::Refused(format!("{}: {why}", path.display()));
+    let contents = shared.read(None).await.map_err(Error::Refused)?;
+    let contents =
+        contents.ok_or_else(|| told("internal error: the first read of the file returned no contents".into()))?;
+    let mut known: Stamp = contents.stamp;
+    let file = File::parse(&contents.bytes).map_err(told)?;
+    warn_of_readers(&path, &contents.bytes);
+    state_answers(program, file.state_dir.as_deref()).await?;
+    let (host, reads_host) = node_info::host(program, interval());
+    let reads_host = tokio::spawn(reads_host);
+    let common = Common {
+        client: connect(&file.endpoints)?,
+        program: program.clone(),
+        state_dir: file.state_dir.clone(),
+        config_keys: file
+            .config_keys
+            .clone()
+            .map_or_else(|| Ok(SettableKeys::default()), |keys| keys.join(",").parse())?,
+        host,
+        clusters: TaskTracker::new(),
+    };
+    let mut nodes = BTreeMap::new();
+    apply(&file, &common, &mut nodes).await.map_err(told)?;
+    tracing::info!(nodes = nodes.len(), "agent started");
+    let mut ticks = tokio::time::interval(WATCH_INTERVAL);
+    loop {
+        let is_asked = tokio::select! {
+            _ = &mut end => break,
+            () = hangups.next() => true,
+            _ = ticks.tick() => false,
+        };
+        // Also if it is the same: it is not looked at again before it changes.
+        match shared.read(Some(known)).await {
+            Ok(Some(contents)) => {
+                known = contents.stamp;
+                match File::parse(&contents.bytes) {
+                    Ok(changed)
+                        if changed.endpoints != file.endpoints
+                            || changed.state_dir != file.state_dir
+                            || changed.config_keys != file.config_keys =>
+                    {
+                        tracing::warn!(
+                            "changes to endpoints, state_dir and config_keys require a restart; reloading only the nodes"
+                        );
+                        tell(apply(&changed, &common, &mut nodes).await, &path);
+                    }
+                    Ok(changed) => tell(apply(&changed, &common, &mut nodes).await, &path),
+                    Err(why) => tell(Err(why), &path),
+                }
+            }
+            Ok(None) => {}
+            Err(why) if is_asked => {
+                tracing::warn!(why, "cannot read the configuration file; keeping the current configuration")
+            }
+            Err(why) => tracing::debug!(why, "cannot read the configuration file"),
+        }
+        if is_asked {
+            tracing::info!("received SIGHUP; reloading");
+            nodes.values().for_each(|node: &Running| node.again.ask());
+        }
+    }
+    tracing::info!("agent stopping");
+    nodes.values().for_each(|node| node.end.cancel());
+    for (_, node) in nodes {
+        // One that panicked was told of by itself.
+        let _ = node.task.await;
+    }
+    common.clusters.close();
+    common.clusters.wait().await;
+    reads_host.abort();
+    Ok(())
+}
+
+fn tell(applied: Result<(), String>, path: &Path) {
+    if let Err(why) = applied {
+        tracing::error!(file = %path.display(), why, "invalid configuration file; keeping the current configuration");
+    }
+}
+
+/// A password in a file that others may read is one that they have.
+#[cfg(unix)]
+fn warn_of_readers(path: &Path, text: &[u8]) {
+    use std::os::unix::fs::PermissionsExt;
+    let has_password = String::from_utf8_lossy(text).lines().any(|line| {
+        let url = line.split_once("://").map(|(_, rest)| rest.split('@').next().unwrap_or_default());
+        line.contains('@') && url.is_some_and(|user| user.contains(':'))
+    });
+    let mode = std::fs::metadata(path).map(|metadata| metadata.permissions().mode()).unwrap_or(0);
+    if has_password && mode & 0o077 != 0 {
+        tracing::warn!(
+            file = %path.display(),
+            "the configuration file contains a password and is accessible to other users; run chmod 600 on it, or \
+             use password = {{ file = … }}"
+        );
+    }
+}
+
+#[cfg(not(unix))]
+fn warn_of_readers(_path: &Path, _text: &[u8]) {}
+
+/// Ends what the file does not say any more, and begins what is new in it. Nothing is done if it has a mistake.
+async fn apply(file: &File, common: &Common, nodes: &mut BTreeMap<NodeKey, Running>) -> Result<(), String> {
+    let mut wanted = BTreeMap::new();
+    for spec in &file.nodes {
+        let key = spec.key()?;
+        let known = nodes.get(&key).is_some_and(|running| running.spec == *spec && !running.task.is_finished());
+        let sources = if known { None } else { Some(spec.numbered(Some(&common.program))?) };
+        wanted.insert(key, (spec.clone(), sources));
+    }
+    let gone: Vec<_> =
+        nodes.keys().filter(|key| wanted.get(*key).is_none_or(|(_, new)| new.is_some())).cloned().collect();
+    for key in gone {
+        if let Some(running) = nodes.remove(&key) {
+            tracing::info!(node = %key, "node changed or removed in the configuration; stopping its publisher");
+            running.end.cancel();
+            let _ = running.task.await;
+        }
+    }
+    for (key, (spec, sources)) in wanted {
+        if let Some(sources) = sources {
+            let again = Again::default();
+            let end = CancellationToken::new();
+            let task = tokio::spawn(keep_running(spec.clone(), sources, common.clone(), again.clone(), end.clone()));
+            nodes.insert(key, Running { spec, again, end, task });
+        }
+    }
+    Ok(())
+}
+
+/// Publishes a node until it is ended. What ends it otherwise is told, and it is begun again: it costs no other node.
+async fn keep_running(spec: NodeSpec, sources: Vec<Numbered>, common: Common, again: Again, end: CancellationToken) {
+    while !end.is_cancelled() {
+        let ended = match begin(&spec, &sources, &common, &again) {
+            Ok(node) => node.run(end.cancelled()).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = ended {
+            tracing::error!(node = %format!("{}/{}", spec.node_type, spec.id), %error, again_in = ?RESTART_PAUSE, "cannot publish node; retrying");
+            tokio::select! {
+                () = end.cancelled() => {}
+                () = tokio::time::sleep(RESTART_PAUSE) => {}
+            }
+        }
+    }
+}
+
+fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Again) -> Result<Node, Error> {
+    let mut described = NodeDescription::new(spec.key().map_err(Error::Refused)?);
+    described.ip = spec.ip.clone().unwrap_or_else(|| host_ip().to_string());
+    described.version = spec.version.clone().unwrap_or_default();
+    described.labels = spec.labels.clone();
+    let ttl = spec.ttl.unwrap_or_else(|| ttl_of(spec.interval));
+    described.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
+    // Facts of this host are no facts of a database elsewhere.
+    let is_here = spec.host || sources.iter().all(|source| source.spec.is_local());
+    let follows_route = spec.ip.is_none();
+    let publisher = publisher(&common.client, described.clone(), Kind::Agent, common.state_dir.as_deref())?;
+    let mut node = Node::with(publisher, follows_route, again.clone());
+    let (shared, feeder) = (Shared::default(), node.feeder());
+    if !sources.is_empty() {
+        let (shared, feeder) = (shared.clone(), feeder.clone());
+        let of =
+            Settings { sources: sources.to_vec(), shared, feeder, keys: common.config_keys.clone(), is_cluster: false };
+        settings::start(&mut node, of, &common.program).map_err(Error::Refused)?;
+    }
+    let (others, clusters) = mpsc::channel(1);
+    for source in sources {
+        node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));
+    }
+    node.feed(cluster::publish(clusters, sources.to_vec(), common.clone()));
+    if spec.host {
+        let mut tables = HostTables::new(&common.program, PROCESSES_DEFAULT);
+        if spec.command_lines {
+            tables = tables.with_command_lines();
+        }
+        node.feed(host::feed(tables, described, follows_route, spec.interval, feeder));
+    } else {
+        let host = is_here.then(|| common.host.clone());
+        let process = ProcessWatch::new(&common.program);
+        node.feed(node_info::feed(described, host, follows_route, process, shared, (spec.interval, feeder)));
+    }
+    Ok(node)
+}

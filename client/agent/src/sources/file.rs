@@ -1,0 +1,134 @@
+//! A table from what a command prints or a file has, as `unum push` takes it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use tokio::sync::Mutex;
+use unum_host::{Program, SharedFile};
+use unum_proto::model::secrets::redacted;
+use unum_proto::model::{TableSchema, TableSnapshot};
+use unum_sdk::Table;
+use unum_sdk::config::ConfigRequest;
+
+use super::source::{Reading, Settled, Source, Wanted};
+use super::spec::{Kind, SourceSpec};
+use crate::config::command::Commands;
+use crate::parsers::{NO_ROWS, Reading as TextReading};
+
+/// Bytes of what is read: whoever reads it shall stay small.
+const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// A table, and where it comes from.
+#[derive(Debug)]
+pub(super) struct Printed {
+    table: String,
+    reading: TextReading,
+    from: From,
+    spec: SourceSpec,
+    /// What was said of how it is read: each is told once.
+    told: Mutex<Vec<String>>,
+    /// The columns that it had last: without rows there is nothing to tell them from.
+    columns: Mutex<Option<Arc<TableSchema>>>,
+}
+
+#[derive(Debug)]
+enum From {
+    Command(String, Commands),
+    File(Box<Mutex<File>>),
+}
+
+/// A file, and the table that it had when it was read last.
+#[derive(Debug)]
+struct File {
+    shared: SharedFile,
+    last: Option<(unum_host::Stamp, Option<TableSnapshot>)>,
+}
+
+impl Printed {
+    pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
+        let kind = spec.kind;
+        let table =
+            spec.table.clone().ok_or_else(|| format!("a {kind} source requires a table name; add table = \"…\""))?;
+        table.parse::<unum_proto::model::TableName>().map_err(|e| e.to_string())?;
+        let from = match (kind, &spec.command, &spec.path) {
+            (Kind::Command, Some(command), None) => From::Command(command.clone(), Commands::default()),
+            (Kind::File, None, Some(path)) => {
+                let shared = SharedFile::new(program, path, TEXT_BYTES_MAX as u64);
+                From::File(Box::new(Mutex::new(File { shared, last: None })))
+            }
+            (Kind::Command, ..) => return Err("a command source requires `command` and does not accept `path`".into()),
+            _ => return Err("a file source requires `path` and does not accept `command`".into()),
+        };
+        let reading = TextReading {
+            format: spec.format,
+            path: spec.rows.clone(),
+            pattern: spec.pattern.clone(),
+            ..TextReading::default()
+        };
+        Ok(Self { table, reading, from, spec: spec.clone(), told: Mutex::default(), columns: Mutex::default() })
+    }
+
+    /// None as long as it never had a row.
+    async fn table(&self) -> Result<Option<TableSnapshot>, String> {
+        match &self.from {
+            From::Command(command, commands) => {
+                let ended = commands.run(command, &[], Vec::new(), TEXT_BYTES_MAX, self.spec.timeout).await?;
+                self.parsed(ended.output_of_success()?, None).await
+            }
+            From::File(known) => {
+                let File { shared: file, last } = &mut *known.lock().await;
+                let stamp = last.as_ref().map(|(stamp, _)| *stamp);
+                match (file.read(stamp).await?, &last) {
+                    (None, Some((_, table))) => Ok(table.clone()),
+                    (None, None) => Err("internal error: the file is reported as unchanged but is not cached".into()),
+                    (Some(contents), _) => {
+                        let table = self.parsed(contents.bytes, Some(file.path().to_owned())).await?;
+                        *last = Some((contents.stamp, table.clone()));
+                        Ok(table)
+                    }
+                }
+            }
+        }
+    }
+
+    /// On a thread of its own: it may be much.
+    async fn parsed(&self, bytes: Vec<u8>, path: Option<std::path::PathBuf>) -> Result<Option<TableSnapshot>, String> {
+        let mut columns = self.columns.lock().await;
+        let none = |columns: &Option<Arc<TableSchema>>| {
+            columns.as_deref().map(|schema| Table::of(schema.clone(), Vec::new()).snapshot())
+        };
+        if matches!(bytes.trim_ascii(), b"" | b"[]") {
+            return Ok(none(&columns));
+        }
+        let (reading, table) = (self.reading.clone(), self.table.clone());
+        let read = move || reading.table(&table, path.as_deref(), &bytes);
+        let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
+        let rows = match read {
+            Ok(rows) => rows,
+            Err(error) if error.to_string().contains(NO_ROWS) => return Ok(none(&columns)),
+            // What it says is of the arguments of `unum push`.
+            Err(error) => return Err(error.to_string().replace("--path", "rows =").replace("--format", "format =")),
+        };
+        let mut told = self.told.lock().await;
+        for note in rows.notes.iter().filter(|note| !told.contains(note)) {
+            tracing::info!(table = self.table, note);
+        }
+        *told = rows.notes;
+        let table = rows.table.snapshot();
+        *columns = Some(Arc::clone(&table.schema));
+        Ok(Some(table))
+    }
+}
+
+#[async_trait]
+impl Source for Printed {
+    async fn read(&self, _wanted: &Wanted) -> Result<Reading, String> {
+        // Whatever a command says may have a secret.
+        let table = self.table().await.map_err(|why| redacted(&why, []))?;
+        Ok(Reading { tables: table.into_iter().collect(), ..Reading::default() })
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        Settled::rejected("command and file sources have no settings", requests.len())
+    }
+}

@@ -1,0 +1,62 @@
+//! Who copies from whom: what the server's own replica says, and who copies from the server.
+
+use mysql_async::Conn;
+use unum_proto::model::{TableSnapshot, Value};
+use unum_proto::schemas;
+
+use super::session::{Flavor, Server, rows};
+use crate::sources::redact::without_values;
+use crate::sources::rows::Rows;
+
+/// What `SHOW … STATUS` calls it, by version and by server, and what it is here.
+const NAMES: [(&[&str], &str); 5] = [
+    (&["connection_name", "channel_name"], "channel"),
+    (&["slave_sql_running_state", "replica_sql_running_state"], "state"),
+    (&["seconds_behind_master", "seconds_behind_source"], "lag_s"),
+    (&["gtid_io_pos", "retrieved_gtid_set"], "position"),
+    (&["slave_io_state", "replica_io_state"], "state"),
+];
+
+pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Result<TableSnapshot, mysql_async::Error> {
+    let mut table = Rows::of(&schemas::REPLICATION);
+    let shown = match server.flavor {
+        Flavor::Mariadb => "SHOW ALL SLAVES STATUS",
+        // 8.0 has the new name from its 22nd patch on, and the old one always.
+        _ if server.number > 800 => "SHOW REPLICA STATUS",
+        _ => "SHOW SLAVE STATUS",
+    };
+    for row in rows(conn, shown).await? {
+        let text = |wanted: &[&str]| {
+            row.iter().find_map(|(name, value)| match value {
+                Value::Text(text) if wanted.contains(&name.as_str()) && !text.is_empty() => Some(text.clone()),
+                _ => None,
+            })
+        };
+        let runs = |wanted: &[&str]| text(wanted).as_deref() == Some("Yes");
+        let is_running =
+            runs(&["slave_io_running", "replica_io_running"]) && runs(&["slave_sql_running", "replica_sql_running"]);
+        let host = text(&["master_host", "source_host"]).unwrap_or_default();
+        let port = text(&["master_port", "source_port"]).unwrap_or_default();
+        let errors = text(&["last_io_error"]).or_else(|| text(&["last_sql_error"]));
+        let cells = NAMES.iter().rev().map(|(names, own)| (*own, text(names).map_or(Value::Null, Value::Text)));
+        // Of two names for one thing the first that says something counts.
+        let mut cells: Vec<_> = cells.filter(|(_, value)| *value != Value::Null).collect();
+        cells.extend([
+            ("role", "replica".into()),
+            ("peer", format!("{host}:{port}").into()),
+            ("is_running", is_running.into()),
+        ]);
+        // Of two values the last one counts.
+        let error = errors.or_else(|| text(&["last_error"]));
+        let shown = |error: String| if redact { without_values(&error) } else { error };
+        cells.extend(error.map(|error| ("error", shown(error).into())));
+        table.add(cells);
+    }
+    let readers =
+        "SELECT HOST AS peer, STATE AS state FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
+    for row in rows(conn, readers).await? {
+        let cells = row.iter().map(|(name, value)| (name.as_str(), value.clone()));
+        table.add(cells.chain([("role", "source".into()), ("is_running", true.into())]));
+    }
+    Ok(table.snapshot())
+}

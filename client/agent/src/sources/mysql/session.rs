@@ -1,0 +1,175 @@
+//! A connection to a server, and what is known of who answers there.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Opts};
+use unum_proto::model::{DataType, Value};
+use unum_proto::schemas::PublishedTable;
+
+use crate::sources::rows::Named;
+
+/// Of a statement that somebody runs, so much is asked for: more than is published, so that it is seen to be cut.
+pub(super) const TEXT_CHARS: usize = 16_384;
+
+/// What answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flavor {
+    Mysql,
+    Mariadb,
+    Tidb,
+}
+
+/// An open connection, and what is known of who answers there.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) conn: Conn,
+    pub(super) server: Server,
+    /// What is selected of tables of `information_schema`, since it was asked for first.
+    selects: BTreeMap<String, Option<String>>,
+}
+
+/// What does not change while a server runs.
+#[derive(Debug, Clone)]
+pub(super) struct Server {
+    pub(super) flavor: Flavor,
+    /// As it says: `10.11.6-MariaDB`, `v8.5.6`.
+    pub(super) version: String,
+    /// 10.11 as 1011, 8.0 as 800.
+    pub(super) number: u32,
+    pub(super) pid_file: PathBuf,
+    /// As whom this is connected: ``unum`@`%` ``.
+    pub(super) user: String,
+    /// Whether it sees the sessions of others.
+    pub(super) sees_all: bool,
+}
+
+impl Session {
+    /// No statement of it runs longer than `limit`: one slow table costs no other.
+    pub(super) async fn open(opts: &Opts, limit: Duration) -> Result<Self, String> {
+        let mut conn = Conn::new(opts.clone()).await.map_err(|e| told(&e))?;
+        let version: String = one(&mut conn, "SELECT VERSION()").await?.unwrap_or_default();
+        let flavor = match version.to_lowercase() {
+            version if version.contains("tidb") => Flavor::Tidb,
+            version if version.contains("mariadb") => Flavor::Mariadb,
+            _ => Flavor::Mysql,
+        };
+        let number = {
+            let mut parts = version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
+            parts.next().unwrap_or(0) * 100 + parts.next().unwrap_or(0)
+        };
+        let version = match version.split_once("-TiDB-") {
+            Some((_, own)) => own.to_owned(),
+            None => version,
+        };
+        // Times are asked for as seconds since the epoch, and the log of slow queries has them in the zone of most sessions. Quotes and
+        // backslashes mean here what they mean everywhere. Nothing waits for tables that others have locked.
+        let own = "SET SESSION time_zone = @@GLOBAL.time_zone, sql_mode = '', lock_wait_timeout = 1";
+        conn.query_drop(own).await.map_err(|e| told(&e))?;
+        let limited = match flavor {
+            Flavor::Mariadb => format!("SET SESSION max_statement_time = {}", limit.as_secs_f64()),
+            _ => format!("SET SESSION max_execution_time = {}", limit.as_millis()),
+        };
+        conn.query_drop(limited).await.map_err(|e| told(&e))?;
+        let pid_file: Option<String> = one(&mut conn, "SELECT @@GLOBAL.pid_file").await.unwrap_or_default();
+        let user: Option<String> = one(&mut conn, "SELECT CURRENT_USER()").await?;
+        let user = match user.unwrap_or_default().rsplit_once('@') {
+            Some((user, host)) => format!("`{}`@`{host}`", user.replace('`', "``")),
+            None => "unum".to_owned(),
+        };
+        let grants = rows(&mut conn, "SHOW GRANTS").await.map_err(|e| told(&e))?;
+        let sees_all = grants.iter().flatten().any(|(_, grant)| {
+            matches!(grant, Value::Text(grant) if grant.contains(" ON *.* ") && (grant.contains("PROCESS") || grant.contains("ALL PRIVILEGES")))
+        });
+        let pid_file = pid_file.unwrap_or_default().into();
+        let server = Server { flavor, version, number, pid_file, user, sees_all };
+        Ok(Self { conn, server, selects: BTreeMap::new() })
+    }
+}
+
+impl Session {
+    /// `SELECT … FROM` those columns of a table of `information_schema` that ours has, too: versions differ. None if it has none.
+    pub(super) async fn select(
+        &mut self,
+        of: &str,
+        table: &PublishedTable,
+    ) -> Result<Option<String>, mysql_async::Error> {
+        if let Some(known) = self.selects.get(of) {
+            return Ok(known.clone());
+        }
+        let columns = format!(
+            "SELECT COLUMN_NAME AS name FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'information_schema' AND TABLE_NAME = '{of}'"
+        );
+        let mut picked = Vec::new();
+        for row in rows(&mut self.conn, &columns).await? {
+            let Some((_, Value::Text(name))) = row.into_iter().next() else { continue };
+            // MariaDB's own words for what others call otherwise.
+            let own = match name.to_lowercase().as_str() {
+                "memory_used" => "mem".to_owned(),
+                "examined_rows" => "rows_examined".to_owned(),
+                other => other.to_owned(),
+            };
+            match table.columns.iter().find(|(column, ..)| *column == own) {
+                Some((_, DataType::Timestamp, _)) => picked.push(format!("UNIX_TIMESTAMP(`{name}`) AS `{own}`")),
+                // A text of megabytes is cut here anyway.
+                Some(_) if own == "info" => picked.push(format!("LEFT(`{name}`, {TEXT_CHARS}) AS `{own}`")),
+                Some(_) => picked.push(format!("`{name}` AS `{own}`")),
+                None => {}
+            }
+        }
+        let select =
+            (!picked.is_empty()).then(|| format!("SELECT {} FROM information_schema.`{of}`", picked.join(", ")));
+        self.selects.insert(of.to_owned(), select.clone());
+        Ok(select)
+    }
+}
+
+/// The first value of an answer.
+pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, String> {
+    let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|e| told(&e))?;
+    Ok(row.and_then(|row| text(row.as_ref(0)?)))
+}
+
+/// Every value is a text in this protocol.
+pub(super) fn text(value: &mysql_async::Value) -> Option<String> {
+    match value {
+        mysql_async::Value::NULL => None,
+        mysql_async::Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+        other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
+    }
+}
+
+/// What a server or the way to it says, without the class that the library puts before it.
+pub(super) fn told(error: &mysql_async::Error) -> String {
+    match error {
+        mysql_async::Error::Server(error) => format!("{} ({})", error.message, error.code),
+        mysql_async::Error::Io(error) => error.to_string(),
+        other => other.to_string(),
+    }
+}
+
+/// Whether the server itself refused a statement, so that the connection is good for the next one.
+pub(super) fn is_refusal(error: &mysql_async::Error) -> bool {
+    matches!(error, mysql_async::Error::Server(_))
+}
+
+/// Whether the user may not do it: access to a database, a table, a column, or a privilege is missing.
+pub(super) fn is_forbidden(error: &mysql_async::Error) -> bool {
+    matches!(error, mysql_async::Error::Server(error) if matches!(error.code, 1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 8121))
+}
+
+/// The rows of an answer, each by the names of its columns.
+pub(super) async fn rows(conn: &mut Conn, sql: &str) -> Result<Vec<Named>, mysql_async::Error> {
+    let rows: Vec<mysql_async::Row> = conn.query(sql).await?;
+    let named = |row: mysql_async::Row| {
+        let columns = row.columns();
+        let cell = |(position, column): (usize, &mysql_async::Column)| {
+            let value = row.as_ref(position).and_then(text);
+            (column.name_str().to_lowercase(), value.map_or(Value::Null, Value::Text))
+        };
+        columns.iter().enumerate().map(cell).collect()
+    };
+    Ok(rows.into_iter().map(named).collect())
+}

@@ -1,0 +1,260 @@
+//! Slow queries: from `mysql.slow_log`, where the server writes them to its table, or from its log file, where that can be read; from
+//! TiDB's own table.
+//!
+//! The last ones are remembered, so the server is asked for new ones only.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use unum_host::Program;
+use unum_host::tail::Followed;
+use unum_proto::model::{Row, TableSnapshot, Value};
+use unum_proto::schemas;
+use unum_proto::schemas::PublishedTable;
+
+use super::session::{Flavor, Session, one, rows};
+use crate::parsers::{Format, Reading};
+use crate::sources::redact::{self, Dialect};
+use crate::sources::rows::{Named, Rows, parsed};
+use crate::sources::source::Missing;
+use crate::sources::spec::SourceSpec;
+
+/// The last slow queries of a server.
+#[derive(Debug)]
+pub(super) struct SlowQueries {
+    program: Program,
+    kept: VecDeque<Row>,
+    file: Option<Followed>,
+    /// The end of the file that is no whole entry yet.
+    rest: Vec<u8>,
+    /// The time of the newest one that TiDB was asked for, seconds since the epoch as it wrote it.
+    newest: Option<String>,
+    /// Rows of `mysql.slow_log` that are read, and when it is read again: the server reads its whole file for that.
+    seen: Option<u64>,
+    next: Option<Instant>,
+}
+
+/// The table that is filled.
+const SLOW_QUERY: &PublishedTable = &schemas::slow_query::TABLE;
+
+/// Bytes of an entry of the log file: one that goes on for longer is none, and is left out.
+const ENTRY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A log that takes longer to read is read so many times its time later, and within this.
+const TOOK_LONG: Duration = Duration::from_millis(20);
+const REST: u32 = 100;
+const REST_MAX: Duration = Duration::from_secs(60);
+
+type Found = Result<Option<TableSnapshot>, Missing>;
+
+impl SlowQueries {
+    pub(super) fn new(spec: &SourceSpec, program: &Program) -> Self {
+        let file = spec.slow_log.as_ref().map(|path| Followed::new(program, path));
+        Self {
+            program: program.clone(),
+            kept: VecDeque::new(),
+            file,
+            rest: Vec::new(),
+            newest: None,
+            seen: None,
+            next: None,
+        }
+    }
+
+    pub(super) async fn read(&mut self, session: &mut Session, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+        if spec.slow_log.is_some() {
+            return Ok(self.read_file(spec).await);
+        }
+        let missing = |why: &str, remedy: &str| Ok(Err(Missing::new(SLOW_QUERY.name, why, remedy)));
+        if session.server.flavor == Flavor::Tidb {
+            let since =
+                self.newest.as_ref().map(|at| format!("WHERE Time >= FROM_UNIXTIME({at}) ")).unwrap_or_default();
+            let rest = format!("{since}ORDER BY Time DESC LIMIT {}", spec.rows_max);
+            let Some(select) = session.select("SLOW_QUERY", SLOW_QUERY).await? else {
+                return missing("this server has no SLOW_QUERY", "omit it from the source's `tables` list");
+            };
+            return self.ask(&mut session.conn, &format!("{select} {rest}"), spec).await;
+        }
+        let conn = &mut session.conn;
+        let setting = async |conn: &mut Conn, name: &str| {
+            one(conn, &format!("SELECT @@GLOBAL.{name}")).await.ok().flatten().unwrap_or_default()
+        };
+        if setting(conn, "slow_query_log").await != "1" {
+            return missing("slow_query_log is OFF", "SET GLOBAL slow_query_log = ON;");
+        }
+        let output = setting(conn, "log_output").await.to_uppercase();
+        if output.contains("NONE") {
+            return missing("log_output is NONE", "SET GLOBAL log_output = 'TABLE';");
+        }
+        if output.contains("TABLE") {
+            return self.read_log(conn, spec).await;
+        }
+        let name = PathBuf::from(setting(conn, "slow_query_log_file").await);
+        let path = PathBuf::from(setting(conn, "datadir").await).join(name);
+        if !spec.is_local() {
+            let remedy = "SET GLOBAL log_output = 'TABLE';";
+            return missing("the slow query log is a file on the server's host", remedy);
+        }
+        if self.file.as_ref().is_none_or(|file| file.path() != path) {
+            self.file = Some(Followed::new(&self.program, path));
+            self.rest.clear();
+        }
+        Ok(self.read_file(spec).await)
+    }
+
+    /// What is new in `mysql.slow_log`, by its place: a statement is written when it ends, with the time when it began, in the zone that
+    /// its session had.
+    async fn read_log(&mut self, conn: &mut Conn, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+        if self.next.is_some_and(|next| Instant::now() < next) {
+            return Ok(Ok(Some(self.table())));
+        }
+        let began = Instant::now();
+        let count: Option<u64> = conn.query_first("SELECT COUNT(*) FROM mysql.slow_log").await?;
+        let (count, most) = (count.unwrap_or(0), spec.rows_max as u64);
+        // Fewer than before: it was emptied.
+        let seen = self.seen.filter(|seen| *seen <= count).unwrap_or(0).max(count.saturating_sub(most));
+        if seen < count {
+            let found = rows(conn, &format!("{FROM_TABLE} LIMIT {seen}, {}", count - seen)).await?;
+            self.keep(found, spec);
+        }
+        self.seen = Some(count);
+        let took = began.elapsed();
+        self.next = (took > TOOK_LONG).then(|| Instant::now() + (took * REST).min(REST_MAX));
+        Ok(Ok(Some(self.table())))
+    }
+
+    /// What is new in TiDB's table.
+    async fn ask(&mut self, conn: &mut Conn, sql: &str, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+        let mut found = rows(conn, sql).await?;
+        // The newest comes first, and those of its moment come again the next time.
+        if let Some((_, Value::Text(time))) = found.first().and_then(|row| row.iter().find(|(name, _)| name == "time"))
+        {
+            let newest = parsed(time, unum_proto::model::DataType::Timestamp);
+            if let Some(before) = self.newest.replace(time.clone()) {
+                let again = parsed(&before, unum_proto::model::DataType::Timestamp);
+                self.kept.retain(|row| row[0] != again || newest == Value::Null);
+            }
+        }
+        found.reverse();
+        self.keep(found, spec);
+        Ok(Ok(Some(self.table())))
+    }
+
+    async fn read_file(&mut self, spec: &SourceSpec) -> Found {
+        let Some(file) = &mut self.file else { return Ok(None) };
+        let missing = |why: String| {
+            Missing::new(
+                SLOW_QUERY.name,
+                why,
+                "give the agent read access to the file, or run SET GLOBAL log_output = 'TABLE';",
+            )
+        };
+        self.rest.extend(file.news().await.map_err(missing)?);
+        let mut whole: Vec<u8> = self.rest.drain(..whole_entries(&self.rest)).collect();
+        if self.rest.len() > ENTRY_BYTES_MAX {
+            self.rest.clear();
+        }
+        // The first one may have begun before what was read; and a server that starts says so first.
+        if !whole.starts_with(b"# ") {
+            let begin = whole.windows(3).position(|three| three == b"\n# ").map_or(whole.len(), |at| at + 1);
+            whole.drain(..begin);
+        }
+        if !whole.is_empty() {
+            let reading = Reading { format: Some(Format::SlowLog), ..Reading::default() };
+            let name = file.path().display().to_string();
+            // Statements have whatever they have: one that is no UTF-8 costs no other.
+            let whole = String::from_utf8_lossy(&whole);
+            let read =
+                reading.table(SLOW_QUERY.name, None, whole.as_bytes()).map_err(|e| missing(format!("{name}: {e}")))?;
+            let table = read.table.snapshot();
+            let mut names: Vec<&str> =
+                table.schema.columns.iter().map(|column| own_name(column.name.as_str())).collect();
+            // `# Time` is in a zone that the file does not name, `SET timestamp` in none.
+            if let Some(at) = names.iter().position(|name| *name == "timestamp") {
+                names.iter_mut().filter(|name| **name == "time").for_each(|name| *name = "");
+                names[at] = "time";
+            }
+            let named = |row: Row| names.iter().map(|name| (*name).to_owned()).zip(row).collect::<Vec<_>>();
+            let found: Vec<_> = table.rows.into_iter().map(named).map(with_user).collect();
+            self.keep(found, spec);
+        }
+        Ok(Some(self.table()))
+    }
+
+    fn keep(&mut self, found: Vec<Named>, spec: &SourceSpec) {
+        let mut rows = Rows::of(SLOW_QUERY);
+        found.into_iter().map(|row| redact::row(row, Dialect::MySql, spec.redact)).for_each(|row| rows.add_named(&row));
+        self.kept.extend(rows.into_rows());
+        let over = self.kept.len().saturating_sub(spec.rows_max);
+        self.kept.drain(..over);
+    }
+
+    fn table(&self) -> TableSnapshot {
+        Rows::with(SLOW_QUERY, self.kept.iter().cloned().collect()).snapshot()
+    }
+}
+
+/// Where the last whole entry ends: its statement does, and the next one begins, or nothing does yet.
+fn whole_entries(log: &[u8]) -> usize {
+    let is_end = |at: &usize| {
+        let begin = log[..*at].iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        let is_before = log[begin..].starts_with(b"SET timestamp=") || log[begin..].starts_with(b"use ");
+        log[*at..].starts_with(b";\n") && matches!(log.get(at + 2), None | Some(b'#' | b'/')) && !is_before
+    };
+    (0..log.len().saturating_sub(1)).rev().find(is_end).map_or(0, |at| at + 2)
+}
+
+/// Names of the log file as the tables have them.
+fn own_name(name: &str) -> &str {
+    match name {
+        "connection_id" | "thread_id" => "conn_id",
+        "schema" => "db",
+        "rows_sent" => "result_rows",
+        other => other,
+    }
+}
+
+/// `root[root] @ localhost [127.0.0.1]` is a user and a host.
+fn with_user(mut row: Named) -> Named {
+    let found = row.iter().find_map(|(name, value)| match value {
+        Value::Text(text) if name == "user_host" => Some(text.clone()),
+        _ => None,
+    });
+    if let Some((user, host)) = found.as_deref().and_then(|text| text.split_once('@')) {
+        let user = user.split('[').next().unwrap_or_default().trim();
+        let (name, ip) = host.split_once('[').unwrap_or((host, ""));
+        let (name, ip) = (name.trim(), ip.trim().trim_end_matches(']'));
+        let host = if name.is_empty() { ip } else { name };
+        row.extend([("user".to_owned(), user.into()), ("host".to_owned(), host.into())]);
+    }
+    row
+}
+
+/// In the order in which they were written.
+const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, TRIM(SUBSTRING_INDEX(user_host, '[', 1)) AS user, \
+    TRIM(SUBSTRING_INDEX(SUBSTRING_INDEX(user_host, '@', -1), '[', 1)) AS host, thread_id AS conn_id, \
+    FLOOR(TIME_TO_SEC(query_time)) + MICROSECOND(query_time) / 1000000 AS query_time, \
+    FLOOR(TIME_TO_SEC(lock_time)) + MICROSECOND(lock_time) / 1000000 AS lock_time, NULLIF(db, '') AS db, rows_sent AS result_rows, \
+    rows_examined, CONVERT(LEFT(sql_text, 16384) USING utf8mb4) AS query FROM mysql.slow_log";
+
+#[cfg(test)]
+mod tests {
+    use super::whole_entries;
+
+    #[test]
+    fn an_entry_is_taken_when_it_is_whole() {
+        for (log, whole) in [
+            ("", ""),
+            ("# Time: 1\nSELECT 1", ""),
+            ("# Time: 1\nSET timestamp=5;\n", ""),
+            ("# Time: 1\nSELECT 1;\n", "# Time: 1\nSELECT 1;\n"),
+            ("SELECT 1;\n# Time: 2\nSELECT 'a;\nb", "SELECT 1;\n"),
+            ("SELECT 1;\n/usr/sbin/mysqld, Version", "SELECT 1;\n"),
+        ] {
+            assert_eq!(&log[..whole_entries(log.as_bytes())], whole);
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! A member of PD.
+//!
+//! A member hands nearly every question on to the leader, and nothing in the answer tells. So what is a member's own (its version, its
+//! part of `/config`, its metrics, the health of all as it sees it) are that member's rows; and what is the cluster's are rows of the node
+//! `pd/<cluster id>`, read where the member leads, with the member that was asked and the leader whose answer it is. Without a leader the
+//! member's own part goes on.
+//!
+//! It needs no rights; where the cluster has TLS, a certificate.
+
+use async_trait::async_trait;
+use serde::Deserialize;
+use serde_json::{Map, Value as Json, json};
+use tokio::sync::Mutex;
+use unum_proto::model::config::{parse_duration, parse_size};
+use unum_proto::model::{ConfigOutcome, NodeKey, TableSnapshot, Value};
+use unum_proto::schemas;
+use unum_sdk::config::{ConfigEntry, ConfigRequest};
+
+use super::config;
+use super::http::Http;
+use super::metrics::{Filter, Page};
+use super::rows::{Rows, of_json};
+use super::source::{Cluster, Missing, Reading, Settled, Source, Wanted};
+use super::spec::SourceSpec;
+
+/// Metrics that are taken if none is named.
+const USUAL: &[&str] = &[
+    "process_*",
+    "go_goroutines",
+    "go_memstats_heap_inuse_bytes",
+    "pd_cluster_status",
+    "pd_server_info",
+    "pd_scheduler_*_status",
+    "etcd_server_has_leader",
+    "etcd_server_is_leader",
+    "etcd_disk_wal_fsync_duration_seconds_sum",
+    "etcd_disk_wal_fsync_duration_seconds_count",
+];
+
+/// Keys of `/config` that are the member's own; all others come from the leader.
+const OWN_KEYS: [&str; 6] =
+    ["name", "data-dir", "client-urls", "peer-urls", "advertise-client-urls", "advertise-peer-urls"];
+
+/// Sizes of regions are told in mebibytes.
+const MIB: u64 = 1024 * 1024;
+
+/// A member, and which of its metrics are taken.
+#[derive(Debug)]
+pub(super) struct Pd {
+    http: Http,
+    filter: Filter,
+    /// Its name, since it said it: without a leader it does not.
+    name: Mutex<Option<String>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Member {
+    name: String,
+    member_id: u64,
+    #[serde(default)]
+    client_urls: Vec<String>,
+    #[serde(default)]
+    peer_urls: Vec<String>,
+    #[serde(default)]
+    binary_version: String,
+    #[serde(default)]
+    git_hash: String,
+    #[serde(default)]
+    deploy_path: String,
+    #[serde(default)]
+    leader_priority: i64,
+    #[serde(default)]
+    health: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct Members {
+    header: Header,
+    members: Vec<Member>,
+    leader: Option<Member>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Header {
+    cluster_id: u64,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    version: String,
+    #[serde(default)]
+    start_timestamp: i64,
+}
+
+impl Pd {
+    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
+        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)), name: Mutex::new(None) })
+    }
+
+    async fn get(&self, path: &str) -> Result<Json, String> {
+        self.http.get(&format!("/pd/api/v1/{path}")).await?.json()
+    }
+
+    async fn members(&self) -> Result<Members, String> {
+        self.http.get("/pd/api/v1/members").await?.json()
+    }
+
+    /// What is the cluster's, if this member leads it now, and what of it did not come. An answer that came while the lead moved is
+    /// nobody's.
+    async fn cluster(
+        &self,
+        wanted: &Wanted,
+        name: &str,
+        config: Option<Vec<ConfigEntry>>,
+    ) -> Result<(Option<Cluster>, Vec<Missing>), String> {
+        let members = self.members().await?;
+        let Some(leader) = members.leader.as_ref().map(|leader| leader.name.clone()).filter(|leader| leader == name)
+        else {
+            return Ok((None, Vec::new()));
+        };
+        let from = From { asked: name, leader: &leader };
+        let (mut tables, mut missing) = (vec![from.members(&members)], Vec::new());
+        for table in wanted.names() {
+            match self.cluster_table(table, &from).await {
+                Ok(table) => tables.extend(table),
+                Err(why) => missing.push(Missing::new(table, why, "")),
+            }
+        }
+        let now = self.members().await?.leader.map(|leader| leader.name);
+        if now.as_deref() != Some(name) {
+            return Err("the PD leader changed while its tables were being read".into());
+        }
+        if !wanted.has("pd_members") {
+            tables.remove(0);
+        }
+        let node = NodeKey::parse("pd", &members.header.cluster_id.to_string()).map_err(|e| e.to_string())?;
+        Ok((Some(Cluster { node, tables, config }), missing))
+    }
+
+    async fn cluster_table(&self, table: &str, from: &From<'_>) -> Result<Option<TableSnapshot>, String> {
+        Ok(match table {
+            "pd_stores" => Some(from.stores(&self.get("stores").await?)),
+            "pd_schedulers" => {
+                let paused = self.get("schedulers?status=paused").await?;
+                Some(from.schedulers(&self.get("schedulers").await?, &paused))
+            }
+            "pd_hot_stores" => Some(from.hot_stores(&self.get("hotspot/stores").await?)),
+            "pd_region_stats" => Some(from.region_stats(&self.get("stats/region").await?)),
+            _ => None,
+        })
+    }
+}
+
+#[async_trait]
+impl Source for Pd {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        let status: Status = self.http.get("/pd/api/v1/status").await?.json()?;
+        let mut reading = Reading { version: Some(status.version), ..Reading::default() };
+        match Page::of(self.http.get("/metrics").await, &self.filter).await {
+            Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
+            Err(why) => reading.missing.push(Missing::new("metrics", why, "")),
+        }
+        let started_at_us = status.start_timestamp.saturating_mul(1_000_000);
+        reading.process.started_at_us = reading.process.started_at_us.or((started_at_us > 0).then_some(started_at_us));
+        if wanted.has("pd_health") {
+            match self.http.get("/pd/api/v1/health").await.and_then(|answer| answer.json::<Vec<Member>>()) {
+                Ok(members) => reading.tables.push(health(&members)),
+                Err(why) => reading.missing.push(Missing::new("pd_health", why, "")),
+            }
+        }
+        let no_leader = "available again once PD has a leader";
+        let (own, clusters) = match self.get("config").await {
+            Ok(settings) => {
+                *self.name.lock().await = settings["name"].as_str().map(str::to_owned);
+                let is_own =
+                    |entry: &ConfigEntry| OWN_KEYS.contains(&entry.key.as_str()) || entry.key.starts_with("log.");
+                let (own, clusters) = config::flattened(&settings).into_iter().partition(is_own);
+                (Some(own), Some(clusters))
+            }
+            Err(why) => {
+                reading.missing.push(Missing::new("config", why, no_leader));
+                (None, None)
+            }
+        };
+        let has_config = wanted.has("config");
+        reading.config = own.filter(|_| has_config);
+        let name = self.name.lock().await.clone();
+        if let Some(name) = name {
+            match self.cluster(wanted, &name, clusters.filter(|_| has_config)).await {
+                Ok((cluster, missing)) => {
+                    reading.cluster = cluster;
+                    reading.missing.extend(missing);
+                }
+                Err(why) => reading.missing.push(Missing::new("pd_members", why, no_leader)),
+            }
+        }
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        // Any other member hands a change on to the leader, and answers as if it were its own.
+        let leader = match self.members().await {
+            Ok(members) => members.leader.map(|leader| leader.name),
+            Err(why) => return Settled::failed(&why, requests.len()),
+        };
+        if leader.is_none() || leader != *self.name.lock().await {
+            let leader = leader.unwrap_or_else(|| "none".to_owned());
+            let why =
+                format!("this PD member is not the leader (current leader: {leader}); apply the change to the leader");
+            return Settled::rejected(&why, requests.len());
+        }
+        let mut outcomes = Vec::with_capacity(requests.len());
+        for ConfigRequest { key, value, .. } in requests {
+            let outcome = match self.get("config").await {
+                Ok(settings) => match config::flattened(&settings).iter().any(|entry| entry.key == *key) {
+                    true => {
+                        let change = json!({ key: config::json_of(value, &settings, key) });
+                        self.http.post("/pd/api/v1/config", &change).await.map(|answer| match answer.status {
+                            200..300 => ConfigOutcome::Applied,
+                            400..500 => ConfigOutcome::Rejected(answer.told()),
+                            _ => ConfigOutcome::Failed(answer.told()),
+                        })
+                    }
+                    false => Ok(ConfigOutcome::Rejected(format!("PD has no setting {key}"))),
+                },
+                Err(why) => Err(why),
+            };
+            let outcome = match outcome {
+                Ok(ConfigOutcome::Applied) => match self.get("config").await {
+                    Ok(settings) => config::outcome(&config::flattened(&settings), key, value),
+                    Err(why) => ConfigOutcome::Failed(why),
+                },
+                Ok(other) => other,
+                Err(why) => ConfigOutcome::Failed(why),
+            };
+            outcomes.push(outcome.into());
+        }
+        outcomes
+    }
+}
+
+fn health(members: &[Member]) -> TableSnapshot {
+    let mut table = Rows::of(&schemas::PD_HEALTH);
+    for member in members {
+        table.add([
+            ("name", member.name.as_str().into()),
+            ("member_id", member.member_id.into()),
+            ("client_urls", member.client_urls.join(",").into()),
+            ("health", member.health.into()),
+        ]);
+    }
+    table.snapshot()
+}
+
+/// Whose answer rows are, and by whom it was asked for.
+struct From<'a> {
+    asked: &'a str,
+    leader: &'a str,
+}
+
+impl From<'_> {
+    fn cells(&self) -> [(&'static str, Value); 2] {
+        [("asked", self.asked.into()), ("leader", self.leader.into())]
+    }
+
+    fn members(&self, all: &Members) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::PD_MEMBERS);
+        for member in &all.members {
+            let cells = [
+                ("name", member.name.as_str().into()),
+                ("member_id", member.member_id.into()),
+                ("role", if member.name == self.leader { "leader" } else { "follower" }.into()),
+                ("client_urls", member.client_urls.join(",").into()),
+                ("peer_urls", member.peer_urls.join(",").into()),
+                ("version", member.binary_version.as_str().into()),
+                ("git_hash", member.git_hash.as_str().into()),
+                ("deploy_path", member.deploy_path.as_str().into()),
+                ("leader_priority", member.leader_priority.into()),
+            ];
+            table.add(cells.into_iter().chain(self.cells()));
+        }
+        table.snapshot()
+    }
+
+    fn stores(&self, json: &Json) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::PD_STORES);
+        for one in json["stores"].as_array().into_iter().flatten() {
+            let (store, status) = (&one["store"], &one["status"]);
+            // `1TiB`, as it writes sizes.
+            let size = |name: &str| {
+                let bytes = status[name].as_str().and_then(parse_size).and_then(|bytes| u64::try_from(bytes).ok());
+                bytes.map_or(Value::Null, Into::into)
+            };
+            let labels: Map<String, Json> = store["labels"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(|label| Some((label["key"].as_str()?.to_owned(), label["value"].clone())))
+                .collect();
+            let uptime = status["uptime"].as_str().and_then(parse_duration).map(|micros| micros as f64 / 1e6);
+            let cells = [
+                ("store_id", of_json(&store["id"])),
+                ("address", of_json(&store["address"])),
+                ("status_address", of_json(&store["status_address"])),
+                ("state", of_json(&store["state_name"])),
+                ("version", of_json(&store["version"])),
+                ("labels", Json::Object(labels).to_string().into()),
+                ("capacity_bytes", size("capacity")),
+                ("available_bytes", size("available")),
+                ("used_bytes", size("used_size")),
+                ("leader_count", of_json(&status["leader_count"])),
+                ("region_count", of_json(&status["region_count"])),
+                ("region_bytes", mebibytes(&status["region_size"])),
+                ("leader_weight", of_json(&status["leader_weight"])),
+                ("region_weight", of_json(&status["region_weight"])),
+                ("started_at", of_json(&status["start_ts"])),
+                ("last_heartbeat_at", of_json(&status["last_heartbeat_ts"])),
+                ("uptime_s", uptime.map_or(Value::Null, Into::into)),
+            ];
+            table.add(cells.into_iter().chain(self.cells()));
+        }
+        table.snapshot()
+    }
+
+    fn schedulers(&self, all: &Json, paused: &Json) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::PD_SCHEDULERS);
+        let paused: Vec<&Json> = paused.as_array().into_iter().flatten().collect();
+        for name in all.as_array().into_iter().flatten() {
+            table.add(
+                [("name", of_json(name)), ("is_paused", paused.contains(&name).into())].into_iter().chain(self.cells()),
+            );
+        }
+        table.snapshot()
+    }
+
+    fn hot_stores(&self, json: &Json) -> TableSnapshot {
+        const RATES: [(&str, &str); 6] = [
+            ("bytes-read-rate", "bytes_read_per_second"),
+            ("bytes-write-rate", "bytes_written_per_second"),
+            ("keys-read-rate", "keys_read_per_second"),
+            ("keys-write-rate", "keys_written_per_second"),
+            ("query-read-rate", "queries_read_per_second"),
+            ("query-write-rate", "queries_written_per_second"),
+        ];
+        let mut table = Rows::of(&schemas::PD_HOT_STORES);
+        for store in stores_of(json, &RATES.map(|(name, _)| name)) {
+            let rates = RATES.iter().map(|(name, own)| (*own, of_json(&json[*name][&store])));
+            table.add([("store_id", store.as_str().into())].into_iter().chain(rates).chain(self.cells()));
+        }
+        table.snapshot()
+    }
+
+    fn region_stats(&self, json: &Json) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::PD_REGION_STATS);
+        let all = [
+            ("peer_count", of_json(&json["count"])),
+            ("peer_bytes", mebibytes(&json["storage_size"])),
+            ("peer_keys", of_json(&json["storage_keys"])),
+        ];
+        table.add(all.into_iter().chain(self.cells()));
+        for store in stores_of(json, &["store_peer_count", "store_leader_count"]) {
+            let cells = [
+                ("store_id", store.as_str().into()),
+                ("leader_count", of_json(&json["store_leader_count"][&store])),
+                ("peer_count", of_json(&json["store_peer_count"][&store])),
+                ("leader_bytes", mebibytes(&json["store_leader_size"][&store])),
+                ("peer_bytes", mebibytes(&json["store_peer_size"][&store])),
+                ("leader_keys", of_json(&json["store_leader_keys"][&store])),
+                ("peer_keys", of_json(&json["store_peer_keys"][&store])),
+            ];
+            table.add(cells.into_iter().chain(self.cells()));
+        }
+        table.snapshot()
+    }
+}
+
+fn mebibytes(json: &Json) -> Value {
+    json.as_u64().map_or(Value::Null, |size| size.saturating_mul(MIB).into())
+}
+
+/// The stores that any of these objects is about.
+fn stores_of(json: &Json, names: &[&str]) -> Vec<String> {
+    let objects = names.iter().filter_map(|name| json[*name].as_object());
+    let mut stores: Vec<String> = objects.flat_map(Map::keys).cloned().collect();
+    stores.sort();
+    stores.dedup();
+    stores
+}

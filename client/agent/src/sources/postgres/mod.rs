@@ -1,0 +1,220 @@
+//! PostgreSQL from 12 on.
+//!
+//! - [`queries`]: what is asked for each table.
+//! - [`settings`]: its settings, and how they are set.
+//!
+//! Least privilege: `GRANT pg_monitor TO unum`; for `statements_summary` the extension `pg_stat_statements` in the database of the url; for
+//! SET CONFIG a superuser, or from 15 on `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`.
+//!
+//! PostgreSQL has no table of slow queries: those are told that were seen running for at least [`SLOW`], with the time for which they were.
+
+mod queries;
+mod session;
+mod settings;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::sync::Mutex;
+use tokio_postgres::Config;
+use tokio_postgres::error::SqlState;
+use tokio_postgres_rustls::MakeRustlsConnect;
+use unum_host::Program;
+use unum_host::process::{FoundBy, ProcessFacts};
+use unum_proto::model::{Row, TableSnapshot};
+use unum_proto::schemas;
+use unum_sdk::config::ConfigRequest;
+
+use self::session::{MakeTls, Session, limited, rows, told};
+use super::redact::{self, Dialect};
+use super::rows::{Named, Rows};
+use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
+use super::spec::SourceSpec;
+use super::status::Counters;
+use super::tls;
+
+/// How long a statement runs before it is a slow query.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// A server, and how it is read.
+#[derive(Debug)]
+pub(super) struct Postgres {
+    config: Config,
+    spec: SourceSpec,
+    /// None before the first reading, after one that failed, and while one runs.
+    session: Mutex<Option<Session>>,
+    memory: Mutex<Memory>,
+}
+
+/// What is since the last readings.
+#[derive(Debug, Default)]
+struct Memory {
+    counters: Counters,
+    /// Slow statements that ran the last time, by session and begin.
+    running: BTreeMap<String, Row>,
+    /// Those that have ended.
+    ended: VecDeque<Row>,
+}
+
+impl Postgres {
+    pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
+        // Certificates are looked at whenever there is encryption; the library has no words for that.
+        let url = spec
+            .url()?
+            .replace("sslmode=verify-full", "sslmode=require")
+            .replace("sslmode=verify-ca", "sslmode=require");
+        // What it says of a wrong url may have the password in it.
+        let mut config: Config = url
+            .parse()
+            .map_err(|_| "invalid url for a postgres source; use postgres://user@host:5432/database".to_owned())?;
+        config.application_name("unum agent").connect_timeout(spec.timeout);
+        Ok(Self { config, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::default() })
+    }
+
+    /// With the password and the certificates as they are now: they may change.
+    async fn open(&self) -> Result<Session, String> {
+        let mut config = self.config.clone();
+        if let Some(password) = self.spec.password().await? {
+            config.password(password);
+        }
+        let is_encrypted =
+            config.get_ssl_mode() == tokio_postgres::config::SslMode::Require || self.spec.tls != Default::default();
+        let tls = match is_encrypted {
+            true => {
+                let files = self.spec.tls.clone();
+                let read = tokio::task::spawn_blocking(move || tls::client_config(&files));
+                Some(MakeTls(MakeRustlsConnect::new(read.await.map_err(|e| e.to_string())??)))
+            }
+            false => None,
+        };
+        Session::open(&config, tls.as_ref()).await
+    }
+
+    async fn read_with(&self, session: &Session, wanted: &Wanted) -> Result<Reading, String> {
+        let mut reading = Reading { version: Some(session.version.clone()), ..Reading::default() };
+        for table in wanted.names() {
+            self.read_table(session, table, &mut reading).await?;
+        }
+        if self.spec.is_local() {
+            reading.process = ProcessFacts {
+                found_by: Some(FoundBy::Child(session.pid, "postgres".into())),
+                ..ProcessFacts::default()
+            };
+        }
+        Ok(reading)
+    }
+}
+
+#[async_trait]
+impl Source for Postgres {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        let open = self.session.lock().await.take();
+        if let Some(session) = open {
+            // Servers close what is idle.
+            if session.client.check_connection().await.is_ok() {
+                let reading = self.read_with(&session, wanted).await?;
+                *self.session.lock().await = Some(session);
+                return Ok(reading);
+            }
+        }
+        let session = self.open().await?;
+        let reading = self.read_with(&session, wanted).await?;
+        *self.session.lock().await = Some(session);
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        match self.open().await {
+            Ok(session) => {
+                let settled = settings::set(&session, requests).await;
+                // A session that is open may have the old ones.
+                *self.session.lock().await = None;
+                settled
+            }
+            Err(why) => Settled::failed(&why, requests.len()),
+        }
+    }
+}
+
+impl Postgres {
+    /// One table into the reading, or why not. An error is of the connection: there is no next table.
+    async fn read_table(&self, session: &Session, table: &'static str, reading: &mut Reading) -> Result<(), String> {
+        let client = &session.client;
+        let read = match table {
+            "config" => settings::read(client).await.map(|entries| reading.config = Some(entries)),
+            "status" => {
+                let found = rows(client, &queries::status(session.number)).await;
+                let counters = &mut self.memory.lock().await.counters;
+                found.map(|rows| reading.tables.push(counters.of_rows(rows)))
+            }
+            "slow_query" => {
+                let found = rows(client, &queries::slow(SLOW, self.spec.rows_max)).await;
+                let mut memory = self.memory.lock().await;
+                found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)))
+            }
+            _ => match queries::of(table, session.number, self.spec.rows_max + 1) {
+                Some(query) => limited(client, &query.sql, self.spec.timeout / 2).await.map(|found| {
+                    let mut table = Rows::of(query.table);
+                    found
+                        .into_iter()
+                        .map(|row| redact::row(row, Dialect::Postgres, self.spec.redact))
+                        .for_each(|row| table.add_named(&row));
+                    let mut table = table.snapshot();
+                    reading.missing.extend(cut(&mut table, self.spec.rows_max));
+                    reading.tables.push(table);
+                }),
+                None => Ok(()),
+            },
+        };
+        if table == "processlist" && !session.sees_all {
+            let grant = format!("GRANT pg_monitor TO {};", session.user);
+            reading.missing.push(Missing::new(table, "other users' activity is not visible", grant));
+        }
+        match read {
+            Err(error) if error.as_db_error().is_some() => {
+                reading.missing.push(missing(table, &error, session));
+                Ok(())
+            }
+            read => read.map_err(|error| told(&error)),
+        }
+    }
+}
+
+/// Why a table is not there, and what mends it.
+fn missing(table: &'static str, error: &tokio_postgres::Error, session: &Session) -> Missing {
+    let user = &session.user;
+    let remedy = match error.code() {
+        Some(code) if *code == SqlState::UNDEFINED_TABLE && table == "statements_summary" => {
+            "CREATE EXTENSION pg_stat_statements;".to_owned()
+        }
+        // It is there, and was not loaded when the server started.
+        Some(code) if *code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => {
+            "add pg_stat_statements to shared_preload_libraries, and restart the server".to_owned()
+        }
+        Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => format!("GRANT pg_monitor TO {user};"),
+        _ => String::new(),
+    };
+    Missing::new(table, told(error), remedy)
+}
+
+impl Memory {
+    /// The slow queries that were seen: those that run still, and the last that have ended.
+    fn slow(&mut self, running: Vec<Named>, spec: &SourceSpec) -> TableSnapshot {
+        let mut now = BTreeMap::new();
+        for row in running {
+            let key =
+                row.iter().find(|(name, _)| name == "key").map(|(_, value)| format!("{value:?}")).unwrap_or_default();
+            let mut made = Rows::of(&schemas::slow_query::TABLE);
+            made.add_named(&redact::row(row, Dialect::Postgres, spec.redact));
+            now.extend(made.into_rows().pop().map(|row| (key, row)));
+        }
+        let before = std::mem::take(&mut self.running);
+        self.ended.extend(before.into_iter().filter(|(key, _)| !now.contains_key(key)).map(|(_, row)| row));
+        let over = self.ended.len().saturating_sub(spec.rows_max);
+        self.ended.drain(..over);
+        self.running = now;
+        let rows = self.ended.iter().chain(self.running.values()).cloned().collect();
+        Rows::with(&schemas::slow_query::TABLE, rows).snapshot()
+    }
+}

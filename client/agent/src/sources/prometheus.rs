@@ -1,0 +1,36 @@
+//! Any page of metrics in the format of Prometheus. It needs no rights but that of reading the page.
+
+use async_trait::async_trait;
+use unum_sdk::config::ConfigRequest;
+
+use super::http::Http;
+use super::metrics::{Filter, Page};
+use super::source::{Reading, Settled, Source, Wanted};
+use super::spec::SourceSpec;
+
+/// A page, and which of its samples are taken.
+#[derive(Debug)]
+pub(super) struct Prometheus {
+    http: Http,
+    filter: Filter,
+}
+
+impl Prometheus {
+    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
+        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, None) })
+    }
+}
+
+#[async_trait]
+impl Source for Prometheus {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        let page = Page::of(self.http.page().await, &self.filter).await?;
+        let mut reading = Reading::default();
+        page.add_to(&mut reading, &self.filter, wanted);
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        Settled::rejected("a prometheus source has no settings", requests.len())
+    }
+}

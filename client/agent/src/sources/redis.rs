@@ -1,0 +1,395 @@
+//! Redis from 6 on, and Valkey.
+//!
+//! Least privilege: a user that may run `INFO`, `CLIENT LIST`, `SLOWLOG GET` and `CONFIG GET`
+//! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`); for SET CONFIG `+config|set +config|rewrite`.
+
+use ::redis::aio::MultiplexedConnection;
+use ::redis::{
+    Client, ClientTlsConfig, ConnectionInfo, IntoConnectionInfo, RedisError, TlsCertificates, Value as Reply, cmd,
+};
+use async_trait::async_trait;
+use tokio::sync::Mutex;
+use unum_host::Program;
+use unum_host::process::{FoundBy, ProcessFacts};
+use unum_proto::model::config::parse_size;
+use unum_proto::model::{ConfigOutcome, ConfigType, TableSnapshot, Value};
+use unum_proto::schemas;
+use unum_sdk::config::{ConfigEntry, ConfigRequest};
+
+use super::rows::Rows;
+use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted, made_otherwise};
+use super::spec::{SourceSpec, Tls};
+use super::status::Counters;
+
+/// A server, and how it is read.
+#[derive(Debug)]
+pub(super) struct Redis {
+    info: ConnectionInfo,
+    spec: SourceSpec,
+    counters: Mutex<Counters>,
+    connection: Mutex<Option<MultiplexedConnection>>,
+}
+
+impl Redis {
+    pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
+        // What it says of a wrong url may have the password in it.
+        let wrong = |_: RedisError| "invalid url for a redis source; use redis://user@host:6379".to_owned();
+        let info = spec.url()?.into_connection_info().map_err(wrong)?;
+        Ok(Self { info, spec: spec.clone(), counters: Mutex::default(), connection: Mutex::new(None) })
+    }
+
+    /// With the password and the certificates as they are now: they may change.
+    async fn open(&self) -> Result<MultiplexedConnection, String> {
+        let (mut info, tls) = (self.info.clone(), &self.spec.tls);
+        if let Some(password) = self.spec.password().await? {
+            let settings = info.redis_settings().clone().set_password(password);
+            info = info.set_redis_settings(settings);
+        }
+        let client = match *tls == Default::default() {
+            true => Client::open(info),
+            false => {
+                let tls = tls.clone();
+                let read = tokio::task::spawn_blocking(move || certificates(&tls));
+                Client::build_with_tls(info, read.await.map_err(|e| e.to_string())??)
+            }
+        };
+        let config = ::redis::AsyncConnectionConfig::new()
+            .set_response_timeout(Some(self.spec.timeout))
+            .set_connection_timeout(Some(self.spec.timeout));
+        let client = client.map_err(|e| told(&e))?;
+        client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| told(&e))
+    }
+
+    /// What a user needs who may not run a command; nothing where the server has no such command.
+    fn remedy(&self, error: &RedisError) -> String {
+        let user = self.info.redis_settings().username().unwrap_or("default");
+        match error.code() {
+            Some("NOPERM") => format!("ACL SETUSER {user} +info +client|list +slowlog|get +config|get"),
+            _ => String::new(),
+        }
+    }
+}
+
+fn certificates(tls: &Tls) -> Result<TlsCertificates, String> {
+    let read = |path: &std::path::PathBuf| std::fs::read(path).map_err(|e| format!("{}: {e}", path.display()));
+    let client_tls = match (&tls.cert, &tls.key) {
+        (Some(cert), Some(key)) => Some(ClientTlsConfig { client_cert: read(cert)?, client_key: read(key)? }),
+        _ => None,
+    };
+    Ok(TlsCertificates { client_tls, root_cert: tls.ca.as_ref().map(read).transpose()? })
+}
+
+fn told(error: &RedisError) -> String {
+    match (error.code(), error.detail()) {
+        (Some(code), Some(detail)) => format!("{code} {detail}"),
+        (None, Some(detail)) => detail.to_owned(),
+        _ => error.to_string(),
+    }
+}
+
+/// Whether the server itself said no, so that the connection is good for the next question.
+fn is_refusal(error: &RedisError) -> bool {
+    error.code().is_some() || matches!(error.kind(), ::redis::ErrorKind::Server(_))
+}
+
+async fn text(connection: &mut MultiplexedConnection, command: &[&str]) -> Result<String, RedisError> {
+    cmd(command[0]).arg(&command[1..]).query_async(connection).await
+}
+
+#[async_trait]
+impl Source for Redis {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        let ask = ["INFO", "everything"];
+        let mut open = self.connection.lock().await.take();
+        let known = match &mut open {
+            // Servers close what is idle.
+            Some(connection) => text(connection, &ask).await.ok(),
+            None => None,
+        };
+        let (mut connection, info) = match open.zip(known) {
+            Some(known) => known,
+            None => {
+                let mut connection = self.open().await?;
+                let info = text(&mut connection, &ask).await.map_err(|e| match self.remedy(&e) {
+                    remedy if remedy.is_empty() => told(&e),
+                    remedy => format!("{}; {remedy}", told(&e)),
+                })?;
+                (connection, info)
+            }
+        };
+        let info = Info::of(&info);
+        let mut reading = Reading { version: info.version(), ..Reading::default() };
+        for table in wanted.names() {
+            let found = match *table {
+                "status" => Ok(Some(self.counters.lock().await.table(info.pairs()))),
+                "replication" => Ok(Some(info.replication())),
+                "statements_summary" => Ok(Some(info.commands())),
+                "processlist" => {
+                    let list = text(&mut connection, &["CLIENT", "LIST"]).await;
+                    list.map(|list| {
+                        let (table, missing) = clients(&list, self.spec.rows_max);
+                        reading.missing.extend(missing);
+                        Some(table)
+                    })
+                }
+                "slow_query" => {
+                    let most = self.spec.rows_max;
+                    let log = cmd("SLOWLOG").arg("GET").arg(most).query_async::<Vec<Vec<Reply>>>(&mut connection).await;
+                    log.map(|log| Some(slow(log, self.spec.redact)))
+                }
+                _ => {
+                    let pairs =
+                        cmd("CONFIG").arg("GET").arg("*").query_async::<Vec<(String, String)>>(&mut connection).await;
+                    pairs.map(|pairs| {
+                        reading.config = Some(pairs.into_iter().map(entry).collect());
+                        None
+                    })
+                }
+            };
+            match found {
+                Ok(table) => reading.tables.extend(table),
+                Err(error) if is_refusal(&error) => {
+                    reading.missing.push(Missing::new(table, told(&error), self.remedy(&error)));
+                }
+                Err(error) => return Err(told(&error)),
+            }
+        }
+        if self.spec.is_local() {
+            let name = if info.get("valkey_version").is_some() { "valkey" } else { "redis" };
+            let pid = info.get("process_id").and_then(|pid| pid.parse().ok());
+            reading.process =
+                ProcessFacts { found_by: pid.map(|pid| FoundBy::Pid(pid, name.into())), ..ProcessFacts::default() };
+        }
+        *self.connection.lock().await = Some(connection);
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        let mut connection = match self.open().await {
+            Ok(connection) => connection,
+            Err(why) => return Settled::failed(&why, requests.len()),
+        };
+        let mut outcomes = Vec::with_capacity(requests.len());
+        for ConfigRequest { key, value, .. } in requests {
+            outcomes.push(match set(&mut connection, key, value).await {
+                Ok(outcome) => outcome,
+                Err(error) if is_refusal(&error) => ConfigOutcome::Rejected(told(&error)),
+                Err(error) => ConfigOutcome::Failed(told(&error)),
+            });
+        }
+        // Without a file of its own, or without the right, the server has them until it ends.
+        let is_kept =
+            outcomes.contains(&ConfigOutcome::Applied) && text(&mut connection, &["CONFIG", "REWRITE"]).await.is_ok();
+        let settled = |outcome| match outcome {
+            ConfigOutcome::Applied if !is_kept => Settled { outcome, lasting: Lasting::Lost },
+            outcome => outcome.into(),
+        };
+        outcomes.into_iter().map(settled).collect()
+    }
+}
+
+async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> Result<ConfigOutcome, RedisError> {
+    let before = config(connection, key).await?;
+    // It knows 64mb, and no 64MiB; and what is no number is no size.
+    let is_number = before.parse::<i128>().is_ok();
+    let bytes = parse_size(value)
+        .filter(|_| is_number && value.ends_with(|c: char| c.is_ascii_alphabetic()))
+        .map(|bytes| bytes.to_string());
+    text(connection, &["CONFIG", "SET", key, bytes.as_deref().unwrap_or(value)]).await?;
+    let now = config(connection, key).await?;
+    let is_same =
+        now == value || (is_number && ConfigType::Size.same(&now, value)) || ConfigType::Boolean.same(&now, value);
+    Ok(match is_same {
+        true => ConfigOutcome::Applied,
+        false => {
+            let is_back = text(connection, &["CONFIG", "SET", key, &before]).await.is_ok();
+            ConfigOutcome::Rejected(made_otherwise(&now, is_back))
+        }
+    })
+}
+
+/// What a setting is now.
+async fn config(connection: &mut MultiplexedConnection, key: &str) -> Result<String, RedisError> {
+    let now: Vec<(String, String)> = cmd("CONFIG").arg("GET").arg(key).query_async(connection).await?;
+    Ok(now.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value).unwrap_or_default())
+}
+
+fn entry((key, value): (String, String)) -> ConfigEntry {
+    let data_type = match value.as_str() {
+        "yes" | "no" => ConfigType::Boolean,
+        value if value.parse::<i128>().is_ok() => ConfigType::Integer,
+        _ => ConfigType::Text,
+    };
+    // 64mb is a number to it, too, and is what people write.
+    let is_size =
+        data_type == ConfigType::Integer && (key.contains("memory") || key.contains("bytes") || key.ends_with("-size"));
+    ConfigEntry::new(key, value, if is_size { ConfigType::Size } else { data_type })
+}
+
+/// What `INFO` says: names and values.
+#[derive(Debug)]
+struct Info<'a>(Vec<(&'a str, &'a str)>);
+
+impl<'a> Info<'a> {
+    fn of(text: &'a str) -> Self {
+        Self(
+            text.lines()
+                .filter(|line| !line.starts_with('#'))
+                .filter_map(|line| line.trim_end().split_once(':'))
+                .collect(),
+        )
+    }
+
+    fn get(&self, name: &str) -> Option<&'a str> {
+        self.0.iter().find(|(own, _)| *own == name).map(|(_, value)| *value)
+    }
+
+    /// Valkey says its own beside that of the Redis that it is like.
+    fn version(&self) -> Option<String> {
+        self.get("valkey_version").or_else(|| self.get("redis_version")).map(str::to_owned)
+    }
+
+    /// All but what has a table of its own.
+    fn pairs(&self) -> impl Iterator<Item = (String, String)> + '_ {
+        let own =
+            self.0.iter().filter(|(name, _)| !name.starts_with("cmdstat_") && !name.starts_with("latency_percentiles"));
+        own.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+    }
+
+    fn replication(&self) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::REPLICATION);
+        let number = |name: &str| self.get(name).and_then(|value| value.parse::<i64>().ok());
+        if self.get("role") == Some("slave") {
+            let host = self.get("master_host").unwrap_or_default();
+            let behind = number("master_repl_offset").zip(number("slave_repl_offset"));
+            table.add([
+                ("role", "replica".into()),
+                ("peer", format!("{host}:{}", self.get("master_port").unwrap_or_default()).into()),
+                ("state", self.get("master_link_status").map_or(Value::Null, Into::into)),
+                ("is_running", (self.get("master_link_status") == Some("up")).into()),
+                (
+                    "lag_s",
+                    number("master_last_io_seconds_ago")
+                        .filter(|seconds| *seconds >= 0)
+                        .map_or(Value::Null, Into::into),
+                ),
+                ("lag_bytes", behind.map_or(Value::Null, |(master, own)| (master - own).into())),
+                ("position", number("slave_repl_offset").map_or(Value::Null, |at| at.to_string().into())),
+            ]);
+        }
+        let replicas = self.0.iter().filter(|(name, _)| {
+            name.strip_prefix("slave")
+                .is_some_and(|number| !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit()))
+        });
+        for (_, said) in replicas {
+            let of = |name: &str| said.split(',').filter_map(|pair| pair.split_once('=')).find(|(own, _)| *own == name);
+            let text = |name: &str| of(name).map_or(Value::Null, |(_, value)| value.into());
+            let at = of("offset").and_then(|(_, at)| at.parse::<i64>().ok());
+            table.add([
+                ("role", "source".into()),
+                (
+                    "peer",
+                    format!("{}:{}", of("ip").map_or("", |(_, ip)| ip), of("port").map_or("", |(_, port)| port)).into(),
+                ),
+                ("state", text("state")),
+                ("is_running", of("state").is_some_and(|(_, state)| state == "online").into()),
+                ("lag_s", text("lag")),
+                ("lag_bytes", number("master_repl_offset").zip(at).map_or(Value::Null, |(own, at)| (own - at).into())),
+                ("position", text("offset")),
+            ]);
+        }
+        table.snapshot()
+    }
+
+    /// Commands, as others have statements.
+    fn commands(&self) -> TableSnapshot {
+        let mut table = Rows::of(&schemas::statements_summary::TABLE);
+        for (name, said) in &self.0 {
+            let Some(command) = name.strip_prefix("cmdstat_") else { continue };
+            let of = |name: &str| {
+                let mut pairs = said.split(',').filter_map(|pair| pair.split_once('='));
+                pairs.find(|(own, _)| *own == name).and_then(|(_, value)| value.parse::<f64>().ok()).unwrap_or(0.0)
+            };
+            table.add([
+                ("stmt_type", command.split('|').next().unwrap_or_default().to_uppercase().into()),
+                ("digest", command.into()),
+                ("digest_text", command.to_uppercase().replace('|', " ").into()),
+                ("exec_count", of("calls").into()),
+                ("sum_errors", (of("failed_calls") + of("rejected_calls")).into()),
+                ("sum_latency", (of("usec") * 1000.0).into()),
+                ("avg_latency", (of("usec_per_call") * 1000.0).into()),
+            ]);
+        }
+        table.snapshot()
+    }
+}
+
+/// The clients: those that do something first.
+fn clients(list: &str, most: usize) -> (TableSnapshot, Option<Missing>) {
+    let mut rows: Vec<Vec<(&str, &str)>> =
+        list.lines().map(|line| line.split(' ').filter_map(|pair| pair.split_once('=')).collect()).collect();
+    let of = |row: &[(&str, &str)], name: &str| -> String {
+        row.iter().find(|(own, _)| *own == name).map(|(_, value)| (*value).to_owned()).unwrap_or_default()
+    };
+    rows.sort_by_key(|row| of(row, "idle").parse::<u64>().unwrap_or(0));
+    let missing = (rows.len() > most).then(|| {
+        Missing::new("processlist", format!("{most} of {} clients are published", rows.len()), "raise rows_max")
+    });
+    let mut table = Rows::of(&schemas::processlist::TABLE);
+    for row in rows.iter().take(most) {
+        let some = |name: &str| Some(of(row, name)).filter(|value| !value.is_empty()).map_or(Value::Null, Into::into);
+        let flags = of(row, "flags");
+        let state = match flags.as_str() {
+            flags if flags.contains('b') => "blocked",
+            flags if flags.contains('x') => "in a transaction",
+            flags if flags.contains(['S', 'M']) => "replication",
+            flags if flags.contains('P') => "subscribed",
+            _ => "",
+        };
+        table.add([
+            ("id", some("id")),
+            ("user", some("user")),
+            ("host", some("addr")),
+            ("db", some("db")),
+            ("command", some("cmd")),
+            ("time", some("idle")),
+            ("state", if state.is_empty() { Value::Null } else { state.into() }),
+            ("mem", some("tot-mem")),
+            ("application", some("lib-name")),
+            ("session_alias", some("name")),
+        ]);
+    }
+    (table.snapshot(), missing)
+}
+
+/// Entries of the slow log: number, time, microseconds, arguments, client, its name.
+fn slow(log: Vec<Vec<Reply>>, redact: bool) -> TableSnapshot {
+    let mut table = Rows::of(&schemas::slow_query::TABLE);
+    let number = |reply: Option<&Reply>| match reply {
+        Some(Reply::Int(number)) => *number,
+        _ => 0,
+    };
+    let text = |reply: &Reply| match reply {
+        Reply::BulkString(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        Reply::SimpleString(text) => text.clone(),
+        _ => String::new(),
+    };
+    for entry in log {
+        let words: Vec<String> = match entry.get(3) {
+            Some(Reply::Array(words)) => words.iter().map(text).collect(),
+            _ => Vec::new(),
+        };
+        let command = words.first().map(|word| word.to_uppercase()).unwrap_or_default();
+        let masked = std::iter::once(command.clone()).chain(words.iter().skip(1).map(|_| "?".to_owned()));
+        let query = if redact { masked.collect::<Vec<_>>().join(" ") } else { words.join(" ") };
+        table.add([
+            ("time", Value::Timestamp(number(entry.get(1)).saturating_mul(1_000_000))),
+            ("query_time", (number(entry.get(2)) as f64 / 1e6).into()),
+            ("host", entry.get(4).map(text).unwrap_or_default().into()),
+            ("session_alias", entry.get(5).map(text).filter(|name| !name.is_empty()).map_or(Value::Null, Into::into)),
+            ("digest", command.to_lowercase().into()),
+            ("query", query.into()),
+        ]);
+    }
+    table.snapshot()
+}

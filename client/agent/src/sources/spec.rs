@@ -1,0 +1,354 @@
+//! What is said of a source: where it is, how it is read, and how to get in. As a `[[node.source]]` of `agent.toml` has it.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer};
+use unum_proto::schemas;
+
+use crate::parsers::{Format, LinePattern, RowsPath};
+
+/// What kinds of sources there are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// MySQL 8, MariaDB from 10.6 on, and TiDB by SQL.
+    Mysql,
+    /// PostgreSQL from 12 on.
+    Postgres,
+    /// Redis from 6 on, and Valkey.
+    Redis,
+    /// TiDB's status port.
+    Tidb,
+    /// A member of PD.
+    Pd,
+    /// TiKV's status port.
+    Tikv,
+    /// Any page of metrics.
+    Prometheus,
+    /// What a command prints.
+    Command,
+    /// What a file has.
+    File,
+}
+
+impl Kind {
+    /// Its tables. A command's and a file's is named by whoever uses it.
+    pub fn tables(self) -> &'static [&'static str] {
+        const PROCESSLIST: &str = schemas::processlist::TABLE.name;
+        match self {
+            Self::Mysql => &[
+                PROCESSLIST,
+                "slow_query",
+                "statements_summary",
+                "config",
+                "status",
+                "replication",
+                "transactions",
+                "lock_waits",
+                "table_sizes",
+                "memory_usage",
+                "tidb_trx",
+                "deadlocks",
+            ],
+            Self::Postgres => &[
+                PROCESSLIST,
+                "slow_query",
+                "statements_summary",
+                "config",
+                "status",
+                "replication",
+                "transactions",
+                "lock_waits",
+                "table_sizes",
+            ],
+            Self::Redis => &[PROCESSLIST, "slow_query", "statements_summary", "config", "status", "replication"],
+            Self::Tidb => &["config", "metrics"],
+            Self::Pd => &[
+                "config",
+                "metrics",
+                "pd_health",
+                "pd_members",
+                "pd_stores",
+                "pd_schedulers",
+                "pd_hot_stores",
+                "pd_region_stats",
+            ],
+            Self::Tikv => &["config", "metrics"],
+            Self::Prometheus => &["metrics"],
+            Self::Command | Self::File => &[],
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Mysql => "mysql",
+            Self::Postgres => "postgres",
+            Self::Redis => "redis",
+            Self::Tidb => "tidb",
+            Self::Pd => "pd",
+            Self::Tikv => "tikv",
+            Self::Prometheus => "prometheus",
+            Self::Command => "command",
+            Self::File => "file",
+        })
+    }
+}
+
+/// A source.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceSpec {
+    /// What it is.
+    pub kind: Kind,
+    /// Where it answers.
+    pub url: Option<String>,
+    /// The password of the url's user, if it is not in the url.
+    pub password: Option<Secret>,
+    /// Whom it trusts, and as whom it comes, where the connection is encrypted.
+    #[serde(default)]
+    pub tls: Tls,
+    /// Between two readings.
+    #[serde(default = "interval", deserialize_with = "duration")]
+    pub interval: Duration,
+    /// How long one reading may take.
+    #[serde(default = "timeout", deserialize_with = "duration")]
+    pub timeout: Duration,
+    /// Which of its tables; none: all.
+    pub tables: Option<Vec<String>>,
+    /// Whether `?` takes the place of texts and numbers in statements.
+    #[serde(default = "yes")]
+    pub redact: bool,
+    /// Rows of a table; what is most interesting stays.
+    #[serde(default = "rows_max")]
+    pub rows_max: usize,
+    /// The file of the database's slow query log, if it is on this host.
+    pub slow_log: Option<PathBuf>,
+    /// The file of its configuration: SET CONFIG writes to it what would be lost with a restart.
+    pub config_file: Option<PathBuf>,
+    /// Of metrics: names that are taken; `*` is any text. None: all.
+    pub allow: Option<Vec<String>>,
+    /// Of metrics: names that are not.
+    #[serde(default)]
+    pub deny: Vec<String>,
+    /// Of a command or a file: the name of its table.
+    pub table: Option<String>,
+    /// The command.
+    pub command: Option<String>,
+    /// The file.
+    pub path: Option<PathBuf>,
+    /// How what they have is written, if that is not to be told by how it begins.
+    #[serde(default, deserialize_with = "parsed")]
+    pub format: Option<Format>,
+    /// Of JSON: which objects are the rows.
+    #[serde(default, deserialize_with = "parsed")]
+    pub rows: Option<RowsPath>,
+    /// Of log lines: a regular expression whose named groups are columns.
+    #[serde(default, deserialize_with = "parsed")]
+    pub pattern: Option<LinePattern>,
+}
+
+/// TLS of a source. Certificates and keys are PEM files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tls {
+    /// Certificates that are trusted, instead of those that browsers trust.
+    pub ca: Option<PathBuf>,
+    /// The certificate that it shows, …
+    pub cert: Option<PathBuf>,
+    /// … and its key.
+    pub key: Option<PathBuf>,
+}
+
+/// Where a secret is: never in an argument.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Secret {
+    /// The first line of a file.
+    File(PathBuf),
+    /// A variable of the environment.
+    Env(String),
+    /// A credential that systemd gives the service (`LoadCredential=`).
+    Credential(String),
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "the file {}", path.display()),
+            Self::Env(name) => write!(f, "the variable {name}"),
+            Self::Credential(name) => write!(f, "the credential {name}"),
+        }
+    }
+}
+
+/// Bytes of a secret.
+const SECRET_BYTES_MAX: u64 = 4096;
+
+impl Secret {
+    /// What it is now.
+    pub(super) async fn now(self) -> Result<String, String> {
+        tokio::task::spawn_blocking(move || self.read()).await.map_err(|e| e.to_string())?
+    }
+
+    /// An error names the place and not the secret.
+    fn read(&self) -> Result<String, String> {
+        let path = match self {
+            Self::Env(name) => return std::env::var(name).map_err(|e| format!("{self:?}: {e}")),
+            Self::File(path) => path.clone(),
+            Self::Credential(name) => {
+                let directory = std::env::var_os("CREDENTIALS_DIRECTORY");
+                let directory = directory.ok_or_else(|| format!("{self:?}: CREDENTIALS_DIRECTORY is not set"))?;
+                PathBuf::from(directory).join(name)
+            }
+        };
+        let mut text = String::new();
+        let file = std::fs::File::open(path).map_err(|e| format!("{self:?}: {e}"))?;
+        std::io::Read::read_to_string(&mut std::io::Read::take(file, SECRET_BYTES_MAX), &mut text)
+            .map_err(|e| format!("{self:?}: {e}"))?;
+        Ok(text.lines().next().unwrap_or_default().to_owned())
+    }
+}
+
+impl SourceSpec {
+    /// A source of which nothing but the kind is said.
+    pub fn new(kind: Kind) -> Self {
+        Self {
+            kind,
+            url: None,
+            password: None,
+            tls: Tls::default(),
+            interval: interval(),
+            timeout: timeout(),
+            tables: None,
+            redact: yes(),
+            rows_max: rows_max(),
+            slow_log: None,
+            config_file: None,
+            allow: None,
+            deny: Vec::new(),
+            table: None,
+            command: None,
+            path: None,
+            format: None,
+            rows: None,
+            pattern: None,
+        }
+    }
+
+    /// The url, which kinds that are asked by one need.
+    pub(super) fn url(&self) -> Result<&str, String> {
+        self.url.as_deref().ok_or_else(|| format!("a {} source needs a url", self.kind))
+    }
+
+    /// The password that stands elsewhere than in the url, as it is now: it may change.
+    pub(super) async fn password(&self) -> Result<Option<String>, String> {
+        match self.password.clone() {
+            Some(secret) => secret.now().await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Where it is, in words that have no secret.
+    pub fn address(&self) -> String {
+        let plain = |url: &String| match url::Url::parse(url) {
+            Ok(url) => {
+                let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+                format!("{}{port}", url.host_str().unwrap_or_default())
+            }
+            Err(_) => String::new(),
+        };
+        let path = self.path.as_ref().map(|path| path.display().to_string());
+        self.url.as_ref().map(plain).or(path).unwrap_or_default()
+    }
+
+    /// Whether it answers on this host, as far as its address says so. No name is looked up: that may take for ever.
+    pub fn is_local(&self) -> bool {
+        let Some(url) = self.url.as_deref().and_then(|url| url::Url::parse(url).ok()) else { return true };
+        // PostgreSQL's may have it behind the question mark.
+        let apart = || url.query_pairs().find(|(key, _)| matches!(&**key, "host" | "hostaddr"));
+        let host = url.host_str().filter(|host| !host.is_empty()).map(str::to_owned);
+        let Some(host) = host.or_else(|| apart().map(|(_, host)| host.into_owned())) else { return true };
+        match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
+            Ok(ip) => is_own(ip),
+            // A path is a socket.
+            Err(_) => {
+                host.eq_ignore_ascii_case("localhost")
+                    || host.starts_with(['/', '%'])
+                    || sysinfo::System::host_name().is_ok_and(|own| own == host)
+            }
+        }
+    }
+}
+
+fn is_own(ip: std::net::IpAddr) -> bool {
+    ip.is_loopback() || ip == unum_host::collect::host_ip()
+}
+
+fn interval() -> Duration {
+    Duration::from_secs(5)
+}
+
+fn timeout() -> Duration {
+    Duration::from_secs(10)
+}
+
+fn yes() -> bool {
+    true
+}
+
+fn rows_max() -> usize {
+    1_000
+}
+
+/// Nothing is done more often.
+const DURATION_MIN: Duration = Duration::from_millis(100);
+
+/// A time as people write it, `5s`; for a field of a file.
+///
+/// # Errors
+/// If it is none, or shorter than 100 ms.
+pub fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    let duration = humantime::parse_duration(&text).map_err(|e| serde::de::Error::custom(format!("{text:?}: {e}")))?;
+    match duration < DURATION_MIN {
+        true => Err(serde::de::Error::custom(format!("{text:?} is too short; the minimum is 100ms"))),
+        false => Ok(duration),
+    }
+}
+
+fn parsed<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: std::str::FromStr<Err: fmt::Display>,
+{
+    let text = Option::<String>::deserialize(deserializer)?;
+    text.map(|text| text.parse().map_err(serde::de::Error::custom)).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_on_this_host_is_seen_in_the_url() {
+        let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.is_local();
+        for url in [
+            "mysql://unum@127.0.0.1:3306",
+            "postgres://unum@[::1]:5432/app",
+            "http://localhost:10080",
+            "postgres:///app?host=/var/run/postgresql",
+            "postgres://unum@%2Fvar%2Frun%2Fpostgresql/app",
+            "mysql://unum@localhost?socket=/run/mysqld/mysqld.sock",
+            "redis+unix:///run/redis.sock",
+        ] {
+            assert!(is_local(url), "{url}");
+        }
+        for url in ["mysql://unum@192.0.2.1:3306", "postgres:///app?host=192.0.2.1", "http://db.example:10080"] {
+            assert!(!is_local(url), "{url}");
+        }
+    }
+}

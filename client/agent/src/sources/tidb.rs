@@ -1,0 +1,82 @@
+//! TiDB's status port: its configuration file as it runs, and its metrics. Its memory tables are read by SQL: kind `mysql`.
+//!
+//! It needs no rights; where the cluster has TLS, a certificate.
+
+use async_trait::async_trait;
+use serde::Deserialize;
+use serde_json::Value as Json;
+use unum_host::process::ProcessFacts;
+use unum_sdk::config::ConfigRequest;
+
+use super::config;
+use super::http::Http;
+use super::metrics::{Filter, Page};
+use super::source::{Missing, Reading, Settled, Source, Wanted};
+use super::spec::SourceSpec;
+
+/// Metrics that are taken if none is named: how much it does, how long that takes, and what it needs for it.
+const USUAL: &[&str] = &[
+    "process_*",
+    "go_goroutines",
+    "go_memstats_heap_inuse_bytes",
+    "tidb_server_connections",
+    "tidb_server_query_total",
+    "tidb_server_handle_query_duration_seconds_sum",
+    "tidb_server_handle_query_duration_seconds_count",
+    "tidb_session_transaction_duration_seconds_*",
+    "tidb_tikvclient_backoff_seconds_*",
+    "tidb_server_plan_cache_total",
+];
+
+/// A TiDB, and which of its metrics are taken.
+#[derive(Debug)]
+pub(super) struct Tidb {
+    http: Http,
+    filter: Filter,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    version: String,
+}
+
+#[derive(Deserialize)]
+struct Info {
+    start_timestamp: i64,
+}
+
+impl Tidb {
+    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
+        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)) })
+    }
+}
+
+#[async_trait]
+impl Source for Tidb {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        let status: Status = self.http.get("/status").await?.json()?;
+        let version = status.version.rsplit("-TiDB-").next().map(str::to_owned);
+        let mut reading = Reading { version, ..Reading::default() };
+        // It says when it started where its metrics are not to be had.
+        let info = self.http.get("/info").await.and_then(|answer| answer.json::<Info>());
+        let started_at_us = info.ok().map(|info| info.start_timestamp.saturating_mul(1_000_000));
+        if wanted.has("config") {
+            match self.http.get("/settings").await.and_then(|answer| answer.json::<Json>()) {
+                Ok(settings) => reading.config = Some(config::flattened(&settings)),
+                Err(why) => reading.missing.push(Missing::new("config", why, "")),
+            }
+        }
+        match Page::of(self.http.get("/metrics").await, &self.filter).await {
+            Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
+            Err(why) => reading.missing.push(Missing::new("metrics", why, "")),
+        }
+        reading.process = reading.process.or(ProcessFacts { started_at_us, ..ProcessFacts::default() });
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        let why = "TiDB config file settings cannot be changed at runtime; to set system variables, add \
+             a source of kind mysql";
+        Settled::rejected(why, requests.len())
+    }
+}

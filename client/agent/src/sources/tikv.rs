@@ -1,0 +1,112 @@
+//! TiKV's status port: its configuration, and how it is set; its metrics.
+//!
+//! It needs no rights; where the cluster has TLS, a certificate whose common name TiKV allows.
+
+use async_trait::async_trait;
+use serde_json::{Value as Json, json};
+use unum_proto::model::ConfigOutcome;
+use unum_sdk::config::ConfigRequest;
+
+use super::config;
+use super::http::{Answer, Http};
+use super::metrics::{Filter, Page};
+use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted};
+use super::spec::SourceSpec;
+
+/// Metrics that are taken if none is named. All of them are tens of thousands.
+const USUAL: &[&str] = &[
+    "process_*",
+    "tikv_store_size_bytes",
+    "tikv_engine_size_bytes",
+    "tikv_raftstore_region_count",
+    "tikv_thread_cpu_seconds_total",
+    "tikv_grpc_msg_duration_seconds_sum",
+    "tikv_grpc_msg_duration_seconds_count",
+    "tikv_scheduler_pending_*",
+    "tikv_server_info",
+];
+
+/// A TiKV, and which of its metrics are taken.
+#[derive(Debug)]
+pub(super) struct Tikv {
+    http: Http,
+    filter: Filter,
+}
+
+impl Tikv {
+    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
+        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)) })
+    }
+
+    async fn config(&self) -> Result<Json, String> {
+        self.http.get("/config").await?.json()
+    }
+}
+
+#[async_trait]
+impl Source for Tikv {
+    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+        self.http.get("/status").await?.ok()?;
+        let mut reading = Reading::default();
+        if wanted.has("config") {
+            match self.config().await {
+                Ok(settings) => reading.config = Some(config::flattened(&settings)),
+                Err(why) => reading.missing.push(Missing::new("config", why, "")),
+            }
+        }
+        match Page::of(self.http.get("/metrics").await, &self.filter).await {
+            Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
+            Err(why) => reading.missing.push(Missing::new("metrics", why, "")),
+        }
+        Ok(reading)
+    }
+
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        let settings = match self.config().await {
+            Ok(settings) => settings,
+            Err(why) => return Settled::failed(&why, requests.len()),
+        };
+        let known = config::flattened(&settings);
+        let mut settled = Vec::with_capacity(requests.len());
+        for ConfigRequest { key, value, .. } in requests {
+            if known.iter().all(|entry| entry.key != *key) {
+                settled.push(ConfigOutcome::Rejected(format!("TiKV has no setting {key}")).into());
+                continue;
+            }
+            let wanted = config::json_of(value, &settings, key);
+            let of_answer = match self.http.post("/config", &json!({ key: wanted })).await {
+                Ok(answer) => outcome(&answer),
+                Err(why) => ConfigOutcome::Failed(why).into(),
+            };
+            settled.push(match of_answer.outcome {
+                ConfigOutcome::Applied => Settled { outcome: self.has(key, value).await, ..of_answer },
+                _ => of_answer,
+            });
+        }
+        settled
+    }
+}
+
+impl Tikv {
+    /// Its own word counts.
+    async fn has(&self, key: &str, value: &str) -> ConfigOutcome {
+        match self.config().await {
+            Ok(settings) => config::outcome(&config::flattened(&settings), key, value),
+            Err(why) => ConfigOutcome::Failed(why),
+        }
+    }
+}
+
+/// What TiKV says of a change, by its words: every refusal has the same status.
+fn outcome(answer: &Answer) -> Settled {
+    let why = answer.told();
+    if answer.ok().is_ok() {
+        ConfigOutcome::Applied.into()
+    } else if why.contains("config changed, but failed to persist") {
+        Settled { outcome: ConfigOutcome::Applied, lasting: Lasting::Lost }
+    } else if why.contains("failed to update") || why.contains("failed to decode") || answer.status == 403 {
+        ConfigOutcome::Rejected(why).into()
+    } else {
+        ConfigOutcome::Failed(why).into()
+    }
+}

@@ -1,0 +1,300 @@
+//! `node_info`: one row that describes this host.
+
+use std::time::Instant;
+
+use sysinfo::{MINIMUM_CPU_UPDATE_INTERVAL, MemoryRefreshKind, Networks, System};
+use unum_proto::model::{Invalid, NodeDescription, Row, TableSnapshot, Value};
+use unum_proto::schemas::PublishedTable;
+use unum_proto::typed_rows;
+use unum_sdk::Table;
+
+use super::cgroup::{self, CpuBound};
+use super::disk_space::MountSpace;
+use super::linux::IoWait;
+use super::mounts::{self, Space};
+use super::network::{self, Bytes, Traffic};
+use crate::process::ProcessFacts;
+
+pub(super) const TABLE: PublishedTable = PublishedTable {
+    name: "node_info",
+    comment: "Host utilization, hardware and software; one row per node",
+    columns: COLUMNS,
+};
+
+typed_rows! {
+    /// The columns of `node_info`: the founding idea's seven first, then the detail.
+    const COLUMNS;
+    fn row(now: &Now<'_>, node: &NodeDescription) {
+        let Measures { cpu, iowait, memory, swap, disk, traffic, load, system, bounds } = &now.measures;
+        // sysinfo says 0 for what it cannot read.
+        let known = |number: u64| (number > 0).then_some(number);
+        let rate = |bytes: Option<u64>| bytes.filter(|_| now.seconds > 0.0).map(|bytes| round(bytes as f64 / now.seconds));
+        let boot = system.and_then(|_| System::boot_time().ok()).and_then(known);
+    }
+    "cpu": Float64, "CPU usage since the last push, in percent of all cores or of the cgroup limit" => cpu.map(round);
+    "net": Float64, "Bytes received and sent per second, excluding loopback and stacked interfaces" => rate(traffic.map(|bytes| bytes.received.saturating_add(bytes.sent)));
+    "memory": Float64, "Memory usage in percent" => memory.and_then(|memory| percent(memory.used, memory.total));
+    "disk": Float64, "Usage of all disks in percent, calculated as by df" => disk.and_then(|disk| percent(disk.used, disk.usable()));
+    "node_type": Text, "Node type" => node.key.node_type.as_str();
+    "ip": Text, "Node address" => node.ip.as_str();
+    "id": Text, "Node ID, unique within the node type" => node.key.id.as_str();
+    "load1": Float64, "1-minute load average" => load.as_ref().map(|load| load.one);
+    "load5": Float64, "5-minute load average" => load.as_ref().map(|load| load.five);
+    "load15": Float64, "15-minute load average" => load.as_ref().map(|load| load.fifteen);
+    "cpu_iowait": Float64, "Percent of host CPU time spent in I/O wait (Linux only)" => iowait.map(round);
+    "memory_total": UInt64, "Host memory in bytes, or the cgroup limit if lower" => memory.map(|memory| memory.total);
+    "memory_used": UInt64, "Used memory in bytes" => memory.map(|memory| memory.used);
+    "swap_total": UInt64, "Total swap in bytes" => swap.map(|swap| swap.total);
+    "swap_used": UInt64, "Used swap in bytes" => swap.map(|swap| swap.used);
+    "disk_total": UInt64, "Total size of all disks in bytes" => disk.map(|disk| disk.total);
+    "disk_used": UInt64, "Used disk space in bytes" => disk.map(|disk| disk.used);
+    "net_recv": Float64, "Bytes received per second" => rate(traffic.map(|bytes| bytes.received));
+    "net_sent": Float64, "Bytes sent per second" => rate(traffic.map(|bytes| bytes.sent));
+    "cores": UInt64, "Logical CPU cores" => system.and_then(|system| known(system.cpus().len() as u64));
+    "physical_cores": UInt64, "Physical CPU cores" => system.and_then(|_| System::physical_core_count().ok()).and_then(|cores| known(cores as u64));
+    "hostname": Text, "Host name" => system.and_then(|_| System::host_name().ok());
+    "os": Text, "Operating system name and version" => system.and_then(|_| System::long_os_version().ok());
+    "kernel": Text, "Kernel version" => system.and_then(|_| System::kernel_version().ok());
+    "arch": Text, "CPU architecture" => System::cpu_arch();
+    "version": Text, "Software version reported by the node" => node.version.as_str();
+    "booted_at": Timestamp, "Host boot time" => boot.map(|boot| boot as i64 * 1_000_000);
+    "uptime_s": UInt64, "Host uptime in seconds" => system.and_then(|_| System::uptime().ok()).and_then(known);
+    "started_at": Timestamp, "Start time of the publisher or the monitored database" => now.started_at_us;
+    "processes": UInt64, "Number of processes (Linux only)" => system.and_then(|_| super::linux::processes());
+    "cpu_limit": Float64, "Cgroup CPU limit in cores; NULL if unlimited" => bounds.cpus.map(|cpus| round(cpus.limit));
+    "memory_limit": UInt64, "Cgroup memory limit in bytes; NULL if unlimited" => bounds.memory.map(|memory| memory.limit);
+    "pids_limit": UInt64, "Cgroup limit on processes and threads; NULL if unlimited" => bounds.pids;
+    "process_cpu": Float64, "CPU usage of the monitored database process, in percent of one core" => None::<f64>;
+    "process_memory": UInt64, "Memory of the database process in bytes" => None::<u64>;
+    "process_heap": UInt64, "Heap of the database process in bytes, if reported" => None::<u64>;
+    "process_open_files": UInt64, "Open files of the database process" => None::<u64>;
+    "process_threads": UInt64, "Threads of the database process" => None::<u64>;
+}
+
+/// What a row is made of.
+struct Now<'a> {
+    measures: Measures<'a>,
+    /// Since the row before.
+    seconds: f64,
+    started_at_us: i64,
+}
+
+/// What was measured; none of what cannot be.
+#[derive(Default)]
+struct Measures<'a> {
+    cpu: Option<f64>,
+    iowait: Option<f64>,
+    memory: Option<Filled>,
+    swap: Option<Filled>,
+    disk: Option<Space>,
+    traffic: Option<Bytes>,
+    load: Option<sysinfo::LoadAvg>,
+    system: Option<&'a System>,
+    bounds: cgroup::Bounds,
+}
+
+/// Bytes, and how many of them are used.
+#[derive(Debug, Clone, Copy)]
+struct Filled {
+    total: u64,
+    used: u64,
+}
+
+/// Reads this host's `node_info`. Rates are since the last reading.
+#[derive(Debug)]
+pub(super) struct HostCollector {
+    // None where the platform does not tell.
+    system: Option<System>,
+    networks: Option<Networks>,
+    traffic: Option<Traffic>,
+    cpus: Option<CpuBound>,
+    io_wait: IoWait,
+    refreshed: Instant,
+}
+
+impl HostCollector {
+    /// A collector whose rates start now.
+    pub(super) fn new() -> Self {
+        let mut system = System::new().ok();
+        system.iter_mut().for_each(System::refresh_cpu_usage);
+        Self {
+            system,
+            networks: Networks::new_with_refreshed_list().ok(),
+            traffic: network::read(),
+            cpus: cgroup::read().cpus,
+            io_wait: IoWait::new(),
+            refreshed: Instant::now(),
+        }
+    }
+
+    /// `node_info` of this host under the name of `node`, by what bounds this process unless it is that of the whole host.
+    ///
+    /// The first reading comes no sooner than a fifth of a second after [`HostCollector::new`]: in less, the share of busy CPU
+    /// time is noise.
+    pub(super) fn read(
+        &mut self,
+        node: &NodeDescription,
+        started_at_us: i64,
+        whole: bool,
+        spaces: &[MountSpace],
+    ) -> Row {
+        std::thread::sleep(MINIMUM_CPU_UPDATE_INTERVAL.saturating_sub(self.refreshed.elapsed()));
+        if let Some(system) = &mut self.system {
+            system.refresh_cpu_usage();
+            system.refresh_memory_specifics(MemoryRefreshKind::everything());
+        }
+        if let Some(networks) = &mut self.networks {
+            networks.refresh(true);
+        }
+        let seconds = self.refreshed.elapsed().as_secs_f64();
+        self.refreshed = Instant::now();
+        let measures = self.measures(seconds, whole, spaces);
+        row(&Now { measures, seconds, started_at_us }, node)
+    }
+
+    fn measures(&mut self, seconds: f64, whole: bool, spaces: &[MountSpace]) -> Measures<'_> {
+        let bounds = cgroup::read();
+        let traffic = network::read();
+        let traffic_before = std::mem::replace(&mut self.traffic, traffic);
+        let cpus_before = std::mem::replace(&mut self.cpus, bounds.cpus);
+        let bytes = self.traffic.as_ref().zip(traffic_before).map(|(now, before)| now.since(&before));
+        let iowait = self.io_wait.percent();
+        let system = self.system.as_ref();
+        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::linux::tells_cpu());
+        let host_cpu = host_cpu.map(|system| f64::from(system.global_cpu_usage()));
+        // sysinfo says 0 for a total that it cannot read.
+        let known = system.filter(|system| system.total_memory() > 0);
+        let host_memory = known.map(|system| Filled { total: system.total_memory(), used: system.used_memory() });
+        let cores = system.map_or(0, |system| system.cpus().len()) as f64;
+        let cpu = match bounds.cpus.filter(|now| !whole && now.limit < cores && now.used_us.is_some()) {
+            Some(now) => cpus_before.and_then(|before| busy(now, before, seconds)),
+            None => host_cpu,
+        };
+        let own_memory =
+            bounds.memory.filter(|bound| !whole && host_memory.is_none_or(|host| bound.limit < host.total));
+        let own_memory = own_memory.map(|bound| Filled { total: bound.limit, used: bound.used });
+        let disks = spaces.iter().filter_map(|space| Some((&space.mount, space.space?)));
+        Measures {
+            cpu,
+            iowait,
+            memory: own_memory.or(host_memory),
+            swap: known.map(|system| Filled { total: system.total_swap(), used: system.used_swap() }),
+            disk: mounts::total(disks),
+            traffic: bytes,
+            load: load_average(),
+            system,
+            bounds,
+        }
+    }
+
+    /// The CPUs and the memory as of the last reading; none where the platform does not tell.
+    pub(super) fn system(&self) -> Option<&System> {
+        self.system.as_ref()
+    }
+
+    /// The network devices as of the last reading.
+    pub(super) fn networks(&self) -> Option<&Networks> {
+        self.networks.as_ref()
+    }
+}
+
+/// `node_info` of a node that is a program: what its process takes, and the host's facts if it runs there.
+///
+/// # Errors
+/// When what it says of itself is within no limits.
+pub fn info_of_program(
+    node: &NodeDescription,
+    host: Option<&TableSnapshot>,
+    process: &ProcessFacts,
+    cpu: Option<f64>,
+) -> Result<TableSnapshot, Invalid> {
+    let own = |started_at_us| unread(node, started_at_us);
+    let mut row = host.and_then(|host| host.rows.first().cloned()).unwrap_or_else(|| own(0));
+    // Its publisher's start says nothing of a program.
+    let started_at = process.started_at_us.map_or(Value::Null, Value::Timestamp);
+    let whole = |value: Option<u64>| value.map_or(Value::Null, Value::from);
+    for (name, value) in [
+        ("node_type", node.key.node_type.as_str().into()),
+        ("id", node.key.id.as_str().into()),
+        ("ip", node.ip.as_str().into()),
+        ("version", node.version.as_str().into()),
+        ("started_at", started_at),
+        ("process_cpu", cpu.map_or(Value::Null, Value::from)),
+        ("process_memory", whole(process.memory)),
+        ("process_heap", whole(process.heap)),
+        ("process_open_files", whole(process.open_files)),
+        ("process_threads", whole(process.threads)),
+    ] {
+        if let Some(position) = COLUMNS.iter().position(|(column, ..)| *column == name) {
+            row[position] = value;
+        }
+    }
+    Ok(Table::new(TABLE.name, COLUMNS)?.row(row).snapshot())
+}
+
+/// What is known of a host that nobody can read: who it is.
+pub(super) fn unread(node: &NodeDescription, started_at_us: i64) -> Row {
+    row(&Now { measures: Measures::default(), seconds: 0.0, started_at_us }, node)
+}
+
+/// The percent of the CPU time that a group may have used in these seconds. It may have saved some, and be above its limit for a
+/// moment.
+fn busy(now: CpuBound, before: CpuBound, seconds: f64) -> Option<f64> {
+    let used_s = now.used_us?.saturating_sub(before.used_us?) as f64 / 1e6;
+    (seconds > 0.0 && now.limit > 0.0).then(|| (100.0 * used_s / (now.limit * seconds)).min(100.0))
+}
+
+/// sysinfo says zeros on Windows, where there is no such thing.
+pub(super) fn load_average() -> Option<sysinfo::LoadAvg> {
+    System::load_average().ok().filter(|_| cfg!(unix) && super::linux::tells_load())
+}
+
+fn percent(part: u64, whole: u64) -> Option<f64> {
+    (whole > 0).then(|| round(100.0 * part as f64 / whole as f64))
+}
+
+/// Two digits are more than any of these measures is worth.
+fn round(number: f64) -> f64 {
+    (number * 100.0).round() / 100.0
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{NodeKey, Value};
+
+    use super::*;
+
+    fn node() -> NodeDescription {
+        NodeDescription::new(NodeKey::parse("tikv", "tikv_1").unwrap())
+    }
+
+    fn value(row: &Row, column: &str) -> Value {
+        row[COLUMNS.iter().position(|(name, ..)| *name == column).unwrap()].clone()
+    }
+
+    #[test]
+    fn this_host_is_measured() {
+        let row = HostCollector::new().read(&node(), 7, true, &[]);
+        for column in ["cpu", "memory"] {
+            let Value::Float64(percent) = value(&row, column) else { panic!("{column} of {row:?}") };
+            assert!((0.0..=100.0).contains(&percent), "{column} is {percent}");
+        }
+        assert_eq!(value(&row, "disk"), Value::Null, "no disk was asked");
+        assert_eq!(value(&row, "started_at"), Value::Timestamp(7));
+    }
+
+    #[test]
+    fn of_a_host_that_cannot_be_read_there_is_its_name_and_no_zero() {
+        let row = unread(&node(), 7);
+        let known = COLUMNS.iter().zip(&row).filter(|(_, value)| **value != Value::Null).map(|((name, ..), _)| *name);
+        assert_eq!(known.collect::<Vec<_>>(), ["node_type", "ip", "id", "arch", "version", "started_at"]);
+    }
+
+    #[test]
+    fn a_group_is_as_busy_as_the_part_of_its_own_time() {
+        let bound = |used_us| CpuBound { limit: 0.5, used_us: Some(used_us) };
+        assert_eq!(busy(bound(250_000), bound(0), 1.0), Some(50.0));
+        assert_eq!(busy(bound(900_000), bound(0), 1.0), Some(100.0));
+        assert_eq!(busy(bound(1), bound(0), 0.0), None);
+    }
+}

@@ -1,0 +1,240 @@
+//! What an agent asks of its host, and which of the tables go out when.
+//!
+//! `node_info`, `load` and `processes` move, so they are read each time. `hardware` and `systeminfo` hardly do: they
+//! are read again every minute and go out until a push that has them is acknowledged. After that they go out when they
+//! have changed, and every ten minutes, as the catalog may have been restored to a time before.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use unum_proto::model::{Invalid, NodeDescription, Row, TableSnapshot};
+use unum_proto::schemas::PublishedTable;
+use unum_sdk::Table;
+
+use super::disk_space::Spaces;
+use super::host;
+use super::reader::{Busiest, HostAnswer, HostQuestion, HostReader, ProcessReader, Tables, Wanted};
+use super::tables::{hardware, load, processes, systeminfo};
+use crate::subprocess::{Helper, Program, Silence};
+
+/// Between two reads of the tables that hardly change.
+const STATIC_READ_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The longest time in which an unchanged table is not sent.
+const STATIC_SEND_INTERVAL: Duration = Duration::from_secs(600);
+
+/// How long all of the host but its mounts may take to answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Processes that an agent publishes when nobody says how many.
+pub const PROCESSES_DEFAULT: usize = 50;
+
+/// Processes that an agent publishes at most: with command lines of full length they still fit one push.
+pub const PROCESSES_MAX: usize = 300;
+
+/// Reads all tables that an agent publishes. Rates are since the last call, so keep one and call it every interval.
+///
+/// What may never answer is asked in child processes, so a call takes seconds at most, whatever hangs.
+#[derive(Debug)]
+pub struct HostTables {
+    host: Helper<HostReader>,
+    processes: Helper<ProcessReader>,
+    spaces: Spaces,
+    busiest: Busiest,
+    whole: bool,
+    started_at_us: i64,
+    statics: [Static; 2],
+    statics_read: Option<Instant>,
+}
+
+/// What was read of a host.
+#[derive(Debug)]
+pub struct Collected {
+    /// Its tables that are due.
+    pub tables: Vec<TableSnapshot>,
+    /// What could not be read, in words that are the same as long as it is so.
+    pub unread: Vec<String>,
+}
+
+/// A table that hardly changes.
+#[derive(Debug)]
+struct Static {
+    table: PublishedTable,
+    /// None before it was read.
+    rows: Option<Vec<Row>>,
+    /// What the catalog has, and since when it is known to.
+    acknowledged: Option<(Vec<Row>, Instant)>,
+    /// Whether the last collection had it.
+    collected: bool,
+}
+
+impl HostTables {
+    /// Tables whose rates start with the first call, with at most so many processes; with none of them, table `processes` is
+    /// empty.
+    pub fn new(program: &Program, processes: usize) -> Self {
+        let empty = |table| Static { table, rows: None, acknowledged: None, collected: false };
+        let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self {
+            host: Helper::new(program),
+            processes: Helper::new(program),
+            spaces: Spaces::new(program),
+            busiest: Busiest { most: processes.min(PROCESSES_MAX), command_lines: false },
+            whole: false,
+            started_at_us: started.as_micros().try_into().unwrap_or(i64::MAX),
+            statics: [empty(hardware::TABLE), empty(systeminfo::TABLE)],
+            statics_read: None,
+        }
+    }
+
+    /// The same tables, `node_info` of the whole host, whatever bounds this process.
+    #[must_use]
+    pub fn of_whole_host(self) -> Self {
+        Self { whole: true, ..self }
+    }
+
+    /// The same tables, `processes` with command lines. What looks like a secret is masked; what looks like nothing is not.
+    #[must_use]
+    pub fn with_command_lines(mut self) -> Self {
+        self.busiest.command_lines = true;
+        self
+    }
+
+    /// The tables to push now under the name of `node`.
+    ///
+    /// # Errors
+    /// When what was read is within no limits, which would be a bug.
+    pub async fn collect(&mut self, node: &NodeDescription) -> Result<Collected, Invalid> {
+        let all = self.statics_read.is_none_or(|read| read.elapsed() >= STATIC_READ_INTERVAL);
+        let wanted = if all { Wanted::All } else { Wanted::Moving };
+        if all {
+            // Also if it does not answer in time: the next round is for what moves.
+            self.statics_read = Some(Instant::now());
+        }
+        let mut unread = Vec::new();
+        let read = self.read(node, wanted, &mut unread).await;
+        let mut tables = vec![snapshot(&host::TABLE, vec![read.info])?];
+        if let Some(rows) = read.load {
+            tables.push(snapshot(&load::TABLE, rows)?);
+        }
+        match self.busiest().await {
+            Ok(rows) => tables.push(snapshot(&processes::TABLE, rows)?),
+            Err(silence) => unread.push(format!("processes: {silence}")),
+        }
+        if let (Some(hardware), Some(systeminfo)) = (read.hardware, read.systeminfo) {
+            self.statics[0].rows = Some(hardware);
+            self.statics[1].rows = Some(systeminfo);
+        }
+        for table in &mut self.statics {
+            let due = table.due().cloned();
+            table.collected = due.is_some();
+            if let Some(rows) = due {
+                tables.push(snapshot(&table.table, rows)?);
+            }
+        }
+        Ok(Collected { tables, unread })
+    }
+
+    /// `node_info` alone, and what could not be read of it.
+    ///
+    /// # Errors
+    /// As of [`HostTables::collect`].
+    pub async fn collect_info(&mut self, node: &NodeDescription) -> Result<(TableSnapshot, Vec<String>), Invalid> {
+        let mut unread = Vec::new();
+        let read = self.read(node, Wanted::Info, &mut unread).await;
+        Ok((snapshot(&host::TABLE, vec![read.info])?, unread))
+    }
+
+    /// Says that everything of the last collection is in the catalog. Without it, it goes out again.
+    pub fn acknowledged(&mut self) {
+        for table in &mut self.statics {
+            if std::mem::take(&mut table.collected) {
+                table.acknowledged = table.rows.clone().map(|rows| (rows, Instant::now()));
+            }
+        }
+    }
+
+    /// All of the host but its processes; who it is, if it does not answer.
+    async fn read(&mut self, node: &NodeDescription, wanted: Wanted, unread: &mut Vec<String>) -> Tables {
+        match self.ask(node, wanted, unread).await {
+            Ok(tables) => {
+                unread.extend(tables.cut.iter().cloned());
+                tables
+            }
+            Err(silence) => {
+                unread.push(format!("host: {silence}"));
+                let info = host::unread(node, self.started_at_us);
+                Tables { info, load: None, hardware: None, systeminfo: None, cut: Vec::new() }
+            }
+        }
+    }
+
+    async fn ask(
+        &mut self,
+        node: &NodeDescription,
+        wanted: Wanted,
+        unread: &mut Vec<String>,
+    ) -> Result<Tables, Silence> {
+        let mounts = match self.host.ask(&HostQuestion::Mounts, ANSWER_LIMIT).await? {
+            HostAnswer::Mounts(mounts) => mounts,
+            HostAnswer::Tables(_) => return Err(other_answer()),
+        };
+        let mut round = self.spaces.ask(mounts).await;
+        unread.append(&mut round.unread);
+        let (node, started_at_us, whole) = (node.clone(), self.started_at_us, self.whole);
+        let question = HostQuestion::Tables { node, started_at_us, whole, spaces: round.spaces, wanted };
+        match self.host.ask(&question, ANSWER_LIMIT).await? {
+            HostAnswer::Tables(tables) => Ok(tables),
+            HostAnswer::Mounts(_) => Err(other_answer()),
+        }
+    }
+
+    async fn busiest(&mut self) -> Result<Vec<Row>, Silence> {
+        match self.busiest.most {
+            0 => Ok(Vec::new()),
+            _ => self.processes.ask(&self.busiest, ANSWER_LIMIT).await,
+        }
+    }
+}
+
+fn other_answer() -> Silence {
+    Silence::Fails("the helper process sent an unexpected reply".into())
+}
+
+impl Static {
+    /// Its rows, if they have to go out.
+    fn due(&self) -> Option<&Vec<Row>> {
+        let rows = self.rows.as_ref()?;
+        let is_known = |(known, at): &(Vec<Row>, Instant)| known == rows && at.elapsed() < STATIC_SEND_INTERVAL;
+        (!self.acknowledged.as_ref().is_some_and(is_known)).then_some(rows)
+    }
+}
+
+fn snapshot(table: &PublishedTable, rows: Vec<Row>) -> Result<TableSnapshot, Invalid> {
+    let table = Table::new(table.name, table.columns)?;
+    Ok(rows.into_iter().fold(table, Table::row).snapshot())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collect::PUBLISHED_TABLES;
+
+    #[test]
+    fn what_hardly_changes_goes_out_until_it_is_acknowledged_and_again_when_it_changes() {
+        let mut table = Static { table: hardware::TABLE, rows: None, acknowledged: None, collected: false };
+        assert_eq!(table.due(), None, "nobody has read it");
+        table.rows = Some(vec![vec!["a".into()]]);
+        assert!(table.due().is_some());
+        table.acknowledged = table.rows.clone().map(|rows| (rows, Instant::now()));
+        assert_eq!(table.due(), None);
+        table.rows = Some(Vec::new());
+        assert!(table.due().is_some());
+    }
+
+    #[test]
+    fn every_published_table_has_a_schema() {
+        for table in PUBLISHED_TABLES {
+            Table::new(table.name, table.columns).unwrap();
+            assert!(!table.comment.is_empty() && table.columns.iter().all(|(_, _, comment)| !comment.is_empty()));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! `processes`: the busiest processes of the host, by CPU time and then by memory.
+
+use std::collections::HashMap;
+
+use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
+use unum_proto::model::Row;
+use unum_proto::model::secrets::redacted;
+use unum_proto::schemas::PublishedTable;
+use unum_proto::typed_rows;
+
+use super::clipped;
+use crate::collect::{files, proc};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(process: &Process, users: &HashMap<String, String>, has_command: bool) {
+        let pid = process.pid().as_u32();
+        let user = process.user_id().map(|id| id.to_string());
+        let threads = files::text(format!("/proc/{pid}/status")).and_then(|status| proc::parse_threads(&status));
+        let words: Vec<_> = process.cmd().iter().filter(|_| has_command).map(|word| word.to_string_lossy()).collect();
+        let command = (!words.is_empty()).then(|| clipped(redacted(&words.join(" "), [])));
+    }
+    "pid": UInt64, "Process ID" => pid;
+    "ppid": UInt64, "Parent process ID" => process.parent().map(Pid::as_u32);
+    "user": Text, "Owner's user name, or user ID if there is no name" => user.map(|id| users.get(&id).cloned().unwrap_or(id));
+    "name": Text, "Process name" => clipped(process.name().to_string_lossy().into_owned());
+    "state": Text, "Process state, such as running, sleeping or zombie" => process.status().to_string().to_lowercase();
+    "cpu": Float64, "CPU usage since the last push, in percent of one core" => (f64::from(process.cpu_usage()) * 100.0).round() / 100.0;
+    "memory": UInt64, "Resident memory in bytes" => process.memory();
+    "threads": UInt64, "Number of threads (Linux only)" => threads;
+    "started_at": Timestamp, "Process start time" => i64::try_from(process.start_time().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
+    "command": Text, "Command line with likely secrets masked; NULL for kernel threads or if the agent runs without --command-lines" => command;
+}
+
+pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
+    name: "processes",
+    comment: "Top processes on the host, ranked by CPU time, then memory",
+    columns: COLUMNS,
+};
+
+/// Reads the rows; remembers the CPU time of the last time.
+#[derive(Debug)]
+pub(in crate::collect) struct Reader {
+    // A system of its own: the host's refreshes would reset the CPU times in between.
+    system: Option<System>,
+    rows_max: usize,
+    command_lines: bool,
+}
+
+impl Reader {
+    /// A reader whose CPU times start now. Command lines may have secrets that look like nothing: only whoever wants them has them.
+    pub(in crate::collect) fn new(rows_max: usize, command_lines: bool) -> Self {
+        let mut reader = Self { system: System::new().ok().filter(|_| rows_max > 0), rows_max, command_lines };
+        reader.busiest();
+        reader
+    }
+
+    /// The rows, the busiest first. CPU times need a fifth of a second between two calls.
+    pub(in crate::collect) fn read(&mut self) -> Vec<Row> {
+        let pids = self.busiest();
+        let Some(system) = &mut self.system else { return Vec::new() };
+        // What costs a file to read is read of these only, and once.
+        let command = if self.command_lines { UpdateKind::OnlyIfNotSet } else { UpdateKind::Never };
+        let details = nothing().with_cmd(command).with_user(UpdateKind::OnlyIfNotSet);
+        system.refresh_processes_specifics(ProcessesToUpdate::Some(&pids), false, details);
+        let users = proc::parse_passwd(&files::text("/etc/passwd").unwrap_or_default());
+        let processes = pids.iter().filter_map(|pid| system.process(*pid));
+        processes.map(|process| row(process, &users, self.command_lines)).collect()
+    }
+
+    fn busiest(&mut self) -> Vec<Pid> {
+        let Some(system) = &mut self.system else { return Vec::new() };
+        let measures = nothing().with_cpu().with_memory();
+        system.refresh_processes_specifics(ProcessesToUpdate::All, true, measures);
+        let mut processes: Vec<_> = system.processes().values().collect();
+        processes.sort_by(|a, b| {
+            let by_cpu = b.cpu_usage().total_cmp(&a.cpu_usage());
+            by_cpu.then(b.memory().cmp(&a.memory())).then(a.pid().cmp(&b.pid()))
+        });
+        processes.into_iter().take(self.rows_max).map(Process::pid).collect()
+    }
+}
+
+/// Threads count as processes unless they are left out, and even "nothing" has them.
+fn nothing() -> ProcessRefreshKind {
+    ProcessRefreshKind::nothing().without_tasks()
+}

@@ -1,0 +1,28 @@
+//! Which program the helpers are: this one, started again.
+
+use crate::collect::disk_space::SpaceReader;
+use crate::collect::reader::{HostReader, ProcessReader};
+use crate::process::OneProcess;
+use crate::shared_file::FileKeeper;
+use crate::subprocess;
+use crate::subprocess::{Kind, Program};
+use crate::tail::Follower;
+
+/// The program of this process, for what has to ask in child processes: a host's facts, files of others.
+///
+/// Call it first of all in `main`: a child is this same program, and ends in here.
+pub fn this_program() -> Program {
+    if let Some(kind) = subprocess::kind_of_this_process() {
+        let kinds = [
+            (HostReader::NAME, subprocess::serve::<HostReader> as fn() -> bool),
+            (ProcessReader::NAME, subprocess::serve::<ProcessReader>),
+            (SpaceReader::NAME, subprocess::serve::<SpaceReader>),
+            (FileKeeper::NAME, subprocess::serve::<FileKeeper>),
+            (OneProcess::NAME, subprocess::serve::<OneProcess>),
+            (Follower::NAME, subprocess::serve::<Follower>),
+        ];
+        let serve = kinds.iter().find(|(name, _)| kind == *name).map(|(_, serve)| *serve);
+        std::process::exit(i32::from(!serve.is_some_and(|serve| serve())));
+    }
+    Program::of_this_process()
+}

@@ -1,0 +1,23 @@
+//! TODO
+
+pub mod collect;
+mod dispatch;
+pub mod log_writer;
+pub mod memory;
+pub mod process;
+#[doc(hidden)]
+pub mod shared_file;
+pub mod signal;
+mod subprocess;
+pub mod tail;
+pub mod terminal;
+mod user_path;
+
+pub use dispatch::this_program;
+pub use shared_file::{Contents, SharedFile, Stamp};
+pub use subprocess::Program;
+pub use user_path::user_path;
+
+/// Bytes of text that a table is read from. A replica takes 64 MiB of values unless it is set to take more, and NDJSON repeats
+/// every column's name in every row.
+pub const TEXT_BYTES_MAX: usize = 256 * 1024 * 1024;

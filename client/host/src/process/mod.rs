@@ -1,0 +1,100 @@
+//! What a database's process takes of its host: as it says itself in its metrics, or as `/proc` has it where it runs here.
+//!
+//! A process is read by a child, as all of a host is: what it maps may lie on a mount that does not answer.
+
+mod facts;
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(not(target_os = "linux"))]
+mod other;
+
+use std::time::{Duration, Instant};
+
+pub use self::facts::{FoundBy, ProcessFacts};
+#[cfg(not(target_os = "linux"))]
+use self::other as linux;
+use crate::subprocess::{Helper, Kind, Program};
+
+/// Watches the process of one node: what it takes, and how much of a core since the last look.
+#[derive(Debug)]
+pub struct ProcessWatch {
+    helper: Helper<OneProcess>,
+    before: Option<(f64, Instant)>,
+}
+
+/// How long the child may take.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+impl ProcessWatch {
+    /// One that has not looked yet.
+    pub fn new(program: &Program) -> Self {
+        Self { helper: Helper::new(program), before: None }
+    }
+
+    /// What is known of the process by what its sources say, and by this host if it runs here; and the percent of one core that it
+    /// used since the last call.
+    pub async fn look(&mut self, said: ProcessFacts) -> (ProcessFacts, Option<f64>) {
+        let facts = match &said.found_by {
+            // What does not answer is not known.
+            Some(by) => said.clone().or(self.helper.ask(by, ANSWER_LIMIT).await.ok().flatten().unwrap_or_default()),
+            None => said,
+        };
+        let now = facts.cpu_s.map(|seconds| (seconds, Instant::now()));
+        let used = now.zip(self.before).and_then(|((now, at), (before, since))| {
+            let seconds = (at - since).as_secs_f64();
+            // One that started anew has used less.
+            (now >= before && seconds > 0.0).then(|| ((now - before) / seconds * 10_000.0).round() / 100.0)
+        });
+        self.before = now;
+        (facts, used)
+    }
+}
+
+/// Reads one process of this host, and those that it started.
+#[derive(Debug)]
+pub(crate) struct OneProcess;
+
+impl Kind for OneProcess {
+    const NAME: &'static str = "process";
+    type Question = FoundBy;
+    type Answer = Option<ProcessFacts>;
+
+    fn start() -> Self {
+        Self
+    }
+
+    fn answer(&mut self, question: FoundBy) -> Option<ProcessFacts> {
+        linux::read(question)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn this_process_is_found_by_its_number_a_child_and_its_port() {
+        use super::*;
+
+        let own = std::process::id();
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let name = |pid: u32| std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap().trim().to_owned();
+        let by_port = FoundBy::PidFile("/no/such/file".into(), port);
+        let found: Vec<_> = [FoundBy::Pid(own, name(own)), FoundBy::Child(child.id(), name(own)), by_port]
+            .into_iter()
+            .map(|by| OneProcess.answer(by).expect("it runs"))
+            .collect();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        for facts in &found {
+            assert_eq!(facts.started_at_us, found[0].started_at_us);
+            assert!(
+                facts.memory > Some(1 << 20) && facts.threads >= Some(2) && facts.open_files > Some(3),
+                "{facts:?}"
+            );
+        }
+        assert_eq!(OneProcess.answer(FoundBy::Pid(u32::MAX, String::new())), None);
+        assert_eq!(OneProcess.answer(FoundBy::Pid(own, "another".into())), None);
+    }
+}

@@ -1,0 +1,34 @@
+//! Text on its way to a terminal: what others wrote must not do anything there.
+
+/// The text with every character that a terminal would obey as its escape; line ends stay, tabs are spaces.
+pub fn shown(text: &str) -> String {
+    let shown = |c: char| match c {
+        '\n' => vec!['\n'],
+        '\t' => vec![' ', ' '],
+        c if is_command(c) => c.escape_default().collect(),
+        c => vec![c],
+    };
+    text.chars().flat_map(shown).collect()
+}
+
+/// The same for what others say in an answer, an error or a log: what follows a line end is set in, so that it looks like no line of ours.
+pub fn told(text: &str) -> String {
+    shown(text.trim_end()).replace('\n', "\n  ")
+}
+
+/// Whether it does something instead of being seen: control characters, and those that turn the direction of what follows.
+pub fn is_command(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_done_by_it() {
+        assert_eq!(shown("a\u{1b}[2J\tb\nc\u{9b}5n \u{202e}txt"), "a\\u{1b}[2J  b\nc\\u{9b}5n \\u{202e}txt");
+        assert_eq!(shown("日本 👩‍💻 é"), "日本 👩‍💻 é");
+    }
+}

@@ -1,0 +1,37 @@
+//! The statement before, in the user's editor.
+
+use std::io::{Read, Seek, Write};
+use std::process::Command;
+
+use unum_sdk::Error;
+
+/// What the user made of a text in `$VISUAL`, `$EDITOR` or vi.
+pub fn edit(text: &str) -> Result<String, Error> {
+    let failed = |what: &str, e: &dyn std::fmt::Display| Error::Refused(format!("{what}: {e}"));
+    let chosen = ["VISUAL", "EDITOR"].iter().filter_map(|name| std::env::var(name).ok()).find(|e| !e.trim().is_empty());
+    let editor = chosen.unwrap_or_else(|| "vi".to_owned());
+    let mut file = tempfile::Builder::new()
+        .prefix("unum-")
+        .suffix(".sql")
+        .tempfile()
+        .map_err(|e| failed("cannot create a temporary file for the editor", &e))?;
+    writeln!(file, "{text};").map_err(|e| failed("cannot write the temporary file for the editor", &e))?;
+    // The shell, as an editor may be a command with options.
+    let line = format!("{editor} \"$1\"");
+    let status = Command::new("sh").args(["-c", &line, "sh"]).arg(file.path()).status();
+    let status = status.map_err(|e| failed("cannot start the editor", &e))?;
+    if !status.success() {
+        return Err(failed(&format!("the editor {editor} failed"), &status));
+    }
+    // An editor may have put another file in its place.
+    let mut edited = String::new();
+    match std::fs::read_to_string(file.path()) {
+        Ok(text) => edited = text,
+        Err(_) => {
+            file.rewind()
+                .and_then(|()| file.read_to_string(&mut edited))
+                .map_err(|e| failed("cannot read the edited file", &e))?;
+        }
+    }
+    Ok(edited)
+}

@@ -1,0 +1,6 @@
+//! TODO
+
+pub(crate) mod enroll;
+pub mod private_files;
+pub(crate) mod reload;
+pub(crate) mod store;

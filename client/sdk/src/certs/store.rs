@@ -1,0 +1,168 @@
+//! A directory of certificates that replicas make for its owner: the first ones by a token, those of an agent then by the ones before.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use unum_proto::model::Who;
+use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate};
+use unum_proto::pki::issuer::SignsFor;
+use unum_proto::pki::tls::{
+    CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, Certificates, KEY_FILE, REPLICAS_AUTHORITY_FILE, certificates_in,
+    fingerprint, holds, identity_of,
+};
+
+use crate::certs::private_files::{make_dir, write};
+use crate::{Client, Error};
+
+/// The key of somebody who has no certificate for it yet.
+const NEW_KEY_FILE: &str = "new-key.pem";
+
+/// How long before its end a certificate is renewed.
+const RENEWED_BEFORE: Duration = Duration::from_secs(10 * 86_400);
+
+/// Between two looks at how long they still hold.
+const LOOK_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// How long a replica may take to say whether certificates that are there still count.
+const COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Somebody who comes with a token.
+#[derive(Debug, Clone)]
+pub struct Newcomer {
+    /// Who he is to be: an agent or a replica.
+    pub who: Who,
+    /// Of a replica: which hosts it runs on, as foreign clients call them.
+    pub hosts: Vec<String>,
+    /// Where his certificates are kept.
+    pub dir: PathBuf,
+    /// Replicas, where clients are served.
+    pub endpoints: Vec<String>,
+    /// How long they may take to answer.
+    pub timeout: Duration,
+}
+
+impl Newcomer {
+    fn client(&self, certificates: Certificates) -> Result<Client, Error> {
+        Client::builder(self.endpoints.clone()).timeout(self.timeout).certificates(Some(certificates)).build()
+    }
+
+    /// Has certificates made by a token, unless there are some that count. However often that is tried, it is one use of the token.
+    ///
+    /// # Errors
+    /// When the token is good for nothing, and when no replica answers.
+    pub async fn enroll(&self, token: &EnrolmentToken) -> Result<(), Error> {
+        let dir = &self.dir;
+        if dir.join(CERTIFICATE_FILE).exists() && !self.is_refused().await {
+            return Ok(());
+        }
+        let key = key_in(dir)?;
+        let (who, public_key) = (self.who.clone(), key.public_key_raw().to_vec());
+        let request = CertificateRequest { who, public_key, hosts: self.hosts.clone() };
+        let made = self.client(Certificates::of_newcomer(token.authority)?)?.enroll(token.secret, request).await?;
+        let authority = CertificateDer::from_pem_slice(made.replicas_authority.as_bytes());
+        if !authority.is_ok_and(|authority| fingerprint(&authority) == token.authority) {
+            return Err(Error::Protocol("the replica's CA does not match the enrollment token".into()));
+        }
+        keep(dir, made, &key)?;
+        tracing::info!(who = %self.who, dir = %dir.display(), "enrolled");
+        Ok(())
+    }
+
+    /// Whether the certificates there count no more: a replica says so, or they are too old. Who hears nothing goes on with them.
+    async fn is_refused(&self) -> bool {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let shown = certificates_in(&self.dir.join(CERTIFICATE_FILE)).unwrap_or_default();
+        if shown.iter().any(|certificate| holds(certificate).is_ok_and(|(_, until)| until < now)) {
+            return true;
+        }
+        let Ok(certificates) = Certificates::read(&self.dir) else { return true };
+        let Ok(client) = self.client(certificates) else { return false };
+        matches!(client.with_timeout(COUNTS_TIMEOUT.min(self.timeout)).status().await, Err(Error::NotPermitted(_)))
+    }
+}
+
+/// The key that somebody enrolls with. It is there before it is told to anybody: whoever is ended meanwhile asks again with the same, and has
+/// not used the token twice.
+fn key_in(dir: &Path) -> Result<KeyPair, Error> {
+    let kept = std::fs::read_to_string(dir.join(NEW_KEY_FILE)).ok().and_then(|pem| KeyPair::from_pem(&pem).ok());
+    if let Some(kept) = kept {
+        return Ok(kept);
+    }
+    let key = new_key()?;
+    make_dir(dir).and_then(|()| write(dir, &[(NEW_KEY_FILE, key.serialize_pem())])).map_err(Error::Refused)?;
+    Ok(key)
+}
+
+fn new_key() -> Result<KeyPair, Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .map_err(|e| Error::Refused(format!("cannot generate a private key: {e}")))
+}
+
+fn keep(dir: &Path, made: MadeCertificate, key: &KeyPair) -> Result<(), Error> {
+    let MadeCertificate { certificates, replicas_authority, clients_authority } = made;
+    if clients_authority.is_some() {
+        // What a replica signed with before stands on its old certificates: nobody would believe what it signs.
+        for file in [SignsFor::Replicas, SignsFor::Clients].into_iter().flat_map(SignsFor::issuer_files) {
+            let _ = std::fs::remove_file(dir.join(file));
+        }
+    }
+    let mut files = vec![(REPLICAS_AUTHORITY_FILE, replicas_authority)];
+    files.extend(clients_authority.map(|authority| (CLIENTS_AUTHORITY_FILE, authority)));
+    // Who looks whether something has changed looks at the last one.
+    files.extend([(KEY_FILE, key.serialize_pem()), (CERTIFICATE_FILE, certificates)]);
+    make_dir(dir).and_then(|()| write(dir, &files)).map_err(Error::Refused)?;
+    // It is the key now.
+    let _ = std::fs::remove_file(dir.join(NEW_KEY_FILE));
+    Ok(())
+}
+
+/// Whether it is time for another one: ten days are left, or a third of a shorter time.
+fn is_due((from, until): (Duration, Duration), now: Duration) -> bool {
+    now > until.saturating_sub((until.saturating_sub(from) / 3).min(RENEWED_BEFORE))
+}
+
+/// Renews the certificate of a node's agent in its directory, for as long as it is polled. The client takes it over from there.
+pub async fn keep_renewed(dir: &Path, client: &Client) {
+    loop {
+        match renew(dir, client).await {
+            Ok(true) => tracing::info!("certificate renewed"),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "certificate renewal failed; retrying later"),
+        }
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+}
+
+/// Whether there is a new one.
+async fn renew(dir: &Path, client: &Client) -> Result<bool, Error> {
+    let shown = certificates_in(&dir.join(CERTIFICATE_FILE)).map_err(Error::Refused)?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    // It counts no longer than that of the replica that signed it.
+    let is_due = shown.iter().map(holds).any(|held| held.is_ok_and(|held| is_due(held, now)));
+    // That of somebody else's authority is renewed there.
+    let is_nodes = identity_of(&shown[0]).is_ok_and(|identity| matches!(identity.who, Who::Node(_)));
+    if !is_nodes || !is_due {
+        return Ok(false);
+    }
+    let key = new_key()?;
+    keep(dir, client.renew(key.public_key_raw()).await?, &key)?;
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_of_thirty_days_is_renewed_on_day_twenty() {
+        let day = |day: u64| Duration::from_secs(day * 86_400);
+        assert!(!is_due((day(100), day(130)), day(120)));
+        assert!(is_due((day(100), day(130)), day(121)));
+        assert!(is_due((day(100), day(130)), day(131)));
+        // Renewed once, it was made as long ago as the first one.
+        assert!(!is_due((day(100), day(151)), day(141)) && is_due((day(100), day(151)), day(142)));
+    }
+}

@@ -1,0 +1,238 @@
+//! What SQL wants of a node, applied and reported.
+//!
+//! A replica tells all that is not decided, and tells it again until it is: what is here only remembers what it has
+//! already done, so that a report that was lost is sent again and nothing is done twice for it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio_util::task::AbortOnDropHandle;
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, ConfigReports, ConfigValue, DesiredValue, NodeKey};
+use unum_proto::pki::sealed_secret::OpeningKey;
+
+use crate::retry::{Attempt, Repeat, Time};
+use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
+use crate::{Error, retry};
+
+/// How often a key that fails is tried, until the node starts again or another change wants it.
+const ATTEMPTS_MAX: u32 = 3;
+
+/// Between two attempts: the first such pause, and twice as long each time.
+const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Before a stream that broke off is opened again, elsewhere.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+
+/// What is to be set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfigRequest {
+    /// The change that wants it: `config_changes` has it.
+    pub change: ChangeId,
+    /// The key.
+    pub key: String,
+    /// Its new value.
+    pub value: String,
+    /// Which attempt this is, from 1.
+    pub attempt: u32,
+}
+
+/// A running subscription; dropping it ends it.
+#[derive(Debug)]
+pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task")] AbortOnDropHandle<()>);
+
+type Apply = Arc<dyn Fn(Vec<ConfigRequest>) -> BoxFuture<'static, Vec<ConfigOutcome>> + Send + Sync>;
+
+impl Subscription {
+    pub(crate) fn start<F, Fut>(endpoints: Endpoints, node: NodeKey, timeout: Duration, apply: F) -> Self
+    where
+        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
+    {
+        let apply: Apply = Arc::new(move |requests| Box::pin(apply(requests)));
+        let subscriber = Subscriber {
+            endpoints,
+            node,
+            timeout,
+            apply,
+            opening_key: None,
+            is_unreadable: false,
+            done: HashMap::new(),
+        };
+        Self(AbortOnDropHandle::new(tokio::spawn(subscriber.run())))
+    }
+}
+
+struct Subscriber {
+    endpoints: Endpoints,
+    node: NodeKey,
+    timeout: Duration,
+    apply: Apply,
+    /// What opens the secrets that are set on the node, where there are certificates.
+    opening_key: Option<OpeningKey>,
+    /// Whether one came that it did not open.
+    is_unreadable: bool,
+    /// What came of each change and key here.
+    done: HashMap<(ChangeId, String), ConfigReport>,
+}
+
+impl Subscriber {
+    async fn run(mut self) {
+        if let Some(certificates) = self.endpoints.certificates() {
+            let key = certificates.opening_key().await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "using a temporary sealing key; secrets set on this node from now on cannot be \
+                     decrypted after a restart");
+                OpeningKey::generate()
+            });
+            self.opening_key = Some(key);
+        }
+        loop {
+            let endpoint = self.endpoints.current();
+            match self.watch(&endpoint).await {
+                Attempt::Final(error) | Attempt::Certain(error) => {
+                    tracing::warn!(%error, "configuration subscription failed")
+                }
+                broken => tracing::debug!(why = broken.into_why(), "configuration subscription disconnected"),
+            }
+            self.endpoints.advance_from(&endpoint);
+            tokio::time::sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
+    /// Until the stream breaks off.
+    async fn watch(&mut self, endpoint: &Endpoint) -> Attempt {
+        let mut watch = match ConfigWatch::open(
+            endpoint,
+            &self.node,
+            self.opening_key.as_ref().map(OpeningKey::sealing),
+            self.timeout,
+        )
+        .await
+        {
+            Ok(watch) => watch,
+            Err(attempt) => return attempt,
+        };
+        loop {
+            let values = match watch.next().await {
+                Ok(values) => values,
+                Err(attempt) => return attempt,
+            };
+            for values in by_change(values) {
+                if let Err(error) = self.set(values).await {
+                    // The reports are sent again when the replica tells what is wanted again.
+                    return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
+                }
+            }
+            if std::mem::take(&mut self.is_unreadable) {
+                return Attempt::Retry(
+                    "a secret was sealed with a different key; sending the current public key to the replica again"
+                        .into(),
+                );
+            }
+        }
+    }
+
+    /// Sets the values of one change, all that are not set yet together; those that fail again, after a pause.
+    async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
+        let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
+        let known: Vec<_> =
+            known.into_iter().filter_map(|value| self.done.get(&(value.change, value.key)).cloned()).collect();
+        if !known.is_empty() {
+            self.report(known).await?;
+        }
+        for tried in 0..ATTEMPTS_MAX {
+            if open.is_empty() {
+                break;
+            }
+            if tried > 0 {
+                tokio::time::sleep(ATTEMPT_PAUSE * 2u32.pow(tried - 1)).await;
+            }
+            let reports = self.attempt(&open, tried).await;
+            let is_failed = |report: &ConfigReport| matches!(report.outcome, ConfigOutcome::Failed(_));
+            let failed: Vec<_> =
+                reports.iter().filter(|report| is_failed(report)).map(|report| report.key.clone()).collect();
+            open.retain(|value| failed.contains(&value.key));
+            self.report(reports).await?;
+        }
+        Ok(())
+    }
+
+    fn is_done(&self, value: &DesiredValue) -> bool {
+        let report = self.done.get(&(value.change, value.key.clone()));
+        report.is_some_and(|report| report.attempt > value.attempts)
+    }
+
+    /// One attempt at all of them, and what came of each.
+    async fn attempt(&mut self, values: &[DesiredValue], tried: u32) -> Vec<ConfigReport> {
+        let (mut requests, mut reports) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
+        for DesiredValue { change, key, value, attempts } in values {
+            let attempt = attempts + 1 + tried;
+            match self.opened(key, value) {
+                Ok(value) => requests.push(ConfigRequest { change: *change, key: key.clone(), value, attempt }),
+                Err(why) => {
+                    reports.push(ConfigReport::new(*change, key.clone(), ConfigOutcome::Rejected(why), attempt))
+                }
+            }
+        }
+        self.is_unreadable |= !reports.is_empty();
+        if requests.is_empty() {
+            return self.done(reports);
+        }
+        // A task of its own: a panic in what is not ours is one more way to fail.
+        let outcomes = AbortOnDropHandle::new(tokio::spawn((self.apply)(requests.clone()))).await;
+        let mut outcomes = match outcomes {
+            Ok(outcomes) => outcomes.into_iter(),
+            Err(error) => {
+                let why = format!("the configuration handler panicked: {error}");
+                vec![ConfigOutcome::Failed(why); requests.len()].into_iter()
+            }
+        };
+        for ConfigRequest { change, key, attempt, .. } in requests {
+            let nothing = || ConfigOutcome::Failed("the configuration handler returned no outcome for this key".into());
+            reports.push(ConfigReport::new(change, key, outcomes.next().unwrap_or_else(nothing), attempt));
+        }
+        self.done(reports)
+    }
+
+    /// What came of these is known from now on.
+    fn done(&mut self, reports: Vec<ConfigReport>) -> Vec<ConfigReport> {
+        for report in &reports {
+            let ConfigReport { change, key, outcome, attempt, .. } = report;
+            tracing::info!(%change, key, attempt, ?outcome, "configuration");
+            self.done.insert((*change, key.clone()), report.clone());
+        }
+        reports
+    }
+
+    /// A value as it is to be set; an error says why it cannot be read.
+    fn opened(&self, key: &str, value: &ConfigValue) -> Result<String, String> {
+        match (value, &self.opening_key) {
+            (ConfigValue::Plain(text), _) => Ok(text.clone()),
+            (ConfigValue::Sealed(sealed), Some(own)) => {
+                own.open(&self.node, key, sealed).map_err(|error| error.to_string())
+            }
+            (ConfigValue::Sealed(_), None) => Err("the node has no key to decrypt secrets".to_owned()),
+        }
+    }
+
+    async fn report(&self, reports: Vec<ConfigReport>) -> Result<(), Error> {
+        let reports = &ConfigReports { node: self.node.clone(), reports };
+        let attempt = |endpoint: Endpoint, time: Time| async move {
+            transport::report_config(&endpoint, reports, time.share).await
+        };
+        retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await
+    }
+}
+
+/// What is wanted, by the change that wants it, in the order in which the changes come.
+fn by_change(values: Vec<DesiredValue>) -> Vec<Vec<DesiredValue>> {
+    let mut changes: Vec<Vec<DesiredValue>> = Vec::new();
+    for value in values {
+        match changes.iter_mut().find(|values| values.iter().any(|other| other.change == value.change)) {
+            Some(values) => values.push(value),
+            None => changes.push(vec![value]),
+        }
+    }
+    changes
+}

@@ -1,0 +1,33 @@
+//! TODO
+
+pub mod backup;
+mod builder;
+pub mod certs;
+mod client;
+#[doc(hidden)]
+pub mod compression;
+pub mod config;
+mod error;
+mod publisher;
+#[doc(hidden)]
+pub mod result;
+mod retry;
+mod session;
+mod table;
+mod transport;
+
+pub use builder::ClientBuilder;
+pub use certs::reload::keep_up;
+pub use certs::store::{Newcomer, keep_renewed};
+pub use client::Client;
+pub use error::Error;
+pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
+pub use result::{Found, FromValue, QueryResult, Row};
+pub use table::Table;
+pub use unum_proto::model::{
+    Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, FeatureLevel, Invalid,
+    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
+};
+pub use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
+pub use unum_proto::pki::tls::Certificates;

@@ -1,0 +1,302 @@
+//! Results: rows with typed values, and Arrow record batches.
+
+mod small;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::datatypes::{self as types, DataType as ArrowType, SchemaRef, TimeUnit};
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use unum_proto::model::{Cells, DataType, ReplicaId, ResultFooter, ResultHeader, ValueRef};
+
+use crate::Error;
+use crate::transport::{RawResult, Rows};
+
+/// A whole result, at one revision.
+#[derive(Debug, Clone)]
+pub struct QueryResult {
+    /// The columns.
+    pub schema: SchemaRef,
+    rows: Rows,
+    /// The rows as Arrow, where they came otherwise and somebody asks for it.
+    batches: OnceLock<Vec<RecordBatch>>,
+    /// The applied Raft index that the result is a consistent cut at.
+    pub revision: u64,
+    /// The replica that answered.
+    pub replica: ReplicaId,
+    /// Nodes with rows in the tables that were read, and up.
+    pub nodes_up: u32,
+    /// Nodes with rows in the tables that were read.
+    pub nodes_total: u32,
+    /// Time on the server, barrier included.
+    pub elapsed: Duration,
+    /// What the reader should know about the rows, for example that a node is down.
+    pub warnings: Vec<String>,
+}
+
+impl From<RawResult> for QueryResult {
+    fn from(raw: RawResult) -> Self {
+        Self {
+            schema: raw.schema,
+            rows: raw.rows,
+            batches: OnceLock::new(),
+            revision: raw.header.revision,
+            replica: raw.header.replica,
+            nodes_up: raw.header.nodes_up,
+            nodes_total: raw.header.nodes_total,
+            elapsed: raw.footer.elapsed,
+            warnings: raw.footer.warnings,
+        }
+    }
+}
+
+impl QueryResult {
+    /// A result made of one batch, for tests of code that consumes results.
+    #[doc(hidden)]
+    pub fn from_batch(header: ResultHeader, footer: ResultFooter, batch: RecordBatch) -> Self {
+        RawResult { header, footer, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
+    }
+
+    /// How many rows there are.
+    pub fn row_count(&self) -> usize {
+        match &self.rows {
+            Rows::Batches(batches) => batches.iter().map(RecordBatch::num_rows).sum(),
+            Rows::Cells(cells, _) => cells.rows(),
+        }
+    }
+
+    /// The rows as Arrow. A small result is made into it when it is first asked for.
+    pub fn batches(&self) -> &[RecordBatch] {
+        match &self.rows {
+            Rows::Batches(batches) => batches,
+            Rows::Cells(cells, types) => {
+                self.batches.get_or_init(|| vec![small::batch(Arc::clone(&self.schema), cells, types)])
+            }
+        }
+    }
+
+    /// The rows, in order.
+    pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        let (batches, small) = match &self.rows {
+            Rows::Batches(batches) => (batches.as_slice(), None),
+            Rows::Cells(cells, types) => (&[][..], Some((cells, types.as_ref()))),
+        };
+        let of_batch = |batch| (0..RecordBatch::num_rows(batch)).map(move |index| Place::Batch(batch, index));
+        let of_small = |(cells, types)| (0..Cells::rows(cells)).map(move |index| Place::Small(cells, types, index));
+        let places = batches.iter().flat_map(of_batch).chain(small.into_iter().flat_map(of_small));
+        places.map(|place| Row { schema: &self.schema, place })
+    }
+}
+
+/// One row of a result.
+#[derive(Debug, Clone, Copy)]
+pub struct Row<'a> {
+    schema: &'a SchemaRef,
+    place: Place<'a>,
+}
+
+/// Where a row is.
+#[derive(Debug, Clone, Copy)]
+enum Place<'a> {
+    Batch(&'a RecordBatch, usize),
+    Small(&'a Cells, &'a [DataType], usize),
+}
+
+impl Row<'_> {
+    /// The value of a column.
+    ///
+    /// # Errors
+    /// When there is no such column, it is of another type, or it is NULL and `T` is no `Option`.
+    pub fn get<T: FromValue>(&self, column: &str) -> Result<T, Error> {
+        let (position, field) = self.schema.column_with_name(column).ok_or_else(|| {
+            let names: Vec<_> = self.schema.fields().iter().map(|field| field.name().clone()).collect();
+            Error::Refused(format!("the result has no column {column:?}; it has {}", names.join(", ")))
+        })?;
+        let value = match self.place {
+            Place::Batch(batch, index) => Found::of(batch.column(position), index),
+            Place::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
+        };
+        let mistyped = |what: &str| {
+            Error::Refused(format!("column {column:?} is {what}; read it as another type, or as an Option"))
+        };
+        match value {
+            Found::Plain(ValueRef::Null) => T::from_null().ok_or_else(|| mistyped("NULL")),
+            value => T::from_value(value).ok_or_else(|| mistyped(&field.data_type().to_string())),
+        }
+    }
+}
+
+/// A value of a result.
+#[derive(Debug, Clone, Copy)]
+pub enum Found<'a> {
+    /// NULL, or of a type that columns of the catalog have.
+    Plain(ValueRef<'a>),
+    /// Of another type, as a sum of whole numbers: in that array, at that position.
+    Other(&'a dyn Array, usize),
+}
+
+impl<'a> Found<'a> {
+    /// A value of an array.
+    fn of(array: &'a dyn Array, index: usize) -> Self {
+        Self::Plain(match array.data_type() {
+            _ if array.is_null(index) => ValueRef::Null,
+            ArrowType::Boolean => ValueRef::Bool(array.as_boolean().value(index)),
+            ArrowType::Int64 => ValueRef::Int64(array.as_primitive::<types::Int64Type>().value(index)),
+            ArrowType::UInt64 => ValueRef::UInt64(array.as_primitive::<types::UInt64Type>().value(index)),
+            ArrowType::Float64 => ValueRef::Float64(array.as_primitive::<types::Float64Type>().value(index)),
+            ArrowType::Utf8 => ValueRef::Text(array.as_string::<i32>().value(index)),
+            ArrowType::Binary => ValueRef::Bytes(array.as_binary::<i32>().value(index)),
+            ArrowType::Timestamp(TimeUnit::Microsecond, _) => {
+                ValueRef::Timestamp(array.as_primitive::<types::TimestampMicrosecondType>().value(index))
+            }
+            _ => return Self::Other(array, index),
+        })
+    }
+
+    /// As MySQL shows it: times with a space and the digits of a second that they have, doubles without a fraction that is none. None of
+    /// NULL.
+    fn shown(self) -> Option<String> {
+        match self {
+            Self::Plain(value) => Some(match value {
+                ValueRef::Null => return None,
+                ValueRef::Bool(value) => value.to_string(),
+                ValueRef::Int64(value) => value.to_string(),
+                ValueRef::UInt64(value) => value.to_string(),
+                ValueRef::Float64(value) => double(value),
+                ValueRef::Text(value) => value.to_owned(),
+                ValueRef::Bytes(value) => value.iter().map(|byte| format!("{byte:02x}")).collect(),
+                ValueRef::Timestamp(value) => time(value, "%.6f")?,
+            }),
+            Self::Other(array, index) => match array.data_type() {
+                ArrowType::Timestamp(TimeUnit::Second, _) => {
+                    let seconds = array.as_primitive::<types::TimestampSecondType>().value(index);
+                    time(seconds.checked_mul(1_000_000)?, "")
+                }
+                ArrowType::Timestamp(TimeUnit::Millisecond, _) => {
+                    let millis = array.as_primitive::<types::TimestampMillisecondType>().value(index);
+                    time(millis.checked_mul(1_000)?, "%.3f")
+                }
+                ArrowType::Timestamp(TimeUnit::Microsecond, _) => {
+                    time(array.as_primitive::<types::TimestampMicrosecondType>().value(index), "%.6f")
+                }
+                _ => {
+                    let formatter = ArrayFormatter::try_new(array, &FormatOptions::default()).ok()?;
+                    Some(formatter.value(index).to_string())
+                }
+            },
+        }
+    }
+}
+
+fn time(micros: i64, digits: &str) -> Option<String> {
+    let time = chrono::DateTime::from_timestamp_micros(micros)?;
+    Some(time.format(&format!("%Y-%m-%d %H:%M:%S{digits}")).to_string())
+}
+
+/// A Rust type that a value can be read as.
+///
+/// Implement [`FromValue::from_value`]. Its default exists only for types that implement the deprecated `from_array`; the two
+/// defaults call each other, so a type must override one of them.
+pub trait FromValue: Sized {
+    /// A value that is not NULL; none if it is of another type.
+    #[allow(deprecated)]
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        match value {
+            Found::Plain(value) => Self::from_array(&small::single(value)?, 0),
+            Found::Other(array, index) => Self::from_array(array, index),
+        }
+    }
+
+    /// Converts the non-NULL value at `index`. Returns `None` if the array has another type.
+    #[deprecated(note = "use `from_value`, which needs no Arrow array")]
+    fn from_array(array: &dyn Array, index: usize) -> Option<Self> {
+        Self::from_value(Found::of(array, index))
+    }
+
+    /// What NULL is, or none if it cannot be.
+    fn from_null() -> Option<Self> {
+        None
+    }
+}
+
+macro_rules! integers {
+    ($($rust:ty),*) => {$(
+        impl FromValue for $rust {
+            fn from_value(value: Found<'_>) -> Option<Self> {
+                match value {
+                    Found::Plain(ValueRef::Int64(value)) => value.try_into().ok(),
+                    Found::Plain(ValueRef::UInt64(value)) => value.try_into().ok(),
+                    Found::Plain(_) => None,
+                    Found::Other(array, index) => match array.data_type() {
+                        ArrowType::Int32 => array.as_primitive::<types::Int32Type>().value(index).try_into().ok(),
+                        // A sum of whole numbers is a DECIMAL without a fraction.
+                        ArrowType::Decimal128(_, 0) => {
+                            array.as_primitive::<types::Decimal128Type>().value(index).try_into().ok()
+                        }
+                        _ => None,
+                    },
+                }
+            }
+        }
+    )*};
+}
+integers!(i64, u64);
+
+impl FromValue for f64 {
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        match value {
+            Found::Plain(ValueRef::Float64(value)) => Some(value),
+            // The nearest one.
+            Found::Other(array, _)
+                if matches!(array.data_type(), ArrowType::Decimal128(..) | ArrowType::Decimal256(..)) =>
+            {
+                value.shown()?.parse().ok()
+            }
+            _ => None,
+        }
+    }
+}
+
+impl FromValue for bool {
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        match value {
+            Found::Plain(ValueRef::Bool(value)) => Some(value),
+            // A condition is a number, as in MySQL.
+            Found::Plain(ValueRef::Int64(value)) => Some(value != 0),
+            _ => None,
+        }
+    }
+}
+
+/// A value of an array that is not NULL, as MySQL shows it.
+pub fn shown(array: &dyn Array, index: usize) -> Option<String> {
+    Found::of(array, index).shown()
+}
+
+/// A double: the fewest digits that are it, with an exponent from 10^15 on and below 10^-15.
+fn double(value: f64) -> String {
+    const POINT_MAX: i32 = 15;
+    let scientific = format!("{value:e}");
+    match scientific.split_once('e').and_then(|(_, exponent)| exponent.parse::<i32>().ok()) {
+        Some(exponent) if !(-POINT_MAX..POINT_MAX).contains(&exponent) => scientific,
+        _ => format!("{value}"),
+    }
+}
+
+/// Text as it is, and every other type as it is shown.
+impl FromValue for String {
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        value.shown()
+    }
+}
+
+impl<T: FromValue> FromValue for Option<T> {
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        T::from_value(value).map(Some)
+    }
+
+    fn from_null() -> Option<Self> {
+        Some(None)
+    }
+}

@@ -1,0 +1,292 @@
+//! The only place that tries again: over the endpoints, inside one deadline.
+//!
+//! What is repeated must be safe to repeat, and the caller says whether it is: reads are, pushes are by their sequence, statements
+//! by their change key. Anything else is never sent again once it may have been done.
+
+use std::future::Future;
+use std::time::Duration;
+
+use rand::Rng;
+use tokio::time::Instant;
+use unum_proto::pki::tls::Certificates;
+
+use crate::Error;
+use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
+
+/// The pause after the first lap over all endpoints that failed; it doubles with every further lap …
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// … up to this: an election takes about as long.
+const PAUSE_MAX: Duration = Duration::from_millis(320);
+
+/// With several endpoints, one that does not answer gets this part of the time that is left, so that others get
+/// their turn.
+const SHARE_OF_REST: u32 = 3;
+
+/// The least time for one attempt: two round trips over an ocean.
+const ATTEMPT_MIN: Duration = Duration::from_millis(400);
+
+/// What is to be told where nothing was tried.
+const NO_TIME: &str = "the timeout was too short to send the request";
+
+/// Why one attempt at one endpoint failed.
+#[derive(Debug)]
+pub(crate) enum Attempt {
+    /// Another attempt would end the same way.
+    Final(Error),
+    /// Nobody was asked, as too little time is left: what came of the attempts before is to be told.
+    TooLate,
+    /// No connection: ask another endpoint.
+    NotReached(String),
+    /// The replica was reached and did nothing; another, or the same later, may do better.
+    Retry(String),
+    /// A replica of another cluster was reached, and did nothing.
+    OtherCluster(String),
+    /// The replica runs a version without this request, and did nothing.
+    Unsupported(String),
+    /// The replica was reached and did nothing; it says when the same may be asked again.
+    Busy { why: String, retry_after: Duration },
+    /// Whatever came of earlier attempts, they have changed nothing either.
+    Certain(Error),
+    /// It may have been done.
+    Unknown(String),
+    /// It may have been done, and was ended on purpose: nobody wants it again.
+    Ended(String),
+    /// It may have been done, and its replica is not there any more: perhaps because of it.
+    Died(String),
+}
+
+impl Attempt {
+    /// What is to be told of it.
+    pub(crate) fn into_why(self) -> String {
+        match self {
+            Self::Final(error) | Self::Certain(error) => error.to_string(),
+            Self::TooLate => NO_TIME.to_owned(),
+            Self::NotReached(why)
+            | Self::Retry(why)
+            | Self::OtherCluster(why)
+            | Self::Unsupported(why)
+            | Self::Busy { why, .. }
+            | Self::Unknown(why)
+            | Self::Ended(why)
+            | Self::Died(why) => why,
+        }
+    }
+}
+
+/// What may be done again after an unknown outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    /// It changes nothing: always.
+    Read,
+    /// It is done once however often it is sent: always, but who gives up does not know whether it was.
+    Idempotent,
+    /// Never.
+    Once,
+}
+
+/// The time of one attempt.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Time {
+    /// For a sign that the replica does it: then others have their turn.
+    pub(crate) share: Duration,
+    /// For all of it, once there was that sign.
+    pub(crate) rest: Duration,
+    /// A replica died under it before. The next one is not to give it all that it has.
+    pub(crate) after_death: bool,
+}
+
+/// Runs `attempt` at one endpoint after another until one succeeds, refuses, or the time is over.
+pub(crate) async fn over_endpoints<T, F>(
+    endpoints: &Endpoints,
+    timeout: Duration,
+    repeat: Repeat,
+    attempt: impl FnMut(Endpoint, Time) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Attempt>>,
+{
+    let mut error = match until_deadline(endpoints, timeout, repeat, attempt).await {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+    if let Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } =
+        &mut error
+    {
+        *last = explain_wrong_port(&endpoints.all(), std::mem::take(last)).await;
+    }
+    Err(error)
+}
+
+async fn until_deadline<T, F>(
+    endpoints: &Endpoints,
+    timeout: Duration,
+    repeat: Repeat,
+    mut attempt: impl FnMut(Endpoint, Time) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Attempt>>,
+{
+    let deadline = Instant::now() + timeout;
+    let mut pause = PAUSE_MIN;
+    let mut so_far = SoFar { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
+    loop {
+        // A replica rejects such a certificate by closing the connection, often before its TLS alert can be read.
+        match endpoints.certificates().map(Certificates::check_validity) {
+            Some(Err(invalid)) if so_far.unknown => {
+                return Err(Error::OutcomeUnknown { timeout, last: invalid.to_string() });
+            }
+            Some(Err(invalid)) => return Err(Error::NotPermitted(invalid.to_string())),
+            _ => {}
+        }
+        let (mut busy_for, mut unsuitable) = (Duration::ZERO, None);
+        let reached_before = so_far.reached;
+        for _ in 0..endpoints.len() {
+            let rest = deadline.saturating_duration_since(Instant::now());
+            if rest.is_zero() {
+                return Err(so_far.give_up(endpoints, timeout));
+            }
+            let share = if endpoints.len() == 1 { rest } else { rest.min((rest / SHARE_OF_REST).max(ATTEMPT_MIN)) };
+            let endpoint = endpoints.current();
+            match attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await {
+                Ok(value) => {
+                    endpoint.channel.did();
+                    return Ok(value);
+                }
+                // It says how this attempt ended: an earlier one may have been done, and may even be why.
+                Err(Attempt::Final(error)) if so_far.unknown => {
+                    let last = format!("an earlier attempt got no response, and the retry failed: {error}");
+                    return Err(Error::OutcomeUnknown { timeout, last });
+                }
+                Err(Attempt::Final(error) | Attempt::Certain(error)) => return Err(error),
+                Err(Attempt::Ended(last)) => return Err(Error::OutcomeUnknown { timeout, last }),
+                Err(Attempt::Died(last)) if so_far.died => {
+                    let last = format!(
+                        "two replicas went down while running this statement, so it was not retried on a third ({last})"
+                    );
+                    return Err(Error::OutcomeUnknown { timeout, last });
+                }
+                Err(Attempt::TooLate) => return Err(so_far.give_up(endpoints, timeout)),
+                // What a replica said is worth more.
+                Err(Attempt::NotReached(_)) if so_far.reached > 0 => {}
+                Err(Attempt::NotReached(why)) => so_far.last = why,
+                Err(Attempt::Retry(why)) => {
+                    so_far.reached += 1;
+                    so_far.last = why;
+                }
+                Err(Attempt::OtherCluster(why)) => {
+                    so_far.last.clone_from(&why);
+                    unsuitable = Some(Error::OtherCluster(why));
+                }
+                Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
+                Err(Attempt::Busy { why, retry_after }) => {
+                    so_far.reached += 1;
+                    so_far.last = why;
+                    busy_for = busy_for.max(retry_after);
+                }
+                Err(attempt @ (Attempt::Unknown(_) | Attempt::Died(_))) => {
+                    so_far.reached += 1;
+                    so_far.unknown |= repeat != Repeat::Read;
+                    so_far.died |= matches!(attempt, Attempt::Died(_));
+                    so_far.last = attempt.into_why();
+                    if repeat == Repeat::Once {
+                        return Err(so_far.give_up(endpoints, timeout));
+                    }
+                }
+            }
+            endpoints.advance_from(&endpoint);
+        }
+        // Retrying cannot help when only replicas of another cluster or version respond.
+        if let Some(error) = unsuitable.filter(|_| so_far.reached == reached_before) {
+            return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { error });
+        }
+        let jitter = rand::rng().random_range(0.5..1.0);
+        tokio::time::sleep_until(deadline.min(Instant::now() + busy_for.max(pause.mul_f64(jitter)))).await;
+        pause = PAUSE_MAX.min(pause * 2);
+    }
+}
+
+/// What all attempts together say.
+struct SoFar {
+    /// How often a replica of the client's cluster answered.
+    reached: usize,
+    unknown: bool,
+    died: bool,
+    last: String,
+}
+
+impl SoFar {
+    fn give_up(self, endpoints: &Endpoints, timeout: Duration) -> Error {
+        let Self { reached, unknown, last, .. } = self;
+        match (unknown, reached > 0) {
+            (true, _) => Error::OutcomeUnknown { timeout, last },
+            (false, true) => Error::Deadline { timeout, last },
+            (false, false) => Error::Unreachable { endpoints: endpoints.addresses(), last },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use crate::transport::Dialer;
+
+    async fn refused_after(first: fn() -> Attempt) -> Error {
+        ended_after(first, || Attempt::Final(Error::Refused("a newer epoch has the name".into()))).await
+    }
+
+    async fn ended_after(first: fn() -> Attempt, then: fn() -> Attempt) -> Error {
+        // A failed call probes its endpoints, so the test reserves two ports that refuse connections.
+        let sockets = [(); 2].map(|()| {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            socket
+        });
+        let addresses = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
+        let endpoints = Endpoints::parse(addresses, &Dialer::default()).expect("legal addresses");
+        let tries = AtomicUsize::new(0);
+        let attempt = |_: Endpoint, _: Time| {
+            let earlier = tries.fetch_add(1, Ordering::SeqCst);
+            async move {
+                match earlier {
+                    0 => Err::<(), _>(first()),
+                    1 => Err(then()),
+                    _ => panic!("it was sent again after its end"),
+                }
+            }
+        };
+        over_endpoints(&endpoints, Duration::from_secs(5), Repeat::Idempotent, attempt).await.expect_err("refused")
+    }
+
+    #[tokio::test]
+    async fn a_refusal_does_not_say_that_an_unanswered_attempt_was_not_done() {
+        let unknown = refused_after(|| Attempt::Unknown("no answer".into())).await;
+        assert!(matches!(unknown, Error::OutcomeUnknown { .. }), "{unknown}");
+        let not_permitted = || Attempt::Final(Error::NotPermitted("the token is too old".into()));
+        let unknown = ended_after(|| Attempt::Unknown("no answer".into()), not_permitted).await;
+        assert!(matches!(unknown, Error::OutcomeUnknown { .. }), "{unknown}");
+        let nonsense = || Attempt::Final(Error::Protocol("an answer to another question".into()));
+        let unknown = ended_after(|| Attempt::Unknown("no answer".into()), nonsense).await;
+        assert!(matches!(unknown, Error::OutcomeUnknown { .. }), "{unknown}");
+        let refused = refused_after(|| Attempt::NotReached("no connection".into())).await;
+        assert!(matches!(refused, Error::Refused(_)), "{refused}");
+        let late = ended_after(|| Attempt::NotReached("no connection".into()), || Attempt::TooLate).await;
+        assert!(matches!(&late, Error::Unreachable { last, .. } if last == "no connection"), "{late}");
+    }
+
+    #[tokio::test]
+    async fn what_is_wrong_wherever_it_is_sent_is_refused_and_what_was_killed_is_not_sent_again() {
+        let unanswered = || Attempt::Unknown("no answer".into());
+        let refused = ended_after(unanswered, || Attempt::Certain(Error::Refused("no such table".into()))).await;
+        assert!(matches!(refused, Error::Refused(_)), "{refused}");
+        let killed = ended_after(unanswered, || Attempt::Ended("query 7 was killed".into())).await;
+        assert!(matches!(&killed, Error::OutcomeUnknown { last, .. } if last.contains("killed")), "{killed}");
+        let died = || Attempt::Died("the result broke off".into());
+        let fatal = ended_after(died, died).await;
+        assert!(
+            matches!(&fatal, Error::OutcomeUnknown { last, .. } if last.contains("not retried on a third")),
+            "{fatal}"
+        );
+    }
+}

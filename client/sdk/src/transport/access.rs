@@ -1,0 +1,89 @@
+//! Certificates, as one endpoint makes them.
+
+use std::time::Duration;
+
+use unum_proto::model::Who;
+use unum_proto::pki::enrollment::{CertificateRequest, MadeCertificate, Newcomers};
+use unum_proto::wire;
+use unum_proto::wire::access_client::AccessClient;
+
+use super::Endpoint;
+use super::status::to_attempt;
+use crate::retry::Attempt;
+
+/// What a replica is asked.
+#[derive(Debug, Clone)]
+pub(crate) enum Asked {
+    /// A first certificate, by the secret of a token.
+    Enroll {
+        /// The secret.
+        secret: [u8; 32],
+        /// For whom.
+        request: CertificateRequest,
+    },
+    /// Another one.
+    Renew {
+        /// The uncompressed point of a key on P-256.
+        public_key: Vec<u8>,
+    },
+}
+
+fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
+    Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
+}
+
+/// A certificate, and whom to believe.
+pub(crate) async fn certificate(
+    endpoint: &Endpoint,
+    asked: &Asked,
+    time: Duration,
+) -> Result<MadeCertificate, Attempt> {
+    let mut client = AccessClient::new(endpoint.channel.clone());
+    let made = async {
+        match asked {
+            Asked::Enroll { secret, request } => client.enroll(enroll_request(secret, request)).await,
+            Asked::Renew { public_key } => client.renew(wire::RenewRequest { public_key: public_key.clone() }).await,
+        }
+    };
+    let reply = tokio::time::timeout(time, made).await.map_err(|_| late(endpoint, time))?;
+    let wire::EnrollReply { certificates, authority, clients_authority } =
+        reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner();
+    let clients_authority = (!clients_authority.is_empty()).then_some(clients_authority);
+    Ok(MadeCertificate { certificates, replicas_authority: authority, clients_authority })
+}
+
+fn enroll_request(secret: &[u8], request: &CertificateRequest) -> wire::EnrollRequest {
+    let CertificateRequest { who, public_key, hosts } = request.clone();
+    let (mut node, mut replica) = (None, 0);
+    match who {
+        Who::Node(key) => node = Some((&key).into()),
+        Who::Replica(id) => replica = id.into(),
+        // It names nobody then, and the replica says so.
+        Who::User(_) => {}
+    }
+    wire::EnrollRequest { secret: secret.to_vec(), node, public_key, replica, hosts }
+}
+
+/// A token by which others get such.
+pub(crate) async fn token(
+    endpoint: &Endpoint,
+    request: &wire::CreateTokenRequest,
+    time: Duration,
+) -> Result<String, Attempt> {
+    let mut client = AccessClient::new(endpoint.channel.clone());
+    let reply = tokio::time::timeout(time, client.create_token(request.clone())).await;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    Ok(reply.into_inner().token)
+}
+
+/// What such a token is to be good for.
+pub(crate) fn token_request(whom: &Newcomers, ttl: Duration, uses: u32) -> wire::CreateTokenRequest {
+    let ttl_ms = ttl.as_millis().try_into().unwrap_or(u64::MAX);
+    let (node_type, id, replica) = match whom {
+        Newcomers::Nodes => ("*".to_owned(), String::new(), 0),
+        Newcomers::OfType(node_type) => (node_type.to_string(), String::new(), 0),
+        Newcomers::Node(node) => (node.node_type.to_string(), node.id.to_string(), 0),
+        Newcomers::Replica(replica) => (String::new(), String::new(), u64::from(*replica)),
+    };
+    wire::CreateTokenRequest { node_type, id, ttl_ms, uses, replica }
+}

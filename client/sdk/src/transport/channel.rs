@@ -1,0 +1,181 @@
+//! Connections of a client that speaks with one cluster: the one whose replica first did what it was asked.
+//!
+//! A group that was founded anew, or restored, has other nodes, other revisions and another id at the same addresses. Each request says
+//! which cluster it is for, and a replica of another one refuses it; each answer says which it is from.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::{Context, Poll, ready};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::header::AUTHORIZATION;
+use tonic::codegen::http::{HeaderValue, Request, Response};
+use tonic::codegen::{Service, StdError};
+use unum_proto::model::ClusterId;
+use unum_proto::net::connector::CLUSTER;
+
+use super::login::LogIn;
+
+/// How a replica says that it does not know who asks.
+const STATUS: &str = "grpc-status";
+const UNAUTHENTICATED: &[u8] = b"16";
+
+/// Why an answer counts for nothing.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the replica belongs to cluster {of}, but this client is pinned to cluster {known}; to switch clusters, restart \
+     the client and update --cluster-id if it is set"
+)]
+pub(super) struct OtherCluster {
+    of: String,
+    known: String,
+}
+
+/// Why an answer says nothing of what was asked: the token was not taken. It is forgotten by then, and the next request brings another one.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct VoidToken(String);
+
+/// The cluster that a client speaks with, once it knows. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Known(Arc<OnceLock<HeaderValue>>);
+
+impl Known {
+    /// Pinned to `cluster`, or else to the first cluster that serves a request.
+    pub(super) fn new(cluster: Option<ClusterId>) -> Self {
+        let header = |id: ClusterId| HeaderValue::from_str(&id.to_string()).expect("hexadecimal digits");
+        Self(Arc::new(cluster.map(header).map_or_else(OnceLock::new, OnceLock::from)))
+    }
+}
+
+/// A connection that is used for one cluster only.
+#[derive(Debug, Clone)]
+pub(crate) struct Channel {
+    channel: tonic::transport::Channel,
+    /// None: it is asked which it is.
+    known: Option<Known>,
+    /// Which cluster the last answer was from.
+    seen: Arc<Mutex<Option<HeaderValue>>>,
+    /// Who asks, if he has a password.
+    log_in: Option<LogIn>,
+}
+
+impl Channel {
+    /// Over that connection.
+    pub(super) fn new(channel: tonic::transport::Channel, known: Known, log_in: Option<LogIn>) -> Self {
+        Self { channel, known: Some(known), seen: Arc::default(), log_in }
+    }
+
+    /// A replica there did what it was asked: its cluster is the client's. One that is alone with its errors proves nothing.
+    pub(crate) fn did(&self) {
+        if let Some(Known(known)) = &self.known
+            && known.get().is_none()
+            && let Some(seen) = lock(&self.seen).clone()
+        {
+            // Another answer was quicker.
+            let _ = known.set(seen);
+        }
+    }
+
+    /// Whether a replica of a bootstrapped cluster has responded on this channel.
+    pub(super) fn has_answered(&self) -> bool {
+        lock(&self.seen).is_some()
+    }
+
+    /// Whether an answer is from another cluster than the one that this is used for.
+    fn is_of_other(&self, answer: &Response<Body>) -> bool {
+        let known = self.known.as_ref().and_then(|known| known.0.get());
+        known.is_some_and(|known| answer.headers().get(CLUSTER).is_some_and(|of| of != known))
+    }
+
+    /// The same for any cluster: to look which it is.
+    pub(super) fn of_any(&self) -> Self {
+        Self { known: None, ..self.clone() }
+    }
+}
+
+impl Service<Request<Body>> for Channel {
+    type Response = Response<Body>;
+    type Error = StdError;
+    type Future = Answer;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+        self.channel.poll_ready(context).map_err(Into::into)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
+        if let Some(known) = self.known.as_ref().and_then(|known| known.0.get()) {
+            request.headers_mut().insert(CLUSTER, known.clone());
+        }
+        let answer = match self.log_in.clone() {
+            None => Either::Left(self.channel.call(request)),
+            Some(log_in) => Either::Right(logged_in(log_in, self.channel.clone(), request).boxed()),
+        };
+        Answer { answer, of: self.clone() }
+    }
+}
+
+/// Sends a request of somebody who has a password.
+async fn logged_in(
+    log_in: LogIn,
+    mut channel: tonic::transport::Channel,
+    mut request: Request<Body>,
+) -> Result<Response<Body>, StdError> {
+    let shown = log_in.shown(channel.clone()).await?;
+    request.headers_mut().insert(AUTHORIZATION, shown.clone());
+    poll_fn(|context| channel.poll_ready(context)).await?;
+    let answer = channel.call(request).await?;
+    if is_void(&answer) {
+        log_in.forget(&shown);
+    }
+    Ok(answer)
+}
+
+/// Whether a replica does not take what it was shown.
+fn is_void(answer: &Response<Body>) -> bool {
+    answer.headers().get(STATUS).is_some_and(|status| status.as_bytes() == UNAUTHENTICATED)
+}
+
+type OfConnection = <tonic::transport::Channel as Service<Request<Body>>>::Future;
+
+/// An answer on its way.
+pub(crate) struct Answer {
+    answer: Either<OfConnection, BoxFuture<'static, Result<Response<Body>, StdError>>>,
+    of: Channel,
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing panics while it is held.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Future for Answer {
+    type Output = Result<Response<Body>, StdError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let answer = match &mut self.answer {
+            Either::Left(answer) => ready!(Pin::new(answer).poll(context))?,
+            Either::Right(answer) => ready!(answer.as_mut().poll(context))?,
+        };
+        let text = |id: &HeaderValue| String::from_utf8_lossy(id.as_bytes()).into_owned();
+        if self.of.log_in.is_some() && is_void(&answer) && !self.of.is_of_other(&answer) {
+            let why = Status::from_header_map(answer.headers()).map_or_else(String::new, |s| s.message().to_owned());
+            return Poll::Ready(Err(VoidToken(why).into()));
+        }
+        // Before there is a group there is no cluster.
+        let Some(of) = answer.headers().get(CLUSTER) else { return Poll::Ready(Ok(answer)) };
+        let Some(Known(known)) = &self.of.known else { return Poll::Ready(Ok(answer)) };
+        match known.get() {
+            Some(known) if known != of => Poll::Ready(Err(OtherCluster { of: text(of), known: text(known) }.into())),
+            Some(_) => Poll::Ready(Ok(answer)),
+            None => {
+                *lock(&self.of.seen) = Some(of.clone());
+                Poll::Ready(Ok(answer))
+            }
+        }
+    }
+}

@@ -1,0 +1,370 @@
+//! Lookups at one endpoint: all of its callers share one stream, for a call each would cost several times what a lookup does.
+//!
+//! Only a replica knows what is a lookup. What it sends back is asked by Execute, and so are statements like it for a while.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hasher};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use arrow::datatypes::{DataType as ArrowType, Field, SchemaRef, TimeUnit};
+use futures::Stream;
+use prost::Message;
+use tokio::sync::{mpsc, oneshot};
+use tonic::{Code, Status};
+use unum_proto::model::limits::{LOOKUP_BYTES_MAX, MESSAGE_BYTES_MAX};
+use unum_proto::model::{Cells, DataType, Query, ResultFooter};
+use unum_proto::wire::look_up_reply::Outcome;
+use unum_proto::wire::query_client::QueryClient;
+use unum_proto::wire::{FoundRows, LookUpReply, LookUpRequest, QueryRequest, SentBack};
+
+use super::arrow_result::{Schemas, columns_of};
+use super::channel::Channel;
+use super::raw_result::{RawResult, Rows};
+
+/// Bytes of a statement that may be a lookup: a replica takes no longer one for one.
+const SQL_BYTES_MAX: usize = 1024;
+
+/// How long statements like one that was sent back are asked by Execute, and all at a replica that knows no lookups.
+const SENT_BACK_FOR: Duration = Duration::from_secs(10);
+
+/// The same where the replica did not know yet what they are, and will once it has run one.
+const UNKNOWN_FOR: Duration = Duration::from_secs(1);
+
+/// Kinds of statements that are remembered for it.
+const KINDS_MAX: usize = 1024;
+
+/// Columns that a stream knows by a number. A replica uses 64 of them.
+const COLUMNS_MAX: usize = 1024;
+
+/// The lookups of an endpoint. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Lookups(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    stream: Mutex<Option<Requests>>,
+    /// Until when kinds of statements are not asked here; 0 is all of them.
+    sent_back: Mutex<HashMap<u64, Instant>>,
+}
+
+/// What a replica has to say of a statement.
+pub(super) enum Answer {
+    Found(Box<RawResult>),
+    /// It is to be asked by Execute.
+    SentBack,
+    Failed(Status),
+}
+
+impl Lookups {
+    /// Asks a statement, if it may be a lookup.
+    pub(super) async fn ask(&self, channel: &Channel, schemas: &Schemas, query: &Query, time: Duration) -> Answer {
+        let kind = kind(&query.sql);
+        if !may_be_one(&query.sql) || self.is_sent_back(0) || self.is_sent_back(kind) {
+            return Answer::SentBack;
+        }
+        // Of no use to what changes nothing.
+        let timeout_ms = u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1);
+        let request = QueryRequest { change_key: String::new(), timeout_ms, ..query.into() };
+        // What is too long for a message would end the stream for everybody.
+        if request.encoded_len() > LOOKUP_BYTES_MAX {
+            return Answer::SentBack;
+        }
+        let reply = match self.stream(channel, schemas).ask(request).await {
+            Ok(reply) => reply,
+            Err(status) if status.code() == Code::Unimplemented => {
+                self.send_back(0, SENT_BACK_FOR);
+                return Answer::SentBack;
+            }
+            Err(status) => return Answer::Failed(status),
+        };
+        match reply {
+            Reply::Found(found, columns) => {
+                let result = columns.read(*found).map(Box::new);
+                result.map_or_else(|what| Answer::Failed(Status::internal(what)), Answer::Found)
+            }
+            Reply::SentBack(why) => {
+                self.send_back(kind, if why == SentBack::OfAnotherKind { SENT_BACK_FOR } else { UNKNOWN_FOR });
+                Answer::SentBack
+            }
+        }
+    }
+
+    fn is_sent_back(&self, kind: u64) -> bool {
+        lock(&self.0.sent_back).get(&kind).is_some_and(|until| Instant::now() < *until)
+    }
+
+    fn send_back(&self, kind: u64, time: Duration) {
+        let mut sent_back = lock(&self.0.sent_back);
+        if sent_back.len() >= KINDS_MAX {
+            sent_back.clear();
+        }
+        sent_back.insert(kind, Instant::now() + time);
+    }
+
+    /// The stream that there is, or a new one.
+    fn stream(&self, channel: &Channel, schemas: &Schemas) -> Requests {
+        let mut stream = lock(&self.0.stream);
+        match &*stream {
+            Some(open) if open.is_open() => open.clone(),
+            _ => stream.insert(Requests::open(channel.clone(), schemas.clone())).clone(),
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing panics while it is held.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn may_be_one(sql: &str) -> bool {
+    let begins = |word: &str| sql.get(..word.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(word));
+    sql.len() <= SQL_BYTES_MAX && begins("SELECT") && sql.contains('=')
+}
+
+/// What statements have in common that differ in their numbers and texts.
+fn kind(sql: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for (position, part) in sql.split('\'').enumerate() {
+        if position % 2 == 0 {
+            part.split(|c: char| c.is_ascii_digit()).for_each(|words| hasher.write(words.as_bytes()));
+        }
+    }
+    hasher.finish()
+}
+
+/// A stream of lookups, for those who ask. It ends when nobody has it any more.
+#[derive(Debug, Clone)]
+struct Requests {
+    sender: mpsc::UnboundedSender<LookUpRequest>,
+    waiting: Arc<Waiting>,
+}
+
+type Waiter = oneshot::Sender<Result<Reply, Status>>;
+
+/// Who waits for what.
+#[derive(Debug)]
+struct Waiting {
+    next: AtomicU64,
+    /// An error: the stream is over.
+    by_id: Mutex<Result<HashMap<u64, Waiter>, Status>>,
+}
+
+impl Default for Waiting {
+    fn default() -> Self {
+        Self { next: AtomicU64::new(0), by_id: Mutex::new(Ok(HashMap::new())) }
+    }
+}
+
+/// What came for one of them.
+#[derive(Debug)]
+enum Reply {
+    Found(Box<FoundRows>, Columns),
+    SentBack(SentBack),
+}
+
+impl Requests {
+    fn open(channel: Channel, schemas: Schemas) -> Self {
+        let (sender, requests) = mpsc::unbounded_channel();
+        let waiting = Arc::<Waiting>::default();
+        tokio::spawn(run(channel, schemas, CoalescingStream { requests, has_waited: false }, Arc::clone(&waiting)));
+        Self { sender, waiting }
+    }
+
+    fn is_open(&self) -> bool {
+        !self.sender.is_closed() && lock(&self.waiting.by_id).is_ok()
+    }
+
+    async fn ask(&self, query: QueryRequest) -> Result<Reply, Status> {
+        let id = self.waiting.next.fetch_add(1, Ordering::Relaxed);
+        let (reply, replied) = oneshot::channel();
+        match &mut *lock(&self.waiting.by_id) {
+            Ok(by_id) => by_id.insert(id, reply),
+            Err(over) => return Err(over.clone()),
+        };
+        let _forgotten = Forgotten { waiting: &self.waiting, id };
+        // Where it does not go any more, its stream says why.
+        let _ = self.sender.send(LookUpRequest { id, query: Some(query) });
+        replied.await.unwrap_or_else(|_| Err(broke_off()))
+    }
+}
+
+/// Whoever does not wait any more.
+struct Forgotten<'a> {
+    waiting: &'a Waiting,
+    id: u64,
+}
+
+impl Drop for Forgotten<'_> {
+    fn drop(&mut self) {
+        if let Ok(by_id) = &mut *lock(&self.waiting.by_id) {
+            by_id.remove(&self.id);
+        }
+    }
+}
+
+/// Whoever asks again does no harm: a lookup changes nothing.
+fn broke_off() -> Status {
+    Status::unavailable("the result stream was interrupted")
+}
+
+/// Requests in the order in which they came. Those that are made at one moment go as one write: each would be one of its own if the first
+/// were taken at once.
+struct CoalescingStream {
+    requests: mpsc::UnboundedReceiver<LookUpRequest>,
+    has_waited: bool,
+}
+
+impl Stream for CoalescingStream {
+    type Item = LookUpRequest;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<LookUpRequest>> {
+        if !self.has_waited && !self.requests.is_empty() {
+            self.has_waited = true;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let polled = self.requests.poll_recv(context);
+        self.has_waited = polled.is_ready();
+        polled
+    }
+}
+
+/// Brings each reply to who waits for it, until the stream ends.
+async fn run(channel: Channel, schemas: Schemas, requests: CoalescingStream, waiting: Arc<Waiting>) {
+    let mut end = End { waiting, why: broke_off() };
+    let over = replies(channel, &schemas, requests, &end.waiting).await.unwrap_or_else(|status| status);
+    end.why = match over.code() {
+        Code::Unimplemented => over,
+        // It came from the connection, and says how that ended.
+        _ if std::error::Error::source(&over).is_some() => over,
+        // What a replica has against a stream, it has against none of its statements.
+        _ => Status::unavailable(over.message()),
+    };
+}
+
+/// The end of a stream, whatever ends it: a runtime that is shut down drops its tasks.
+struct End {
+    waiting: Arc<Waiting>,
+    why: Status,
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        let left = std::mem::replace(&mut *lock(&self.waiting.by_id), Err(self.why.clone()));
+        for reply in left.into_iter().flatten().map(|(_, reply)| reply) {
+            // Who does not wait any more needs no answer.
+            let _ = reply.send(Err(self.why.clone()));
+        }
+    }
+}
+
+/// Why it ended.
+async fn replies(
+    channel: Channel,
+    schemas: &Schemas,
+    requests: CoalescingStream,
+    waiting: &Waiting,
+) -> Result<Status, Status> {
+    let mut client = QueryClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut replies = client.look_up(requests).await?.into_inner();
+    let mut known = Vec::new();
+    while let Some(LookUpReply { id, outcome }) = replies.message().await? {
+        let reply = match outcome {
+            Some(Outcome::Found(found)) => {
+                let columns = columns(&found, &mut known, schemas).map_err(Status::internal)?;
+                Ok(Reply::Found(Box::new(found), columns))
+            }
+            Some(Outcome::SentBack(why)) => Ok(Reply::SentBack(SentBack::try_from(why).unwrap_or_default())),
+            Some(Outcome::Failure(failure)) => Err(Status::new(Code::from_i32(failure.code), failure.message)),
+            None => Ok(Reply::SentBack(SentBack::Unspecified)),
+        };
+        let asked = lock(&waiting.by_id).as_mut().ok().and_then(|by_id| by_id.remove(&id));
+        if let Some(asked) = asked {
+            // Who does not wait any more needs no answer.
+            let _ = asked.send(reply);
+        }
+    }
+    Ok(broke_off())
+}
+
+/// The columns of a result.
+#[derive(Debug, Clone)]
+struct Columns {
+    schema: SchemaRef,
+    types: Arc<[DataType]>,
+}
+
+/// The columns that a reply names or brings.
+fn columns(found: &FoundRows, known: &mut Vec<Option<Columns>>, schemas: &Schemas) -> Result<Columns, String> {
+    let number = found.columns as usize;
+    if number >= COLUMNS_MAX {
+        return Err(format!("result schema ID {number} is out of range"));
+    }
+    if known.len() <= number {
+        known.resize(number + 1, None);
+    }
+    if !found.arrow_schema.is_empty() {
+        let schema = columns_of(&found.arrow_schema, schemas).map_err(|e| e.to_string())?;
+        let types = schema.fields().iter().map(|field| plain(field)).collect::<Option<_>>();
+        let types = types.ok_or("unsupported column type in a lookup result")?;
+        known[number] = Some(Columns { schema, types });
+    }
+    known[number].clone().ok_or_else(|| "the result has no schema".to_owned())
+}
+
+/// The type of the values of a column, if tables have such: there each may be NULL.
+fn plain(column: &Field) -> Option<DataType> {
+    Some(match column.data_type() {
+        _ if !column.is_nullable() => return None,
+        ArrowType::Boolean => DataType::Bool,
+        ArrowType::Int64 => DataType::Int64,
+        ArrowType::UInt64 => DataType::UInt64,
+        ArrowType::Float64 => DataType::Float64,
+        ArrowType::Utf8 => DataType::Text,
+        ArrowType::Binary => DataType::Bytes,
+        ArrowType::Timestamp(TimeUnit::Microsecond, _) => DataType::Timestamp,
+        _ => return None,
+    })
+}
+
+impl Columns {
+    fn read(self, found: FoundRows) -> Result<RawResult, String> {
+        let header = found.header.ok_or("the result has no header")?.into();
+        let footer = found.footer.ok_or("the result has no footer")?;
+        let footer = ResultFooter::try_from(footer).map_err(|e| e.to_string())?;
+        let cells = Cells::parse(found.values, &self.types, footer.rows).map_err(|e| e.to_string())?;
+        Ok(RawResult { header, footer, schema: self.schema, rows: Rows::Cells(cells, self.types) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_that_differ_in_their_values_are_of_one_kind() {
+        let point = |value: &str| kind(&format!("SELECT * FROM t WHERE id = {value}"));
+        assert_eq!(point("'a'"), point("'b''7'"));
+        assert_eq!(point("1"), point("23"));
+        assert_ne!(point("'a'"), kind("SELECT * FROM u WHERE id = 'a'"));
+    }
+
+    #[tokio::test]
+    async fn requests_of_one_moment_go_together() {
+        use futures::StreamExt;
+        let (sender, requests) = mpsc::unbounded_channel();
+        let mut together = CoalescingStream { requests, has_waited: false };
+        let request = |id| LookUpRequest { id, query: None };
+        sender.send(request(1)).unwrap();
+        let second = sender.clone();
+        tokio::spawn(async move { second.send(request(2)).unwrap() });
+        assert_eq!(together.next().await.unwrap().id, 1);
+        assert_eq!(futures::FutureExt::now_or_never(together.next()).unwrap().unwrap().id, 2);
+        drop(sender);
+        assert!(together.next().await.is_none());
+    }
+}

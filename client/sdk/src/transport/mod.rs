@@ -1,0 +1,28 @@
+//! Connections to replicas, and the wire on them. Model in and out; one attempt at one endpoint, never a retry.
+
+mod access;
+mod admin;
+mod arrow_checks;
+mod arrow_result;
+mod channel;
+mod config;
+mod dialer;
+mod endpoints;
+mod login;
+mod lookups;
+mod publish;
+mod query;
+mod raw_result;
+mod status;
+mod wrong_port;
+
+pub(crate) use access::{Asked, certificate, token, token_request};
+pub(crate) use admin::{backup, change, finalize_upgrade, init, member_endpoints, status, upgrade_status};
+pub(crate) use config::{ConfigWatch, report_config};
+pub(crate) use dialer::Dialer;
+pub(crate) use endpoints::{Endpoint, Endpoints};
+pub(crate) use login::LogIn;
+pub(crate) use publish::{PublishStream, register, release};
+pub(crate) use query::execute;
+pub(crate) use raw_result::{RawResult, Rows};
+pub(crate) use wrong_port::explain_wrong_port;

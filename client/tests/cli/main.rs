@@ -1,0 +1,8 @@
+//! Tests of the `unum` binary that need no cluster.
+
+// Test helpers may unwrap, like the tests themselves.
+#![allow(clippy::unwrap_used)]
+
+mod arguments;
+mod collect;
+mod outputs;

@@ -1,0 +1,6 @@
+//! TODO
+
+pub mod connector;
+pub mod resolver;
+
+pub mod write_coalescing;

@@ -1,0 +1,111 @@
+//! What a certificate says.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use sha2::{Digest, Sha256};
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+use crate::model::{Identity, Invalid};
+
+/// All certificates in a file.
+///
+/// # Errors
+/// When it cannot be read, or has none.
+pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let told = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
+    let all = CertificateDer::pem_file_iter(path).map_err(told)?.collect::<Result<Vec<_>, _>>().map_err(told)?;
+    if all.is_empty() { Err(format!("{}: no certificate found", path.display())) } else { Ok(all) }
+}
+
+/// Whose a certificate is.
+///
+/// # Errors
+/// When it does not say so, or says more than one.
+pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid> {
+    let remedy = "use a certificate from `unum cert issue`";
+    let read = webpki::EndEntityCert::try_from(certificate);
+    let read = read.map_err(|e| Invalid::new(format!("the certificate cannot be read: {e}"), remedy))?;
+    let mut names = read.valid_uri_names();
+    match (names.next(), names.next()) {
+        (Some(name), None) => name.parse(),
+        (None, _) => Err(Invalid::new("the certificate contains no Unum identity", remedy)),
+        (Some(_), Some(_)) => Err(Invalid::new("the certificate contains more than one Unum identity", remedy)),
+    }
+}
+
+/// Which hosts a certificate names.
+///
+/// # Errors
+/// When it cannot be read.
+pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid> {
+    let told = |e: x509_cert::der::Error| {
+        Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
+    };
+    let read = x509_cert::Certificate::from_der(certificate).map_err(told)?;
+    let names = read.tbs_certificate.get::<SubjectAltName>().map_err(told)?;
+    let host = |name: GeneralName| match name {
+        GeneralName::DnsName(name) => Some(name.to_string()),
+        GeneralName::IpAddress(bytes) => {
+            let bytes = bytes.as_bytes();
+            let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok().map(|address| address.to_string())
+        }
+        _ => None,
+    };
+    Ok(names.map_or_else(Vec::new, |(_, names)| names.0.into_iter().filter_map(host).collect()))
+}
+
+/// From when until when a certificate holds, since the epoch.
+///
+/// # Errors
+/// When it cannot be read.
+pub fn holds(certificate: &CertificateDer<'_>) -> Result<(Duration, Duration), Invalid> {
+    let read = x509_cert::Certificate::from_der(certificate);
+    let read =
+        read.map_err(|e| Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate"))?;
+    let validity = read.tbs_certificate.validity;
+    Ok((validity.not_before.to_unix_duration(), validity.not_after.to_unix_duration()))
+}
+
+/// What tells an authority from any other.
+pub fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
+    Sha256::digest(certificate).into()
+}
+
+/// The period in which every certificate of a chain is valid, as time since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Validity {
+    /// Start of the period.
+    pub not_before: Duration,
+    /// End of the period.
+    pub not_after: Duration,
+}
+
+/// Time since the Unix epoch.
+pub(super) fn now() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
+
+impl Validity {
+    /// Returns `None` for an empty chain.
+    ///
+    /// # Errors
+    /// When a certificate cannot be parsed.
+    pub(super) fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Option<Self>, Invalid> {
+        let periods = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
+        let common = periods.into_iter().reduce(|a, b| (a.0.max(b.0), a.1.min(b.1)));
+        Ok(common.map(|(not_before, not_after)| Self { not_before, not_after }))
+    }
+
+    /// Whether the period is over, by this host's clock.
+    pub fn has_expired(self) -> bool {
+        now() > self.not_after
+    }
+}

@@ -1,0 +1,416 @@
+//! Whose a certificate is: what one that Unum made says itself, or what a file says of the names in those of an authority of one's own.
+//!
+//! The file stands beside the certificates, the same for everybody. A rule has who somebody is, and by which name he is known:
+//!
+//! ```toml
+//! "replica/{id}" = "dns:unum-{id}.corp.example"
+//! "node/{type}/{id}" = "uri:spiffe://corp.example/{type}/{id}"
+//! "user/root" = ["email:ann@corp.example", "cn:Unum's operators"]
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use rustls::pki_types::CertificateDer;
+use x509_cert::der::Decode;
+use x509_cert::der::asn1::{PrintableStringRef, Utf8StringRef};
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+use super::certificate::{Validity, fingerprint, holds, identity_of};
+use crate::model::{AuthorityId, Identity, Invalid, ROOT, Who, quoted};
+use crate::pki::issuer::HOLDS_BEFORE;
+
+/// Who is who, where another authority than Unum's signs.
+pub const IDENTITIES_FILE: &str = "identities.toml";
+
+/// Names of a certificate that an error shows.
+const SHOWN_MAX: usize = 8;
+
+/// By what a certificate is somebody's.
+#[derive(Debug, Clone)]
+pub enum IdentityMap {
+    /// By the one URI that Unum's own have.
+    Own,
+    /// By rules.
+    Rules(Vec<Rule>, AuthorityId),
+}
+
+/// One of them.
+#[derive(Debug, Clone)]
+pub struct Rule {
+    who: Template,
+    kind: Kind,
+    name: Template,
+}
+
+/// Kinds of names that a certificate has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Uri,
+    Dns,
+    Email,
+    CommonName,
+}
+
+const KINDS: [(&str, Kind); 4] =
+    [("uri", Kind::Uri), ("dns", Kind::Dns), ("email", Kind::Email), ("cn", Kind::CommonName)];
+
+/// Who shows a certificate, or signed for one; and when that was made, in microseconds since the epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shown {
+    /// Who.
+    pub who: Who,
+    /// By the clock of whoever made it.
+    pub made_at_us: i64,
+}
+
+impl IdentityMap {
+    /// That of a directory of certificates with this authority.
+    ///
+    /// # Errors
+    /// Names the rule that is none.
+    pub(super) fn in_dir(dir: &Path, authority: &CertificateDer<'_>) -> Result<Self, Invalid> {
+        let path = dir.join(IDENTITIES_FILE);
+        let text = match std::fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::Own),
+            Err(error) => return Err(Invalid::new(format!("{}: {error}", path.display()), "make it readable")),
+        };
+        let rules =
+            rules(&text).map_err(|wrong| Invalid::new(format!("{}: {}", path.display(), wrong.what), wrong.remedy))?;
+        let [a, b, c, d, e, f, g, h, ..] = fingerprint(authority);
+        Ok(Self::Rules(rules, AuthorityId::from(u64::from_be_bytes([a, b, c, d, e, f, g, h]))))
+    }
+
+    /// Whose a certificate is.
+    ///
+    /// # Errors
+    /// When it does not say so, or says more than one.
+    pub fn identity_of(&self, certificate: &CertificateDer<'_>) -> Result<Identity, Invalid> {
+        if matches!(self, Self::Own) {
+            return identity_of(certificate);
+        }
+        self.by_names(&names_of(certificate)?)
+    }
+
+    fn by_names(&self, names: &[(Kind, String)]) -> Result<Identity, Invalid> {
+        let Self::Rules(rules, authority) = self else {
+            return Err(Invalid::new("no identity mapping rules are defined", format!("create {IDENTITIES_FILE}")));
+        };
+        // Who is named in full is no one of many.
+        let mut found = found(rules.iter().filter(|rule| !rule.is_of_many()), names)?;
+        if found.is_empty() {
+            found = self::found(rules.iter().filter(|rule| rule.is_of_many()), names)?;
+        }
+        match (found.pop(), found.pop()) {
+            (Some(who), None) => Ok(Identity { authority: *authority, who }),
+            (Some(one), Some(other)) => Err(Invalid::new(
+                format!("{IDENTITIES_FILE} maps the certificate to both {one} and {other}"),
+                "change the rules so that only one matches",
+            )),
+            (None, _) => {
+                let names =
+                    names.iter().take(SHOWN_MAX).map(|(kind, name)| format!("{}:{}", kind.name(), quoted(name)));
+                let names = names.collect::<Vec<_>>().join(", ");
+                Err(Invalid::new(
+                    format!("no rule in {IDENTITIES_FILE} matches the certificate's names: {names}"),
+                    "add a rule",
+                ))
+            }
+        }
+    }
+
+    /// Who shows a certificate, and after him the replicas that signed for him: what they have signed counts as long as theirs do.
+    ///
+    /// # Errors
+    /// As of [`IdentityMap::identity_of`].
+    pub fn shown(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Shown>, Invalid> {
+        self.with_identity(chain).iter().map(|certificate| self.one(certificate)).collect()
+    }
+
+    /// The validity period of a chain; `None` if it is empty. External intermediate CAs are left to the TLS handshake,
+    /// because a chain can contain expired ones that verification does not use.
+    ///
+    /// # Errors
+    /// When a certificate cannot be parsed.
+    pub fn validity(&self, chain: &[CertificateDer<'_>]) -> Result<Option<Validity>, Invalid> {
+        Validity::of_chain(self.with_identity(chain))
+    }
+
+    /// The certificates of a chain that carry an identity. External intermediate CAs have none.
+    fn with_identity<'a, 'b>(&self, chain: &'a [CertificateDer<'b>]) -> &'a [CertificateDer<'b>] {
+        if matches!(self, Self::Own) { chain } else { chain.get(..1).unwrap_or_default() }
+    }
+
+    /// The same of whoever answers, who shows also the authority itself: it is nobody.
+    pub(super) fn named(&self, chain: &[CertificateDer<'_>]) -> Vec<Shown> {
+        chain.iter().filter_map(|certificate| self.one(certificate).ok()).collect()
+    }
+
+    fn one(&self, certificate: &CertificateDer<'_>) -> Result<Shown, Invalid> {
+        let (from, _) = holds(certificate)?;
+        // Others may make theirs for a moment that comes: who revokes them now has revoked those, too.
+        let made_at = if matches!(self, Self::Own) { from + HOLDS_BEFORE } else { from };
+        let made_at_us = i64::try_from(made_at.as_micros()).unwrap_or(i64::MAX);
+        Ok(Shown { who: self.identity_of(certificate)?.who, made_at_us })
+    }
+
+    /// Whether these are the same one. An authority of one's own may be replaced by another one.
+    pub(super) fn are_same(&self, one: Option<&Identity>, other: Option<&Identity>) -> bool {
+        match self {
+            Self::Own => one == other,
+            Self::Rules(..) => one.map(|one| &one.who) == other.map(|other| &other.who),
+        }
+    }
+
+    /// Whether authorities may stand between the one that is known and this one's certificate.
+    pub(super) fn may_be_signed_for(&self, who: &Who) -> bool {
+        // Replicas sign for nodes and replicas, each by another key, and for no user.
+        matches!(self, Self::Rules(..)) || !matches!(who, Who::User(_))
+    }
+}
+
+/// Everybody whom these rules find by one of the names.
+fn found<'a>(rules: impl Iterator<Item = &'a Rule>, names: &[(Kind, String)]) -> Result<Vec<Who>, Invalid> {
+    let mut found = Vec::new();
+    for rule in rules {
+        for (_, name) in names.iter().filter(|(kind, _)| *kind == rule.kind) {
+            let Some(who) = rule.who(name) else { continue };
+            let who = who.map_err(|wrong| Invalid::new(format!("{}: {wrong}", quoted(name)), "check the rule"))?;
+            if !found.contains(&who) {
+                found.push(who);
+            }
+        }
+    }
+    Ok(found)
+}
+
+impl Kind {
+    fn name(self) -> &'static str {
+        KINDS.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+    }
+}
+
+impl Rule {
+    fn new(who: &str, name: &str) -> Result<Self, Invalid> {
+        let wrong = |what: String| Invalid::new(format!("{} = {}: {what}", quoted(who), quoted(name)), REMEDY);
+        let (kind, name) = name.split_once(':').ok_or_else(|| wrong("the name has no type prefix".into()))?;
+        let kind = KINDS.iter().find(|(known, _)| *known == kind).map(|(_, kind)| *kind);
+        let kind = kind.ok_or_else(|| wrong("unknown name type".into()))?;
+        let rule = Self {
+            who: Template::parse(who).map_err(&wrong)?,
+            kind,
+            // Names of hosts are the same in any case.
+            name: Template::parse(&if kind == Kind::Dns { name.to_ascii_lowercase() } else { name.to_owned() })
+                .map_err(&wrong)?,
+        };
+        if let Some(unknown) = rule.who.places().find(|place| !rule.name.places().any(|known| known == *place)) {
+            return Err(wrong(format!("placeholder {{{unknown}}} does not appear in the name")));
+        }
+        // With anything in its places it has to be somebody.
+        let example = rule.who.filled(&rule.who.places().map(|place| (place, "1")).collect());
+        example.parse::<Who>().map_err(|invalid| wrong(invalid.what))?;
+        Ok(rule)
+    }
+
+    /// Whether it has places.
+    fn is_of_many(&self) -> bool {
+        self.name.places().next().is_some()
+    }
+
+    /// Who is known by that name by this rule, if anybody.
+    fn who(&self, name: &str) -> Option<Result<Who, Invalid>> {
+        let name = if self.kind == Kind::Dns { name.to_ascii_lowercase() } else { name.to_owned() };
+        let places = self.name.matched(&name)?;
+        let who = self.who.filled(&places).parse::<Who>();
+        Some(who.and_then(|who| match &who {
+            // He may do everything, and is nobody by accident.
+            Who::User(user) if user.as_str() == ROOT && !places.is_empty() => Err(Invalid::new(
+                "a rule with placeholders cannot map to user root",
+                "add a separate rule for user/root",
+            )),
+            _ => Ok(who),
+        }))
+    }
+}
+
+const REMEDY: &str = "use \"replica/ID\", \"node/TYPE/ID\" or \"user/NAME\" = \"uri:…\", \"dns:…\", \
+     \"email:…\" or \"cn:…\", with the same {placeholders} on both sides";
+
+fn rules(text: &str) -> Result<Vec<Rule>, Invalid> {
+    #[derive(serde::Deserialize)]
+    #[serde(untagged)]
+    enum Names {
+        One(String),
+        Several(Vec<String>),
+    }
+    let read: BTreeMap<String, Names> =
+        toml::from_str(text).map_err(|e| Invalid::new(e.message().to_owned(), REMEDY))?;
+    let rules = read.iter().flat_map(|(who, names)| {
+        let names = match names {
+            Names::One(name) => std::slice::from_ref(name),
+            Names::Several(names) => names,
+        };
+        names.iter().map(move |name| Rule::new(who, name))
+    });
+    rules.collect()
+}
+
+/// Text with places, as `unum-{id}.corp.example`.
+#[derive(Debug, Clone)]
+struct Template(Vec<Piece>);
+
+#[derive(Debug, Clone)]
+enum Piece {
+    Text(String),
+    Place(String),
+}
+
+impl Template {
+    fn parse(text: &str) -> Result<Self, String> {
+        let mut pieces = Vec::new();
+        let mut rest = text;
+        while let Some((before, after)) = rest.split_once('{') {
+            let (place, after) = after.split_once('}').ok_or("unclosed { in pattern")?;
+            if before.is_empty() && matches!(pieces.last(), Some(Piece::Place(_))) {
+                return Err("adjacent placeholders need a separator".to_owned());
+            }
+            if place.is_empty() || !place.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
+                return Err(format!("{{{place}}} is not a valid placeholder name"));
+            }
+            pieces.extend([Piece::Text(before.to_owned()), Piece::Place(place.to_owned())]);
+            rest = after;
+        }
+        pieces.push(Piece::Text(rest.to_owned()));
+        Ok(Self(pieces))
+    }
+
+    fn places(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|piece| match piece {
+            Piece::Place(name) => Some(name.as_str()),
+            Piece::Text(_) => None,
+        })
+    }
+
+    /// What stands in each place, if the text is one of these. A place ends where the character comes that follows it, and at a slash.
+    fn matched<'a>(&'a self, text: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
+        let (mut places, mut rest) = (BTreeMap::new(), text);
+        for (position, piece) in self.0.iter().enumerate() {
+            match piece {
+                Piece::Text(text) => rest = rest.strip_prefix(text.as_str())?,
+                Piece::Place(name) => {
+                    let next = match self.0.get(position + 1) {
+                        Some(Piece::Text(text)) => text.chars().next(),
+                        _ => None,
+                    };
+                    let end = rest.find(|c| c == '/' || Some(c) == next).unwrap_or(rest.len());
+                    let (found, after) = rest.split_at(end);
+                    // The same place twice is the same text.
+                    if found.is_empty() || places.insert(name.as_str(), found).is_some_and(|before| before != found) {
+                        return None;
+                    }
+                    rest = after;
+                }
+            }
+        }
+        rest.is_empty().then_some(places)
+    }
+
+    fn filled(&self, places: &BTreeMap<&str, &str>) -> String {
+        let piece = |piece: &Piece| match piece {
+            Piece::Text(text) => text.clone(),
+            Piece::Place(name) => places.get(name.as_str()).copied().unwrap_or_default().to_owned(),
+        };
+        self.0.iter().map(piece).collect()
+    }
+}
+
+/// All names in a certificate that rules are about.
+fn names_of(certificate: &CertificateDer<'_>) -> Result<Vec<(Kind, String)>, Invalid> {
+    let told = |e: x509_cert::der::Error| {
+        Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
+    };
+    let read = x509_cert::Certificate::from_der(certificate).map_err(told)?.tbs_certificate;
+    let alternative = read.get::<SubjectAltName>().map_err(told)?.map_or_else(Vec::new, |(_, names)| names.0);
+    let mut names: Vec<(Kind, String)> = alternative
+        .into_iter()
+        .filter_map(|name| match name {
+            GeneralName::UniformResourceIdentifier(uri) => Some((Kind::Uri, uri.to_string())),
+            GeneralName::DnsName(host) => Some((Kind::Dns, host.to_string())),
+            GeneralName::Rfc822Name(address) => Some((Kind::Email, address.to_string())),
+            _ => None,
+        })
+        .collect();
+    for part in read.subject.0.iter().flat_map(|parts| parts.0.iter()) {
+        if part.oid == x509_cert::der::oid::db::rfc4519::CN {
+            let text = part.value.decode_as::<Utf8StringRef<'_>>().map(|text| text.as_str().to_owned());
+            let text =
+                text.or_else(|_| part.value.decode_as::<PrintableStringRef<'_>>().map(|text| text.as_str().to_owned()));
+            names.extend(text.ok().map(|text| (Kind::CommonName, text)));
+        }
+    }
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whose a certificate with these names is, or why nobody's.
+    fn whose(rules_of: &str, names: &[(Kind, &str)]) -> Result<String, String> {
+        let naming = IdentityMap::Rules(rules(rules_of).unwrap(), 7.into());
+        let names: Vec<_> = names.iter().map(|(kind, name)| (*kind, (*name).to_owned())).collect();
+        naming.by_names(&names).map(|identity| identity.who.to_string()).map_err(|invalid| invalid.to_string())
+    }
+
+    #[test]
+    fn a_name_is_somebodys_by_the_whole_of_it() {
+        let rules = r#"
+            "replica/{id}" = "dns:unum-{id}.corp.example"
+            "node/{type}/{id}" = "uri:spiffe://corp.example/{type}/{id}"
+            "user/{name}" = ["email:{name}@corp.example", "cn:{name}"]
+            "user/root" = "cn:Unum's operators"
+        "#;
+        for (kind, name, expected) in [
+            (Kind::Dns, "unum-1.corp.example", Some("replica/1")),
+            (Kind::Dns, "UNUM-1.corp.Example", Some("replica/1")),
+            (Kind::Dns, "unum-1.corp.example.evil", None),
+            (Kind::Dns, "x.unum-1.corp.example", None),
+            (Kind::Dns, "unum-1.2.corp.example", None),
+            (Kind::Uri, "spiffe://corp.example/tikv/basic-tikv-0.peer", Some("node/tikv/basic-tikv-0.peer")),
+            (Kind::Uri, "spiffe://corp.example/tikv/a/b", None),
+            (Kind::Uri, "spiffe://corp.example/tikv/", None),
+            (Kind::Email, "ann@corp.example", Some("user/ann")),
+            (Kind::Email, "ann@corp.example@evil", None),
+            (Kind::Email, "ann@evil@corp.example", None),
+        ] {
+            let found = whose(rules, &[(kind, name)]);
+            assert_eq!(found.as_deref().ok(), expected, "{name}: {found:?}");
+        }
+        assert!(whose(rules, &[(Kind::Dns, "unum-*.corp.example")]).is_err());
+        // Nobody is root because that is his name, but who is named in full is, whatever else he has.
+        let called_so = whose(rules, &[(Kind::Email, "root@corp.example")]);
+        assert!(called_so.unwrap_err().contains("cannot map to user root"));
+        let operator = [(Kind::CommonName, "Unum's operators"), (Kind::Email, "ann@corp.example")];
+        assert_eq!(whose(rules, &operator), Ok("user/root".to_owned()));
+        let both = whose(rules, &[(Kind::Dns, "unum-1.corp.example"), (Kind::Email, "ann@corp.example")]);
+        assert!(both.unwrap_err().contains("both"));
+    }
+
+    #[test]
+    fn a_rule_that_is_none_is_told_with_its_text() {
+        for (text, why) in [
+            (r#""replica/1" = "unum-1""#, "has no type prefix"),
+            (r#""replica/1" = "ip:10.0.0.1""#, "unknown name type"),
+            (r#""replica/{id}" = "dns:unum""#, "{id} does not appear in the name"),
+            (r#""replika/1" = "dns:unum""#, "is not a valid identity"),
+            (r#""node/{type}/{id}" = "dns:{type}{id}""#, "adjacent placeholders"),
+            (r#""user/{a" = "cn:{a}""#, "unclosed {"),
+            (r#""user/a" = 7"#, "did not match"),
+        ] {
+            let wrong = rules(text).unwrap_err().to_string();
+            assert!(wrong.contains(why), "{text}: {wrong}");
+        }
+    }
+}

@@ -1,0 +1,571 @@
+//! Connections on which both sides have shown who they are: TLS 1.3, with a certificate on either side.
+//!
+//! Of a certificate that Unum made only the one URI among its names counts, which is an [`Identity`]: neither the host that it comes from nor its subject.
+//! One authority signs for replicas and another one for nodes and users, so that no certificate of an agent is ever taken for a replica's:
+//! [`believed`] decides that, [`certificate`] reads what one says, and [`naming`] whose one is that another authority has signed.
+
+mod certificate;
+mod expiry;
+mod identity_map;
+mod verifier;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::SigningKey;
+use rustls::version::TLS13;
+use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
+
+pub use self::certificate::{Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
+pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, Shown};
+use self::verifier::{Answerer, Caller, TrustStore, refused};
+use crate::model::{AuthorityId, Identity, Invalid, ReplicaId, Who};
+use crate::pki::enrollment::{CertificateRequest, MadeCertificate};
+pub use crate::pki::issuer::HOLDS_BEFORE;
+use crate::pki::issuer::{Signer, SignsFor};
+use crate::pki::sealed_secret::OpeningKey;
+
+/// What a directory of certificates has: the owner's own, and its key …
+pub const CERTIFICATE_FILE: &str = "certificate.pem";
+/// … which nobody else may read.
+pub const KEY_FILE: &str = "key.pem";
+/// Whoever signs for replicas.
+pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
+/// Whoever signs for nodes and users. Replicas have it.
+pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
+
+/// What is spoken on these connections.
+const HTTP2: &[u8] = b"h2";
+
+/// Between two looks whether the files have changed.
+const LOOK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Between two looks whether whoever answers was revoked.
+const REVOKED_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What encrypts and signs, everywhere in Unum.
+pub fn provider() -> Arc<CryptoProvider> {
+    #[expect(deprecated, reason = "ring is the one provider here: a second one would be a second stack")]
+    let mut provider = rustls::crypto::ring::default_provider();
+    // Nobody can try the keys of either AES; the shorter one costs a fifth less.
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    Arc::new(provider)
+}
+
+/// Who may connect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Callers {
+    /// Other replicas.
+    Replicas,
+    /// Whoever has a certificate.
+    All,
+}
+
+/// The certificates of one replica, node or user: as whom it comes, and whom it believes. Clones share them.
+#[derive(Debug, Clone)]
+pub struct Certificates {
+    dir: PathBuf,
+    /// Whether the owner shows his own.
+    are_shown: bool,
+    held: Arc<Mutex<Held>>,
+    /// Set once, by whoever knows it.
+    revoked: Arc<OnceLock<Revoked>>,
+}
+
+/// Says whether a certificate counts no more.
+struct Revoked(Box<dyn Fn(&Shown) -> bool + Send + Sync>);
+
+impl std::fmt::Debug for Revoked {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Revoked")
+    }
+}
+
+/// A certificate, and those that it stands on.
+type Chain = Arc<[CertificateDer<'static>]>;
+
+#[derive(Debug, Clone)]
+struct Held {
+    /// None of somebody who only believes, and shows who he is by a password.
+    own: Option<Arc<Identity>>,
+    calls: Arc<ClientConfig>,
+    /// Of a replica: for other replicas, and for all.
+    answers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
+    /// Of a replica: its certificate with those that it stands on, and the key that it signs with.
+    signs: Option<(Chain, Arc<dyn SigningKey>)>,
+    /// Of a replica: what it signs for others with, if it has that.
+    issuers: Arc<[Issuer]>,
+    /// Who signs for replicas, as its file has it: whoever gets a certificate here gets that, too.
+    replicas_authority: Arc<str>,
+    /// The same of nodes and users, which replicas have.
+    clients_authority: Option<Arc<str>>,
+    verifier: Arc<Answerer>,
+    /// When each of its files was last changed.
+    as_of: [Option<SystemTime>; 4],
+    /// From when until when that of the owner's holds which ends first, since the epoch.
+    holds: Option<(Duration, Duration)>,
+    /// The validity period of the owner's certificate chain.
+    validity: Option<Validity>,
+}
+
+/// A replica's certificate for signing for others, and the key to it, as they are in their files.
+struct Issuer {
+    signs_for: SignsFor,
+    certificate: String,
+    key: String,
+    /// From when and until when it holds, since the epoch.
+    from: Duration,
+    until: Duration,
+}
+
+/// Omits the private key.
+impl std::fmt::Debug for Issuer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Issuer").field("signs_for", &self.signs_for).finish_non_exhaustive()
+    }
+}
+
+impl Issuer {
+    /// The one in a directory; none unless both of its files are there.
+    fn read(dir: &Path, signs_for: SignsFor) -> Result<Option<Self>, String> {
+        let [file, key_file] = signs_for.issuer_files();
+        let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
+        let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
+        let told = |why: String| format!("{}: {why}", dir.join(file).display());
+        let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| told(e.to_string()))?;
+        let (from, until) = holds(&parsed).map_err(|e| told(e.to_string()))?;
+        Ok(Some(Self { signs_for, certificate, key, from, until }))
+    }
+}
+
+impl Certificates {
+    /// Those in a directory, as `unum cert issue` makes it. One that has nothing but the authority of replicas is good for somebody who has a
+    /// password.
+    ///
+    /// # Errors
+    /// When one is missing, or they do not go together.
+    pub fn read(dir: &Path) -> Result<Self, Invalid> {
+        Self::read_as(dir, true)
+    }
+
+    /// Only whom to believe, of such a directory, for somebody who shows who he is by a password. Whoever shows a certificate is its owner.
+    ///
+    /// # Errors
+    /// As of [`Certificates::read`].
+    pub fn believed(dir: &Path) -> Result<Self, Invalid> {
+        Self::read_as(dir, false)
+    }
+
+    fn read_as(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
+        let held = Arc::new(Mutex::new(Held::read(dir, are_shown)?));
+        Ok(Self { dir: dir.to_owned(), are_shown, held, revoked: Arc::default() })
+    }
+
+    /// Whose they are; none of those that only say whom to believe.
+    pub fn own(&self) -> Option<Identity> {
+        self.held().own.as_deref().cloned()
+    }
+
+    /// From when until when that holds which ends first of all that the owner shows and signs with, since the epoch; none of those that only say
+    /// whom to believe.
+    pub fn holds(&self) -> Option<(Duration, Duration)> {
+        self.held().holds
+    }
+
+    /// The key by which their owner reads the secrets that are set on his nodes; it is made beside them when there is none.
+    ///
+    /// # Errors
+    /// When it can be neither read nor made.
+    pub async fn opening_key(&self) -> Result<OpeningKey, Invalid> {
+        if self.dir.as_os_str().is_empty() {
+            return Err(Invalid::new("no certificate directory to store the sealing key in", "enroll first"));
+        }
+        let dir = self.dir.clone();
+        let read = tokio::task::spawn_blocking(move || OpeningKey::in_dir(&dir)).await;
+        read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "check the files in the certificate directory")))
+    }
+
+    /// Those of somebody who has none yet, and knows by a token whom to believe: a replica whose authority has this fingerprint.
+    ///
+    /// # Errors
+    /// None that is expected.
+    pub fn of_newcomer(authority: [u8; 32]) -> Result<Self, Invalid> {
+        let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
+        let verifier = Arc::new(Answerer { naming, authority: None, believed, provider: provider() });
+        let wrong = |e: Error| Invalid::new(e.to_string(), "this is a bug");
+        let calls = calling(&verifier, None).map_err(wrong)?;
+        let held = Held {
+            own: None,
+            calls: Arc::new(calls),
+            answers: None,
+            signs: None,
+            issuers: Arc::default(),
+            replicas_authority: Arc::default(),
+            clients_authority: None,
+            verifier,
+            as_of: Default::default(),
+            holds: None,
+            validity: None,
+        };
+        let (held, revoked) = (Arc::new(Mutex::new(held)), Arc::default());
+        Ok(Self { dir: PathBuf::new(), are_shown: false, held, revoked })
+    }
+
+    /// Makes the certificate of a node or a replica, which may take the place of one that was made then. None unless the owner is a replica that
+    /// can.
+    ///
+    /// # Errors
+    /// When there is no such key, and of a user.
+    pub fn issue(
+        &self,
+        request: &CertificateRequest,
+        made_at_us: Option<i64>,
+    ) -> Result<Option<MadeCertificate>, Invalid> {
+        let signs_for = match &request.who {
+            Who::Replica(_) => SignsFor::Replicas,
+            Who::Node(_) => SignsFor::Clients,
+            Who::User(_) => {
+                return Err(Invalid::new("replicas cannot issue user certificates", "use `unum cert issue`"));
+            }
+        };
+        let held = self.held();
+        let now = certificate::now();
+        let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == signs_for && issuer.until > now);
+        let (Some(own), Some(issuer)) = (held.own, issuer) else { return Ok(None) };
+        let certificate = Signer { replica: &own, key: &issuer.key, until: issuer.until }.sign(request, made_at_us)?;
+        let clients_authority = held.clients_authority.filter(|_| signs_for == SignsFor::Replicas);
+        Ok(Some(MadeCertificate {
+            certificates: format!("{certificate}{}", issuer.certificate),
+            replicas_authority: held.replicas_authority.as_ref().to_owned(),
+            clients_authority: clients_authority.map(|authority| authority.as_ref().to_owned()),
+        }))
+    }
+
+    /// The fingerprint of the authority of replicas.
+    ///
+    /// # Errors
+    /// When these are those of somebody who has none yet.
+    pub fn authority_fingerprint(&self) -> Result<[u8; 32], Invalid> {
+        let authority = CertificateDer::from_pem_slice(self.held().replicas_authority.as_bytes());
+        authority.map(|authority| fingerprint(&authority)).map_err(|e| {
+            Invalid::new(
+                format!("{REPLICAS_AUTHORITY_FILE}: {e}"),
+                "load the certificates from a certificate directory",
+            )
+        })
+    }
+
+    /// Signs for a replica: its certificate with those that it stands on, and the signature.
+    pub(crate) fn sign(&self, message: &[u8]) -> Option<(Chain, Vec<u8>)> {
+        let (chain, key) = self.held().signs?;
+        let signer = key.choose_scheme(&provider().signature_verification_algorithms.supported_schemes())?;
+        Some((chain, signer.sign(message).ok()?))
+    }
+
+    /// Whether a replica of this cluster has signed that, whose certificate stands on those.
+    ///
+    /// # Errors
+    /// Why not.
+    pub(crate) fn check(
+        &self,
+        certificate: &CertificateDer<'_>,
+        signers: &[CertificateDer<'_>],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), Error> {
+        let (verifier, name) = (self.held().verifier, ServerName::try_from("unum"));
+        let name = name.map_err(|e| Error::General(e.to_string()))?;
+        verifier.verify_server_cert(certificate, signers, &name, &[], UnixTime::now())?;
+        let signer = webpki::EndEntityCert::try_from(certificate).map_err(|e| Error::General(e.to_string()))?;
+        let is_signed = |algorithm: &&dyn SignatureVerificationAlgorithm| {
+            signer.verify_signature(*algorithm, message, signature).is_ok()
+        };
+        match verifier.provider.signature_verification_algorithms.all.iter().any(is_signed) {
+            true => Ok(()),
+            false => Err(refused("signature verification failed".to_owned())),
+        }
+    }
+
+    /// Reads the files again. Connections that are there go on.
+    ///
+    /// # Errors
+    /// When they are not whole, or another one's: then it stays as it was.
+    pub fn read_again(&self) -> Result<(), Invalid> {
+        let (new, own) = (Held::read(&self.dir, self.are_shown)?, self.held().own);
+        if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
+            let shown = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
+            let what = format!(
+                "the identity of the certificate in {} changed from {} to {}",
+                self.dir.display(),
+                shown(own),
+                shown(new.own)
+            );
+            return Err(Invalid::new(what, "restart to use the new identity"));
+        }
+        *self.held.lock().unwrap_or_else(PoisonError::into_inner) = new;
+        Ok(())
+    }
+
+    /// Returns when the files have changed and were read again, or could not be.
+    ///
+    /// # Errors
+    /// As of [`Certificates::read_again`].
+    pub async fn changed(&self) -> Result<(), Invalid> {
+        let mut seen = self.held().as_of;
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            // Whatever holds the file up holds up a thread of its own.
+            let dir = self.dir.clone();
+            let now = tokio::task::spawn_blocking(move || changed_at(&dir)).await.unwrap_or(seen);
+            if now != std::mem::replace(&mut seen, now) {
+                let this = self.clone();
+                let read = tokio::task::spawn_blocking(move || this.read_again()).await;
+                return read.unwrap_or_else(|e| {
+                    Err(Invalid::new(e.to_string(), "check the files in the certificate directory"))
+                });
+            }
+        }
+    }
+
+    /// By what certificates are somebody's here.
+    pub fn naming(&self) -> Arc<IdentityMap> {
+        Arc::clone(&self.held().verifier.naming)
+    }
+
+    /// Shows a replica who calls, and has it show who it is: that one, if it is named.
+    ///
+    /// # Errors
+    /// When it is another one, or does not believe the caller.
+    pub async fn connect<S>(&self, to: Option<ReplicaId>, socket: S) -> io::Result<client::TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        // It names nobody: who answers is found by what it shows.
+        let name = ServerName::try_from("unum").map_err(io::Error::other)?;
+        let calls = self.held().calls;
+        let stream = TlsConnector::from(calls).connect(name, socket).await.map_err(|error| {
+            let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+            match inner {
+                Some(Error::InvalidMessage(_)) => io::Error::other(
+                    "the server does not use TLS on this port; check the address, or connect without \
+                     certificates if authentication is disabled",
+                ),
+                _ => error,
+            }
+        })?;
+        let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        self.refuse_revoked(&shown)?;
+        match (to, shown.first()) {
+            (Some(to), Some(Shown { who: Who::Replica(other), .. })) if *other != to => {
+                Err(io::Error::other(format!("expected replica {to} at this address, but found replica {other}")))
+            }
+            _ => Ok(stream),
+        }
+    }
+
+    /// The identities in the certificate chain that replica `to` presents on `socket`: its own, then its signer's.
+    ///
+    /// # Errors
+    /// As of [`Certificates::connect`].
+    pub async fn chain_of<S>(&self, to: ReplicaId, socket: S) -> io::Result<Vec<Shown>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        Ok(self.answerer(&self.connect(Some(to), socket).await?).shown)
+    }
+
+    fn refuse_revoked(&self, shown: &[Shown]) -> io::Result<()> {
+        let is_revoked = |shown: &&Shown| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
+        match shown.iter().find(is_revoked) {
+            Some(Shown { who, .. }) => Err(io::Error::other(format!(
+                "the server's certificate chain contains a certificate of {who} that was revoked"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Whoever answers on such a connection.
+    pub(crate) fn answerer<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
+        let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        PeerTrust { certificates: self.clone(), shown, looked: Instant::now() }
+    }
+
+    /// From now on whoever answers has to show certificates that count, which this says. It is said once.
+    pub fn refuse(&self, is_revoked: impl Fn(&Shown) -> bool + Send + Sync + 'static) {
+        let _ = self.revoked.set(Revoked(Box::new(is_revoked)));
+    }
+
+    /// Has whoever connected show who it is, and shows who answers. None where these certificates are no replica's.
+    pub fn accept<S>(&self, callers: Callers, socket: S) -> Option<Accept<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let (of_replicas, of_all) = self.held().answers?;
+        let config = if callers == Callers::Replicas { of_replicas } else { of_all };
+        Some(TlsAcceptor::from(config).accept(socket))
+    }
+
+    /// The same for all callers, where both sides know what they speak.
+    pub fn accept_without_protocol<S>(&self, socket: S) -> Option<Accept<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let (_, of_all) = self.held().answers?;
+        let mut config = ServerConfig::clone(&of_all);
+        config.alpn_protocols.clear();
+        Some(TlsAcceptor::from(Arc::new(config)).accept(socket))
+    }
+
+    fn held(&self) -> Held {
+        // Nothing panics while it is held.
+        self.held.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// Whoever answers on a connection that goes on: what he has shown may be revoked meanwhile.
+#[derive(Debug)]
+pub(crate) struct PeerTrust {
+    certificates: Certificates,
+    shown: Vec<Shown>,
+    looked: Instant,
+}
+
+impl PeerTrust {
+    /// Looks again once in a while.
+    pub(crate) fn check(&mut self) -> io::Result<()> {
+        if self.looked.elapsed() < REVOKED_INTERVAL {
+            return Ok(());
+        }
+        self.looked = Instant::now();
+        self.certificates.refuse_revoked(&self.shown)
+    }
+}
+
+/// When each of the files was last changed.
+fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
+    let files = [CERTIFICATE_FILE, IDENTITIES_FILE, REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE];
+    files.map(|file| std::fs::metadata(dir.join(file)).and_then(|file| file.modified()).ok())
+}
+
+impl Held {
+    fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
+        let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
+        let path = dir.join(CERTIFICATE_FILE);
+        // Before it is read: a change meanwhile is seen at the next look.
+        let as_of = changed_at(dir);
+        // Somebody who lacks only one of the two has lost it.
+        let is_shown = are_shown && (path.exists() || dir.join(KEY_FILE).exists());
+        let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
+        let key = || {
+            let path = dir.join(KEY_FILE);
+            PrivateKeyDer::from_pem_file(&path).map_err(|e| told(format!("{}: {e}", path.display())))
+        };
+        let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
+            let path = dir.join(name);
+            let mut roots = RootCertStore::empty();
+            for certificate in certificates_in(&path).map_err(told)? {
+                roots.add(certificate).map_err(|e| told(format!("{}: {e}", path.display())))?;
+            }
+            Ok(Arc::new(roots))
+        };
+        let wrong = |e: Error| told(format!("the certificates and keys in {} do not match: {e}", dir.display()));
+        let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
+        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(told)?;
+        let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
+        let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
+        let text = |name: &str| -> Result<Arc<str>, Invalid> {
+            let path = dir.join(name);
+            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| told(format!("{}: {e}", path.display())))
+        };
+        let (mut answers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
+        if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
+            let clients = authority(CLIENTS_AUTHORITY_FILE)?;
+            clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
+            // Who has a token knows the authority by its fingerprint, and is shown the whole.
+            let mut shown = chain.clone();
+            shown.extend(replicas_authority.into_iter().take(1));
+            let of = |others| (Arc::clone(&naming), *id, &replicas, others);
+            let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
+            answers = Some((server(None)?, server(Some(&clients))?));
+            signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
+            for signs_for in [SignsFor::Replicas, SignsFor::Clients] {
+                issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
+            }
+        }
+        let validity = naming.validity(&chain)?;
+        let held = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
+        let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
+        let holds = all.min_by_key(|(_, until)| *until);
+        let authority = own.as_ref().map(|own| own.authority);
+        let verifier = Answerer { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
+        let verifier = Arc::new(verifier);
+        let shown = if own.is_some() { Some((chain, key()?)) } else { None };
+        let calls = calling(&verifier, shown).map_err(wrong)?;
+        Ok(Self {
+            own: own.map(Arc::new),
+            calls: Arc::new(calls),
+            answers,
+            signs,
+            issuers: issuers.into(),
+            replicas_authority: text(REPLICAS_AUTHORITY_FILE)?,
+            clients_authority,
+            verifier,
+            as_of,
+            holds,
+            validity,
+        })
+    }
+}
+
+/// How somebody calls a replica who shows that, if anything.
+fn calling(
+    verifier: &Arc<Answerer>,
+    shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
+) -> Result<ClientConfig, Error> {
+    let calls = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let calls = calls.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
+    let mut calls = match shown {
+        Some((chain, key)) => calls.with_client_auth_cert(chain, key)?,
+        None => calls.with_no_client_auth(),
+    };
+    calls.alpn_protocols = vec![HTTP2.to_vec()];
+    calls.enable_sni = false;
+    Ok(calls)
+}
+
+fn server_config(
+    (naming, authority, replicas, others): (
+        Arc<IdentityMap>,
+        AuthorityId,
+        &Arc<RootCertStore>,
+        Option<&Arc<RootCertStore>>,
+    ),
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<Arc<ServerConfig>, Error> {
+    let signed_by = |roots: &Arc<RootCertStore>| {
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider()).build();
+        verifier.map_err(|e| Error::General(e.to_string()))
+    };
+    let (replicas, others) = (signed_by(replicas)?, others.map(signed_by).transpose()?);
+    let caller = Caller { naming, authority, replicas, others };
+    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let mut config = config.with_client_cert_verifier(Arc::new(caller)).with_single_cert(chain, key)?;
+    config.alpn_protocols = vec![HTTP2.to_vec()];
+    // Whoever comes again shows again who it is.
+    config.send_tls13_tickets = 0;
+    Ok(Arc::new(config))
+}
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use IdentityMap as Naming;

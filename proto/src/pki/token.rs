@@ -1,0 +1,64 @@
+//! What a replica vouches for, and any other one of its cluster believes: signed by the key of its certificate, so that no secret is shared.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use rustls::pki_types::CertificateDer;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use x509_cert::der::{Reader, SliceReader};
+
+use crate::model::Invalid;
+use crate::pki::tls::{Certificates, Shown};
+
+/// What is signed begins with it: nothing that is signed for another purpose is ever taken for a token.
+const PURPOSE: &[u8] = b"unum token 1\0";
+
+/// Characters of a token: a certificate, those that it stands on, a signature and a few words.
+pub const TOKEN_CHARS_MAX: usize = 12_000;
+
+/// What follows it, if anything, are the certificates on which that of the signer stands, one after the other.
+#[derive(Debug, Serialize, Deserialize)]
+struct Token {
+    said: Vec<u8>,
+    certificate: Vec<u8>,
+    signature: Vec<u8>,
+}
+
+impl Certificates {
+    /// Something that the owner vouches for, as text; none unless it is a replica.
+    pub fn vouch<T: Serialize>(&self, what: &T) -> Option<String> {
+        let said = postcard::to_extend(what, PURPOSE.to_vec()).ok()?;
+        let (chain, signature) = self.sign(&said)?;
+        let (own, signers) = chain.split_first()?;
+        let token = postcard::to_stdvec(&Token { said, certificate: own.to_vec(), signature }).ok()?;
+        let all = [&token[..]].into_iter().chain(signers.iter().map(AsRef::as_ref));
+        Some(URL_SAFE_NO_PAD.encode(all.collect::<Vec<_>>().concat()))
+    }
+
+    /// What a replica of this cluster vouched for; and which, with whoever signed for it: whether their word still counts the caller knows.
+    ///
+    /// # Errors
+    /// When none did.
+    pub fn vouched<T: DeserializeOwned>(&self, token: &str) -> Result<(T, Vec<Shown>), Invalid> {
+        let no_token =
+            |why: String| Invalid::new(format!("the token is not valid for this cluster: {why}"), "log in again");
+        if token.len() > TOKEN_CHARS_MAX {
+            return Err(no_token(format!("too long ({} characters)", token.len())));
+        }
+        let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|e| no_token(e.to_string()))?;
+        let (Token { said, certificate, signature }, rest) =
+            postcard::take_from_bytes(&bytes).map_err(|e| no_token(e.to_string()))?;
+        let mut chain = vec![CertificateDer::from(certificate)];
+        if !rest.is_empty() {
+            let mut signers = SliceReader::new(rest).map_err(|e| no_token(e.to_string()))?;
+            while !signers.is_finished() {
+                chain.push(CertificateDer::from(signers.tlv_bytes().map_err(|e| no_token(e.to_string()))?));
+            }
+        }
+        self.check(&chain[0], &chain[1..], &said, &signature).map_err(|e| no_token(e.to_string()))?;
+        let signers = self.naming().shown(&chain)?;
+        let what =
+            said.strip_prefix(PURPOSE).ok_or_else(|| no_token("it was signed for a different purpose".into()))?;
+        Ok((postcard::from_bytes(what).map_err(|e| no_token(e.to_string()))?, signers))
+    }
+}

@@ -1,0 +1,48 @@
+//! How many nodes each address has, without a look at all of them: whoever takes in a new one asks.
+
+use imbl::OrdMap;
+
+use crate::{Node, NodeStatus};
+
+/// The nodes that there are, removed ones aside, by the address that each says it has. Follows from the nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Addresses {
+    nodes: usize,
+    by_address: OrdMap<String, usize>,
+}
+
+impl Addresses {
+    /// Nodes of all addresses.
+    pub fn nodes(&self) -> usize {
+        self.nodes
+    }
+
+    /// Nodes of one.
+    pub fn nodes_of(&self, address: &str) -> usize {
+        self.by_address.get(address).copied().unwrap_or(0)
+    }
+
+    /// One node took the place of another.
+    pub(super) fn replaced(&mut self, before: Option<&Node>, after: Option<&Node>) {
+        let (before, after) = (before.and_then(address), after.and_then(address));
+        // Nearly every push is of a node that is there, and stays where it was.
+        if before == after {
+            return;
+        }
+        if let Some(address) = after {
+            self.nodes += 1;
+            *self.by_address.entry(address.to_owned()).or_default() += 1;
+        }
+        if let Some(address) = before {
+            self.nodes -= 1;
+            match self.nodes_of(address) {
+                0 | 1 => self.by_address.remove(address),
+                more => self.by_address.insert(address.to_owned(), more - 1),
+            };
+        }
+    }
+}
+
+fn address(node: &Node) -> Option<&str> {
+    (node.status != NodeStatus::Removed).then_some(node.description.ip.as_str())
+}

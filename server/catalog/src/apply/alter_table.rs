@@ -1,0 +1,232 @@
+//! A column of a pushed table leaves the catalog, or gets another type.
+
+use std::sync::Arc;
+
+use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, NodeKey, TableName, Value};
+
+use super::Transition;
+use crate::columnar::narrowed;
+use crate::segments::{Piece, Pieces};
+use crate::{Hashed, KnownSchema, Place, Snapshot, Table};
+
+/// Which nodes push all rows of a table again that was altered: they would leave out those that are as they were.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PushAgain {
+    /// All that have it.
+    All,
+    /// Those whose rows are others now.
+    Altered,
+}
+
+impl Transition<'_> {
+    /// A column, with its values on all nodes; says whether there was one. An error says why it stays.
+    pub(crate) fn drop_column(
+        &mut self,
+        name: &TableName,
+        column: &ColumnName,
+        if_exists: bool,
+        again: PushAgain,
+    ) -> Result<bool, String> {
+        let table = self.alterable(name)?;
+        let Some(position) = table.schema.position(column.as_str()) else {
+            return if if_exists { Ok(false) } else { Err(no_column(name, column)) };
+        };
+        let schema = table.schema.without(position).ok_or_else(|| {
+            format!("{column} is the only column of cluster_{name}; use DROP TABLE cluster_{name} instead")
+        })?;
+        self.altered(name, &table, schema, again, |row| {
+            if row.len() > position {
+                row.remove(position);
+            }
+        });
+        self.mark_used(&Place { table: name.clone(), column: Some(column.clone()) });
+        Ok(true)
+    }
+
+    /// Another type, if all values of all nodes can have it without loss. An error names one that cannot.
+    pub(crate) fn set_type(&mut self, name: &TableName, column: &ColumnName, of: DataType) -> Result<bool, String> {
+        let table = self.alterable(name)?;
+        let position = table.schema.position(column.as_str()).ok_or_else(|| no_column(name, column))?;
+        let (known, facts) = table.schema.columns_and_facts().nth(position).ok_or_else(|| no_column(name, column))?;
+        if known.data_type == of && facts.has_type {
+            return Ok(false);
+        }
+        for node in table.snapshots.keys() {
+            let mut values = table.rows_of(node).into_iter().flatten().filter_map(|row| row.get(position));
+            if let Some(value) = values.find(|value| narrowed(value, of).is_none()) {
+                return Err(cannot_be(name, column, node, value, of));
+            }
+        }
+        let schema = table.schema.with_type(position, of);
+        self.altered(name, &table, schema, PushAgain::Altered, |row| {
+            if let Some(value) = row.get_mut(position) {
+                *value = narrowed(value, of).unwrap_or(Value::Null);
+            }
+        });
+        Ok(true)
+    }
+
+    fn alterable(&self, name: &TableName) -> Result<Arc<Table>, String> {
+        if name.as_str() == CONFIG_TABLE {
+            return Err(format!("cluster_{name} cannot be altered because SET CONFIG depends on it"));
+        }
+        let unknown = || format!("unknown table cluster_{name}; see SHOW TABLES");
+        self.state.tables.get(name).cloned().ok_or_else(unknown)
+    }
+
+    /// The table with that schema and with rows that were changed so: what is there already is written anew.
+    fn altered(
+        &mut self,
+        name: &TableName,
+        before: &Table,
+        schema: KnownSchema,
+        again: PushAgain,
+        alter: impl Fn(&mut Vec<Value>),
+    ) {
+        let schema = Hashed::schema(schema);
+        self.state.replaced(Some(before.schema.part()), Some(schema.part()));
+        // What nobody sees yet is not written anew: its publisher hears of it, and pushes again.
+        self.abandon_all(|_, table| table == name);
+        let mut table = Table::clone(before);
+        table.schema = Arc::new(schema);
+        for (node, pieces) in &before.pieces {
+            table.pieces.insert(node.clone(), self.altered_pieces(node, name, pieces, &alter));
+        }
+        for (node, snapshot) in &before.snapshots {
+            let mut rows = snapshot.rows.clone();
+            rows.iter_mut().for_each(&alter);
+            if again == PushAgain::Altered && rows == snapshot.rows {
+                continue;
+            }
+            // The node knows no such revision, and pushes all again.
+            let altered = Snapshot { rows, revision: self.state.revision, ..*snapshot.value() };
+            let altered = Hashed::snapshot(node, name, altered);
+            self.state.replaced(Some(snapshot.part()), Some(altered.part()));
+            table.snapshots.insert(node.clone(), Arc::new(altered));
+        }
+        table.columnar.redrawn();
+        self.state.tables.insert(name.clone(), Arc::new(table));
+    }
+}
+
+impl Transition<'_> {
+    fn altered_pieces(
+        &mut self,
+        node: &NodeKey,
+        name: &TableName,
+        before: &Pieces,
+        alter: impl Fn(&mut Vec<Value>),
+    ) -> Pieces {
+        let mut pieces = Pieces::from(before.first());
+        self.forget_pieces(before);
+        for (number, piece) in before.numbered() {
+            let mut piece = Piece::clone(piece);
+            piece.rows.iter_mut().for_each(&alter);
+            pieces.push(self.write_piece(node, name, number, piece));
+        }
+        pieces
+    }
+}
+
+fn no_column(table: &TableName, column: &ColumnName) -> String {
+    format!("cluster_{table} has no pushed column {column}; see DESC cluster_{table}")
+}
+
+fn cannot_be(table: &TableName, column: &ColumnName, node: &NodeKey, value: &Value, of: DataType) -> String {
+    const CHARS_MAX: usize = 60;
+    let shown: String = format!("{value:?}").chars().take(CHARS_MAX).collect();
+    format!(
+        "value {shown} of node {node} in cluster_{table}.{column} cannot be converted to {of} without loss; \
+         choose a wider type or push corrected rows"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{NodeDescription, Push, TableSchema, TableSnapshot};
+
+    use super::*;
+    use crate::change::{CatalogChange, Changed};
+    use crate::columnar::local_batch;
+    use crate::{Command, Outcome, StampedPush, State};
+
+    fn state() -> State {
+        let mut state = State::default();
+        for (id, of, value) in [("1", DataType::Text, Value::from("12")), ("2", DataType::Int64, 7i64.into())] {
+            let columns = [("a", of, ""), ("b", DataType::Int64, "")];
+            let schema = TableSchema::of("t", &columns).unwrap().into();
+            let tables = vec![TableSnapshot::new(schema, vec![vec![value, 3i64.into()]], 1)];
+            let push = Push::new(NodeDescription::new(NodeKey::parse("db", id).unwrap()), 1, 1, tables).unwrap();
+            state
+                .apply(state.revision + 1, Command::Pushes { received_at_us: 2, pushes: vec![StampedPush::new(push)] });
+        }
+        state
+    }
+
+    fn change(state: &mut State, change: CatalogChange) -> Result<Changed, String> {
+        let change_key = state.revision.to_string();
+        let applied = state.apply(state.revision + 1, Command::Change { at_us: 3, change_key, change });
+        // What a store would write is what there is.
+        let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
+        assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
+        match applied.outcome {
+            Outcome::Changed(changed) => changed,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn shown(state: &State) -> String {
+        let table = state.tables.values().next().unwrap();
+        let batch = |node| arrow::util::pretty::pretty_format_batches(&[local_batch(table, node)]).unwrap().to_string();
+        table.snapshots.keys().map(batch).collect()
+    }
+
+    fn set_type(of: DataType) -> CatalogChange {
+        CatalogChange::SetType { table: "t".parse().unwrap(), column: "a".parse().unwrap(), data_type: of }
+    }
+
+    fn drop_column(column: &str, if_exists: bool) -> CatalogChange {
+        CatalogChange::DropColumn { table: "t".parse().unwrap(), column: column.parse().unwrap(), if_exists }
+    }
+
+    #[test]
+    fn a_type_is_set_where_all_values_can_have_it() {
+        let mut state = state();
+        assert_eq!(change(&mut state, set_type(DataType::Int64)), Ok(Changed::Made));
+        assert_eq!(change(&mut state, set_type(DataType::Int64)), Ok(Changed::Nothing));
+        assert_eq!(state.tables.values().next().unwrap().schema.columns[0].data_type, DataType::Int64);
+        assert!(shown(&state).contains("| 12 | 3 |") && shown(&state).contains("| 7 | 3 |"), "{}", shown(&state));
+        let before = state.whole;
+        let refused = change(&mut state, set_type(DataType::Bool)).unwrap_err();
+        assert!(
+            refused.contains("Int64(12) of node db/1 in cluster_t.a cannot be converted to BOOLEAN without loss"),
+            "{refused}"
+        );
+        assert_eq!(state.whole, before);
+        assert_eq!(change(&mut state, set_type(DataType::Text)), Ok(Changed::Made));
+    }
+
+    #[test]
+    fn a_column_leaves_with_its_values() {
+        let mut state = state();
+        assert_eq!(change(&mut state, drop_column("a", false)), Ok(Changed::Made));
+        assert!(shown(&state).contains("| 3 |") && !shown(&state).contains("12"), "{}", shown(&state));
+        assert!(change(&mut state, drop_column("a", false)).unwrap_err().contains("cluster_t has no pushed column a"));
+        assert_eq!(change(&mut state, drop_column("a", true)), Ok(Changed::Nothing));
+        assert!(change(&mut state, drop_column("b", false)).unwrap_err().contains("the only column of cluster_t"));
+    }
+
+    /// Who pushes a column again that somebody dropped begins it anew, whatever is in it.
+    #[test]
+    fn all_nodes_push_a_table_again_whose_column_was_dropped() {
+        let mut state = State::default();
+        let columns = [("a", DataType::Int64, ""), ("b", DataType::Int64, "")];
+        let schema = TableSchema::of("t", &columns).unwrap().into();
+        let tables = vec![TableSnapshot::new(schema, vec![vec![1i64.into(), Value::Null]], 1)];
+        let push = Push::new(NodeDescription::new(NodeKey::parse("db", "1").unwrap()), 1, 1, tables).unwrap();
+        state.apply(1, Command::Pushes { received_at_us: 2, pushes: vec![StampedPush::new(push)] });
+        assert_eq!(change(&mut state, drop_column("b", false)), Ok(Changed::Made));
+        let table = state.tables.values().next().unwrap();
+        assert_eq!(table.snapshots.values().map(|snapshot| snapshot.revision).collect::<Vec<_>>(), [2]);
+    }
+}

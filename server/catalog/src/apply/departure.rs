@@ -1,0 +1,114 @@
+//! Nodes fall silent, are removed, and are forgotten.
+
+use unum_proto::model::NodeKey;
+
+use super::Transition;
+use crate::{Node, NodeStatus, Silence, State};
+
+impl Transition<'_> {
+    /// Whether the node's status changed: not if it has pushed since.
+    pub(super) fn silence(&mut self, silence: &Silence) -> bool {
+        let Some(node) = self.state.nodes.get(&silence.node) else { return false };
+        let since = (node.epoch, node.sequence) == (silence.epoch, silence.sequence);
+        // Silence does not remove a node, and gives it no life.
+        let is_silence = matches!(silence.status, NodeStatus::Stale | NodeStatus::Down);
+        if !since || !is_silence || node.status == NodeStatus::Removed || node.status == silence.status {
+            return false;
+        }
+        let node = Node { status: silence.status, status_since_us: self.at_us, ..Node::clone(node) };
+        self.redraw(&silence.node);
+        self.put_node(node);
+        self.abandon_all(|node, _| *node == silence.node);
+        true
+    }
+
+    /// The node of that name; says whether there was one.
+    pub(crate) fn drop_node(&mut self, name: &str, if_exists: bool) -> Result<bool, String> {
+        let nodes = self.state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
+        let named = nodes.map(|(key, _)| key).filter(|key| key.id.as_str() == name || key.to_string() == name);
+        // A publisher that has not pushed has a name only.
+        let publishers = self.state.publishers.keys().filter(|key| !self.state.is_there(key));
+        let only_named = publishers.filter(|key| key.id.as_str() == name || key.to_string() == name);
+        let named: Vec<NodeKey> = named.chain(only_named).cloned().collect();
+        match named.as_slice() {
+            [] if if_exists => Ok(false),
+            [] => Err(format!("unknown node {name}; see SELECT * FROM nodes")),
+            [node] => self.remove_node(node).map(|()| true),
+            [first, second, ..] => {
+                Err(format!("{name} is ambiguous: it matches {first} and {second}; specify the node as type/id"))
+            }
+        }
+    }
+
+    pub(super) fn remove_node(&mut self, key: &NodeKey) -> Result<(), String> {
+        if !self.state.is_there(key) && self.state.publishers.contains_key(key) {
+            self.remove_publisher(key);
+            self.forget_sealing_key(key);
+            return Ok(());
+        }
+        let node = match self.state.nodes.get(key) {
+            Some(node) if node.status != NodeStatus::Removed => Node::clone(node),
+            Some(_) => return Err(format!("node {key} has already been removed; see SELECT * FROM nodes")),
+            None => return Err(format!("unknown node {key}; see SELECT * FROM nodes")),
+        };
+        for name in self.state.tables_of(key) {
+            if self.state.is_audit_log(key, &name) {
+                continue;
+            }
+            let pieces = self.take_pieces(key, &name);
+            pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
+            let table = self.table_mut(&name);
+            let removed = table.snapshots.remove(key);
+            table.columnar.removed(key, &table.pieces);
+            self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
+        }
+        self.abandon_all(|node, _| node == key);
+        self.redraw(key);
+        self.config_node_removed(key);
+        self.remove_publisher(key);
+        let repeated = Vec::new();
+        self.put_node(Node { status: NodeStatus::Removed, status_since_us: self.at_us, repeated, ..node });
+        Ok(())
+    }
+
+    /// Nodes that are down since `before_us` go; says how many. Nothing is kept of them: one that was cut off for so long comes back by its
+    /// next push.
+    pub(super) fn reap(&mut self, nodes: &[NodeKey], before_us: i64) -> u32 {
+        let mut gone = 0;
+        for key in nodes {
+            let node = self.state.nodes.get(key);
+            let is_due = node.is_some_and(|node| node.status == NodeStatus::Down && node.status_since_us <= before_us);
+            if is_due && self.remove_node(key).is_ok() {
+                self.forget(key);
+                gone += 1;
+            }
+        }
+        gone
+    }
+
+    /// Makes room in a full catalog: what is forgotten of a removed node is that its epoch may not come back.
+    pub(super) fn forget_oldest_removed(&mut self) {
+        if let Some(key) = self.state.oldest_removed() {
+            self.forget(&key);
+        }
+    }
+
+    fn forget(&mut self, key: &NodeKey) {
+        self.state.remove_refusals(key);
+        let forgotten = self.state.set_node(key, None);
+        self.state.replaced(forgotten.map(|node| node.part()), None);
+    }
+}
+
+impl State {
+    /// Whether a node has pushed, and was not removed since.
+    pub fn is_there(&self, key: &NodeKey) -> bool {
+        self.nodes.get(key).is_some_and(|node| node.status != NodeStatus::Removed)
+    }
+
+    /// The node that was removed first, if any was.
+    pub(super) fn oldest_removed(&self) -> Option<NodeKey> {
+        let removed = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Removed);
+        removed.min_by_key(|(_, node)| node.status_since_us).map(|(key, _)| key.clone())
+    }
+}

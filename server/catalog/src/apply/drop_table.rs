@@ -1,0 +1,34 @@
+//! A pushed table leaves the catalog.
+
+use unum_proto::model::{CONFIG_TABLE, TableName};
+
+use super::Transition;
+use crate::unused::Unused;
+
+impl Transition<'_> {
+    /// A table with its columns and all rows; says whether there was one. An error says why it stays.
+    pub(crate) fn drop_table(&mut self, name: &TableName, if_exists: bool) -> Result<bool, String> {
+        if name.as_str() == CONFIG_TABLE {
+            return Err(format!(
+                "cluster_{name} cannot be dropped because SET CONFIG depends on it; to delete a node's rows, \
+                 remove the node"
+            ));
+        }
+        match self.remove_table(name) {
+            true => Ok(true),
+            false if if_exists => Ok(false),
+            false => Err(format!("unknown table cluster_{name}; see SHOW TABLES")),
+        }
+    }
+
+    /// The same of any table; says whether there was one.
+    pub(super) fn remove_table(&mut self, name: &TableName) -> bool {
+        let Some(table) = self.state.tables.remove(name) else { return false };
+        self.put_unused(name, Unused::default());
+        table.snapshots.values().for_each(|snapshot| self.state.replaced(Some(snapshot.part()), None));
+        table.pieces.values().for_each(|pieces| self.forget_pieces(pieces));
+        self.abandon_all(|_, table| table == name);
+        self.state.replaced(Some(table.schema.part()), None);
+        true
+    }
+}

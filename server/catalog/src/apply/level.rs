@@ -1,0 +1,51 @@
+//! Raising the feature level.
+
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::Level;
+
+use super::Transition;
+use crate::Hashed;
+use crate::change::Changed;
+
+impl Transition<'_> {
+    /// Raises the level. Existing records are not converted.
+    pub(super) fn set_level(&mut self, level: FeatureLevel) -> Changed {
+        if level <= self.state.level() {
+            return Changed::Nothing;
+        }
+        let record = Hashed::level(Level { level: level.get(), revision: self.state.revision });
+        let added = record.part();
+        let before = self.state.level.replace(record);
+        self.state.replaced(before.map(|before| before.part()), Some(added));
+        Changed::Made
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Command, Outcome, RecordKey, State};
+
+    #[test]
+    fn the_level_is_raised_once_with_frozen_bytes() {
+        let entry = Command::SetLevel { at_us: 9, level: FeatureLevel::V2 }.encode().unwrap();
+        assert_eq!(entry, [7, 0, 0x08, 9, 0x10, 2]);
+        let mut state = State::default();
+        assert_eq!(state.apply_entry(5, &entry).unwrap().outcome, Outcome::Changed(Ok(Changed::Made)));
+        assert_eq!(state.apply_entry(6, &entry).unwrap().outcome, Outcome::Changed(Ok(Changed::Nothing)));
+        assert_eq!(state.level(), FeatureLevel::V2);
+        assert_eq!(state.record(&RecordKey::Level).unwrap().bytes(&RecordKey::Level), [3, 0x08, 2, 0x10, 5]);
+        assert_eq!(state.hash(), xxhash_rust::xxh3::xxh3_64(&[b'l', 4, 0x08, 2, 0x10, 5]));
+    }
+
+    #[test]
+    fn a_command_of_a_higher_level_changes_nothing_and_names_the_remedy() {
+        let mut state = State::default();
+        let outcome = state.apply(1, Command::SetLevel { at_us: 9, level: FeatureLevel::new(3) }).outcome;
+        let Outcome::Illegal(why) = outcome else { panic!("{outcome:?}") };
+        assert!(why.contains("requires feature level 2") && why.contains("unum upgrade finalize"), "{why}");
+        // The level in the body contradicts the version byte.
+        assert!(matches!(state.apply_entry(2, &[7, 0, 0x10, 3]).unwrap().outcome, Outcome::Illegal(_)));
+        assert_eq!((state.level(), state.hash()), (FeatureLevel::V1, 0));
+    }
+}

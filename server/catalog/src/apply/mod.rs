@@ -1,0 +1,169 @@
+//! The transition of the state. Deterministic: the same commands in the same order give the same value and the
+//! same outcomes on every replica, today and after a replay.
+//!
+//! A [`Transition`] is one command on its way into the state. All that can refuse comes before all that changes.
+//!
+//! - [`push`]: a push is applied, once, whole or not at all.
+//! - [`rows`]: its rows replace those that were there, are added to them, or wait for the last part.
+//! - [`unchanged`]: its tables that are as they were.
+//! - [`departure`]: nodes fall silent, are removed, and are forgotten.
+//! - [`registration`]: a publisher takes a node's name, or gives it back.
+//! - [`audit`]: a change adds its audit log entry.
+//! - [`level`]: the feature level is raised.
+//! - [`sweep`]: tables and columns that are unused for long go.
+//! - `change`: what a statement changes, once for its change key; [`drop_table`] and [`alter_table`] are such changes.
+//! - `config::change` and `config::converge`: changes of the nodes' configuration.
+
+mod alter_table;
+mod audit;
+mod departure;
+mod drop_table;
+mod level;
+mod push;
+mod registration;
+mod rows;
+mod sweep;
+mod unchanged;
+
+use std::sync::Arc;
+
+use unum_proto::model::{NodeKey, TableName, UserName};
+
+pub(super) use self::alter_table::PushAgain;
+use crate::state_hash::Part;
+use crate::{Command, DecodeError, Hashed, Node, Outcome, State, Table};
+
+/// What came of one command.
+#[derive(Debug)]
+pub struct Applied {
+    /// What the proposer is told.
+    pub outcome: Outcome,
+    /// Whether something else may be wanted of some node's configuration.
+    pub wanted_changed: bool,
+}
+
+/// One command on its way into the state.
+pub(super) struct Transition<'a> {
+    pub(super) state: &'a mut State,
+    /// The leader's wall clock when it proposed the command, microseconds since the epoch.
+    pub(super) at_us: i64,
+    /// The user who asked for it, where users show who they are.
+    pub(super) by: Option<UserName>,
+    pub(super) wanted_changed: bool,
+}
+
+impl State {
+    /// Applies log entry `revision`, whatever is in it: what is no legal command changes nothing, the same everywhere.
+    ///
+    /// # Errors
+    /// When a newer version wrote it: this one cannot know what it does, and must not go on.
+    pub fn apply_entry(&mut self, revision: u64, entry: &[u8]) -> Result<Applied, DecodeError> {
+        match Command::decode(entry) {
+            Ok(command) => Ok(self.apply(revision, command)),
+            Err(newer @ DecodeError::UnknownVersion(_)) => Err(newer),
+            Err(DecodeError::Malformed(why)) => {
+                self.skip(revision);
+                let outcome = Outcome::Illegal(format!("log entry {revision} does not decode: {why}"));
+                Ok(Applied { outcome, wanted_changed: false })
+            }
+        }
+    }
+
+    /// Applies the command of log entry `revision`.
+    pub fn apply(&mut self, revision: u64, command: Command) -> Applied {
+        self.skip(revision);
+        if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {
+            return Applied { outcome: Outcome::Illegal(invalid.to_string()), wanted_changed: false };
+        }
+        let (entry, command) = match command {
+            Command::Audited { entry, command } => ((!self.was_made(&command)).then_some(entry), *command),
+            command => (None, command),
+        };
+        let (by, command) = match command {
+            // What was done is done, also for somebody who has taken the right to it from himself.
+            Command::By { command, .. } if self.was_made(&command) => (None, *command),
+            Command::By { user, roles, command } => match self.permit(&user, &roles, &command) {
+                Ok(()) => (Some(user), *command),
+                Err(denied) => return Applied { outcome: Outcome::Denied(denied.to_string()), wanted_changed: false },
+            },
+            command => (None, command),
+        };
+        let mut transition = Transition { state: self, at_us: command.at_us(), by, wanted_changed: false };
+        let outcome = match command {
+            Command::Pushes { pushes, .. } => {
+                Outcome::Pushes(pushes.into_iter().map(|push| transition.push(push)).collect())
+            }
+            Command::Silences { silences, .. } => {
+                let changed = silences.iter().filter(|silence| transition.silence(silence));
+                Outcome::Silences { changed: changed.count() as u32 }
+            }
+            Command::RemoveNode { node, .. } => Outcome::NodeRemoved(transition.remove_node(&node)),
+            Command::Register { registration, .. } => Outcome::Registered(transition.register(registration)),
+            Command::Release { node, epoch, .. } => Outcome::Released(transition.release(&node, epoch)),
+            Command::Sweep { places, before_us, .. } => Outcome::Swept { gone: transition.sweep(&places, before_us) },
+            Command::Reap { nodes, before_us, .. } => Outcome::Swept { gone: transition.reap(&nodes, before_us) },
+            Command::Abandon { abandoned, .. } => Outcome::Swept { gone: transition.abandon_parts(abandoned) },
+            Command::ProposeConfig { proposal, .. } => Outcome::Config(transition.propose_config(proposal)),
+            Command::StepConfig { change, step, .. } => Outcome::Config(transition.step_config(change, step)),
+            Command::Change { change_key, change, .. } => Outcome::Changed(transition.change(change_key, change)),
+            Command::ReportConfig { node, reports, .. } => {
+                Outcome::ConfigReported { new: transition.report_config(&node, reports) }
+            }
+            Command::SetLevel { level, .. } => Outcome::Changed(Ok(transition.set_level(level))),
+            Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
+        };
+        if let Some(entry) = entry {
+            transition.audit(entry, &outcome);
+        }
+        let wanted_changed = transition.wanted_changed;
+        Applied { outcome, wanted_changed }
+    }
+
+    /// Whether a command was applied before, as its change key tells.
+    fn was_made(&self, command: &Command) -> bool {
+        match command {
+            Command::Change { change_key, .. } => self.change_keys.revision_of(change_key).is_some(),
+            Command::ProposeConfig { proposal, .. } => self.config.by_change_key.contains_key(&proposal.change_key),
+            Command::By { command, .. } => self.was_made(command),
+            _ => false,
+        }
+    }
+
+    /// An entry without a command still is a revision. The log starts at 0, with the first membership.
+    pub fn skip(&mut self, revision: u64) {
+        let advances = revision > self.revision || revision == 0;
+        assert!(advances, "entry {revision} applied at revision {}", self.revision);
+        self.revision = revision;
+    }
+
+    /// One record took the place of another.
+    pub(super) fn replaced(&mut self, removed: Option<Part>, added: Option<Part>) {
+        self.whole += added.unwrap_or_default();
+        self.whole -= removed.unwrap_or_default();
+    }
+
+    /// The tables that a node has rows in.
+    fn tables_of(&self, node: &NodeKey) -> Vec<TableName> {
+        let own = self.tables.iter().filter(|(_, table)| table.snapshots.contains_key(node));
+        own.map(|(name, _)| name.clone()).collect()
+    }
+}
+
+impl Transition<'_> {
+    pub(super) fn put_node(&mut self, node: Node) {
+        let key = node.description.key.clone();
+        let node = Hashed::node(node);
+        let added = node.part();
+        let before = self.state.set_node(&key, Some(Arc::new(node)));
+        self.state.replaced(before.map(|before| before.part()), Some(added));
+    }
+
+    /// A node's rows show its status, too, and that changes.
+    pub(super) fn redraw(&mut self, node: &NodeKey) {
+        for name in self.state.tables_of(node) {
+            let mut table = Table::clone(&self.state.tables[&name]);
+            table.columnar.changed(node, false, &table.snapshots, &table.pieces);
+            self.state.tables.insert(name, Arc::new(table));
+        }
+    }
+}

@@ -1,0 +1,431 @@
+//! Rows come into a node's table: all of them, a part of them, or more of a log. And pieces of them go.
+
+use std::sync::Arc;
+
+use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
+use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, Row, TableName, TableSnapshot};
+use unum_proto::stored::{Refusal, RefusalCode};
+
+use super::Transition;
+use crate::refusal::refusal;
+use crate::segments::{Begun, Came, Piece, Pieces, Unfinished};
+use crate::state::{PIECES_MAX, UNFINISHED_MAX};
+use crate::{Abandoned, Hashed, Node, Snapshot, State, Table};
+
+/// As much as a log ever has, whoever asks for more.
+const KEPT_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
+
+/// Rows of a push, in the order of the table's columns.
+pub(super) struct Placed {
+    pub(super) rows: Vec<Row>,
+    pub(super) collected_at_us: i64,
+    pub(super) placement: Placement,
+}
+
+impl Transition<'_> {
+    /// Rows for a table that is there.
+    pub(super) fn place_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
+        let Placed { rows, collected_at_us, placement: Placement { part, added } } = placed;
+        if let Some(part @ Part { is_last: false, .. }) = part {
+            return self.keep_part(node, name, part, rows);
+        }
+        let added = if self.state.is_audit_log(node, name) { Some(super::audit::RETENTION) } else { added };
+        let came = Came { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
+        let parts = match part {
+            Some(Part { number: 2.., .. }) => self.take_unfinished(node, name),
+            // Whatever else is pushed to the table ends one that is unfinished.
+            _ => {
+                self.abandon(node, name);
+                None
+            }
+        };
+        let before = self.take_pieces(node, name);
+        let (own, pieces) = match (parts, added) {
+            (parts, Some(kept)) => {
+                let mut log = before.unwrap_or_else(|| self.pieces_of_snapshot(node, name));
+                parts.iter().flat_map(Pieces::numbered).for_each(|(_, piece)| log.push(Arc::clone(piece)));
+                if parts.is_some() || !rows.is_empty() {
+                    self.add_piece(node, name, &mut log, Piece { rows, came: Some(came) });
+                }
+                self.cut_log(node, name, &mut log, kept.at_most(KEPT_MAX));
+                (Vec::new(), Some(log))
+            }
+            (parts, None) => {
+                before.iter().for_each(|pieces| self.forget_pieces(pieces));
+                match parts {
+                    Some(mut pieces) => {
+                        self.add_piece(node, name, &mut pieces, Piece { rows, came: Some(came) });
+                        (Vec::new(), Some(pieces))
+                    }
+                    None => (rows, None),
+                }
+            }
+        };
+        let Came { received_at_us, revision, .. } = came;
+        let snapshot = Snapshot { rows: own, collected_at_us, received_at_us, revision };
+        self.put_rows(node, name, snapshot, pieces.filter(|pieces| !pieces.is_empty()));
+    }
+
+    fn put_rows(&mut self, node: &NodeKey, name: &TableName, snapshot: Snapshot, pieces: Option<Pieces>) {
+        let snapshot = Hashed::snapshot(node, name, snapshot);
+        let added = snapshot.part();
+        let table = self.table_mut(name);
+        if let Some(pieces) = pieces {
+            table.pieces.insert(node.clone(), pieces);
+        }
+        let before = table.snapshots.insert(node.clone(), Arc::new(snapshot));
+        table.columnar.changed(node, before.is_none(), &table.snapshots, &table.pieces);
+        self.state.replaced(before.as_ref().map(|before| before.part()), Some(added));
+        if name.as_str() == CONFIG_TABLE {
+            let table = Arc::clone(&self.state.tables[name]);
+            self.config_pushed(node, &table, before.as_ref());
+        }
+    }
+
+    /// Once a batch it parts from what readers hold; what it changes after that is its own, and is not copied again.
+    pub(super) fn table_mut(&mut self, name: &TableName) -> &mut Table {
+        Arc::make_mut(self.state.tables.get_mut(name).expect("whoever asks has looked, or has put it there"))
+    }
+
+    /// A part that others follow: nobody sees it yet.
+    fn keep_part(&mut self, node: &NodeKey, name: &TableName, part: Part, rows: Vec<Row>) {
+        if part.number == 1 {
+            self.abandon(node, name);
+        }
+        let mut pieces = match self.take_unfinished(node, name) {
+            Some(pieces) => pieces,
+            None => Pieces::from(self.state.next_piece(node, name)),
+        };
+        let epoch = self.state.nodes[node].epoch;
+        self.add_piece(node, name, &mut pieces, Piece { rows, came: None });
+        let begun = Hashed::begun(node, name, Begun { epoch, parts: part.number, first: pieces.first() });
+        self.state.replaced(None, Some(begun.part()));
+        self.state.unfinished.insert((node.clone(), name.clone()), Arc::new(Unfinished { begun, pieces }));
+    }
+
+    /// The parts that came, which are somebody else's from now on.
+    fn take_unfinished(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
+        let unfinished = self.state.unfinished.remove(&(node.clone(), name.clone()))?;
+        self.state.replaced(Some(unfinished.begun.part()), None);
+        Some(Arc::unwrap_or_clone(unfinished).pieces)
+    }
+
+    /// The parts of a table whose last one will not come go; says whether there were any.
+    fn abandon(&mut self, node: &NodeKey, name: &TableName) -> bool {
+        let parts = self.take_unfinished(node, name);
+        parts.iter().for_each(|pieces| self.forget_pieces(pieces));
+        parts.is_some()
+    }
+
+    /// The same of all tables that are meant.
+    pub(super) fn abandon_all(&mut self, is_meant: impl Fn(&NodeKey, &TableName) -> bool) {
+        let unfinished = self.state.unfinished.keys().filter(|(node, table)| is_meant(node, table));
+        for (node, table) in unfinished.cloned().collect::<Vec<_>>() {
+            self.abandon(&node, &table);
+        }
+    }
+
+    /// What the leader has seen no more of for long; says how many tables it was. The node's row in `cluster_agents` tells.
+    pub(super) fn abandon_parts(&mut self, abandoned: Vec<Abandoned>) -> u32 {
+        let mut gone = 0;
+        for Abandoned { node, table, begun } in abandoned {
+            if self.state.unfinished(&node, &table).is_none_or(|unfinished| *unfinished.begun() != begun) {
+                continue;
+            }
+            gone += u32::from(self.abandon(&node, &table));
+            let Some(known) = self.state.nodes.get(&node) else { continue };
+            let mut known = Node::clone(known);
+            let mut coded = self.state.coded_refusals(&node).to_vec();
+            known.refused.retain(|refusal| refusal.table != table.as_str());
+            coded.retain(|refusal| refusal.table != table.as_str());
+            coded.push(refusal(&table, RefusalCode::UploadAbandoned, &[begun.parts.into()]));
+            self.state.store_refusals(&mut known, coded);
+            self.put_node(known);
+        }
+        gone
+    }
+
+    /// The pieces of what a node has in a table; none if its snapshot has the rows.
+    pub(super) fn take_pieces(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
+        // Most tables have none at all, and stay as they are.
+        let has = self.state.tables.get(name).is_some_and(|table| table.pieces.contains_key(node));
+        if has { self.table_mut(name).pieces.remove(node) } else { None }
+    }
+
+    /// The rows of a snapshot as the first piece of a log.
+    fn pieces_of_snapshot(&mut self, node: &NodeKey, name: &TableName) -> Pieces {
+        let mut pieces = Pieces::default();
+        let snapshot = self.state.tables[name].snapshots.get(node).filter(|snapshot| !snapshot.rows.is_empty());
+        if let Some(snapshot) = snapshot.cloned() {
+            let piece = Piece { rows: snapshot.rows.clone(), came: Some(snapshot.came()) };
+            self.add_piece(node, name, &mut pieces, piece);
+        }
+        pieces
+    }
+
+    fn add_piece(&mut self, node: &NodeKey, name: &TableName, pieces: &mut Pieces, piece: Piece) {
+        let number = pieces.next();
+        pieces.push(self.write_piece(node, name, number, piece));
+    }
+
+    pub(super) fn write_piece(
+        &mut self,
+        node: &NodeKey,
+        name: &TableName,
+        number: u64,
+        piece: Piece,
+    ) -> Arc<Hashed<Piece>> {
+        let piece = Hashed::piece(node, name, number, piece);
+        self.state.replaced(None, Some(piece.part()));
+        Arc::new(piece)
+    }
+
+    fn forget_piece(&mut self, piece: &Hashed<Piece>) {
+        self.state.replaced(Some(piece.part()), None);
+    }
+
+    pub(super) fn forget_pieces(&mut self, pieces: &Pieces) {
+        pieces.numbered().for_each(|(_, piece)| self.forget_piece(piece));
+    }
+
+    fn forget_first(&mut self, log: &mut Pieces) {
+        if let Some((_, piece)) = log.pop_first() {
+            self.forget_piece(&piece);
+        }
+    }
+
+    /// What is over goes: what came too long ago, and then as many of the first rows as there are too many.
+    fn cut_log(&mut self, node: &NodeKey, name: &TableName, log: &mut Pieces, kept: Kept) {
+        let oldest_us = self.at_us.saturating_sub_unsigned(kept.age_ms.saturating_mul(1000));
+        while let Some((together, _)) = log.first_came().filter(|(_, came)| came.received_at_us < oldest_us) {
+            (0..together).for_each(|_| self.forget_first(log));
+        }
+        // One that is too large by itself stays: there would be nothing left.
+        while log.len() > 1 && (log.bytes() > kept.bytes || log.len() > PIECES_MAX) {
+            self.forget_first(log);
+        }
+        while let Some(first) = log.get(log.first()).cloned() {
+            let over = usize::try_from(log.rows().saturating_sub(kept.rows)).unwrap_or(usize::MAX);
+            // Also one without rows, which only says when others came that are gone.
+            if over >= first.rows.len() {
+                self.forget_first(log);
+                continue;
+            }
+            if over > 0 {
+                let number = log.first();
+                self.forget_piece(&first);
+                let piece = Piece { rows: first.rows[over..].to_vec(), came: first.came };
+                log.replace_first(self.write_piece(node, name, number, piece));
+            }
+            break;
+        }
+    }
+}
+
+impl State {
+    /// The number of the next piece of a node's table. The rows of a snapshot become the first one, if others are added.
+    fn next_piece(&self, node: &NodeKey, name: &TableName) -> u64 {
+        let Some(table) = self.tables.get(name) else { return 0 };
+        let has_own = || table.snapshots.get(node).is_some_and(|snapshot| !snapshot.rows.is_empty());
+        table.pieces.get(node).map_or_else(|| u64::from(has_own()), Pieces::next)
+    }
+
+    /// Why the rows of a table cannot be placed where the push says.
+    pub(super) fn misplaced(&self, node: &NodeKey, epoch: u64, pushed: &TableSnapshot) -> Option<Refusal> {
+        let name = &pushed.schema.name;
+        if pushed.placement == Placement::WHOLE {
+            return None;
+        }
+        if name.as_str() == CONFIG_TABLE {
+            return Some(refusal(name, RefusalCode::ConfigNotWhole, &[]));
+        }
+        let part = pushed.placement.part?;
+        let begun = self.unfinished(node, name).filter(|unfinished| unfinished.begun().epoch == epoch);
+        let came = if part.number == 1 { 0 } else { begun.map_or(0, |unfinished| unfinished.begun().parts) };
+        if came.checked_add(1) != Some(part.number) {
+            return Some(refusal(
+                name,
+                RefusalCode::PartOutOfOrder,
+                &[part.number.into(), came.saturating_add(1).into()],
+            ));
+        }
+        if part.number == 1 && !part.is_last {
+            let others = self.unfinished.keys().filter(|(owner, table)| owner == node && table != name).count();
+            return (others >= UNFINISHED_MAX)
+                .then(|| refusal(name, RefusalCode::TooManyUploads, &[UNFINISHED_MAX as u64]));
+        }
+        let pieces = begun.map(Unfinished::pieces);
+        let (rows, bytes) = pieces.map_or((0, 0), |pieces| (pieces.rows(), pieces.bytes()));
+        let is_over = rows + pushed.rows.len() as u64 > TABLE_ROWS_MAX || bytes > TABLE_BYTES_MAX;
+        is_over.then(|| refusal(name, RefusalCode::TableTooLarge, &[TABLE_ROWS_MAX, TABLE_BYTES_MAX]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{DataType, NodeDescription, Push, PushOutcome, TableSchema, Value};
+
+    use super::*;
+    use crate::{Command, Outcome, Record, StampedPush};
+
+    const TABLE: &str = "t";
+
+    struct Cluster {
+        state: State,
+        sequence: u64,
+    }
+
+    impl Cluster {
+        fn new() -> Self {
+            Self { state: State::default(), sequence: 0 }
+        }
+
+        /// A push of these values at that time; gives what was refused.
+        fn push(&mut self, at_us: i64, placement: Placement, values: impl IntoIterator<Item = i64>) -> Vec<String> {
+            let schema = TableSchema::of(TABLE, &[("a", DataType::Int64, "")]).unwrap();
+            let rows = values.into_iter().map(|value| vec![value.into()]).collect();
+            let table = TableSnapshot { placement, ..TableSnapshot::new(schema.into(), rows, at_us) };
+            self.sequence += 1;
+            let push = Push::new(NodeDescription::new(key()), 1, self.sequence, vec![table]).unwrap();
+            let command = Command::Pushes { received_at_us: at_us, pushes: vec![StampedPush::new(push)] };
+            // As the log has it.
+            let command = Command::decode(&command.encode().unwrap()).unwrap();
+            let Outcome::Pushes(outcomes) = self.state.apply(self.state.revision + 1, command).outcome else {
+                panic!()
+            };
+            self.is_restored();
+            match &outcomes[0] {
+                PushOutcome::Accepted { refused, .. } => refused.iter().map(|refusal| refusal.why.clone()).collect(),
+                other => panic!("{other:?}"),
+            }
+        }
+
+        /// The values that a reader sees, each with its revision.
+        fn read(&self) -> Vec<(i64, u64)> {
+            let Some(table) = self.state.tables.get(&name()) else { return Vec::new() };
+            let Some(snapshot) = table.snapshots.get(&key()) else { return Vec::new() };
+            let value = |row: &Row| match row[0] {
+                Value::Int64(value) => value,
+                _ => panic!("{row:?}"),
+            };
+            let run =
+                |run: crate::Run<'_>| run.rows.iter().map(|row| (value(row), run.came.revision)).collect::<Vec<_>>();
+            table.runs(&key(), snapshot).flat_map(run).collect()
+        }
+
+        fn is_restored(&self) {
+            let records = self.state.records().map(|(key, record)| (key.bytes(), record.bytes(&key)));
+            let read: Vec<_> = records.map(|(key, bytes)| Record::read(&key, &bytes).unwrap()).collect();
+            let restored = State::restore(self.state.revision, read).unwrap();
+            assert_eq!(restored.whole, self.state.whole);
+        }
+    }
+
+    fn key() -> NodeKey {
+        NodeKey::parse("db", "1").unwrap()
+    }
+
+    fn name() -> TableName {
+        TABLE.parse().unwrap()
+    }
+
+    fn part(number: u32, is_last: bool) -> Placement {
+        Placement { part: Some(Part { number, is_last }), added: None }
+    }
+
+    fn log(kept: Kept) -> Placement {
+        Placement { part: None, added: Some(kept) }
+    }
+
+    #[test]
+    fn parts_are_seen_together_with_the_last_one() {
+        let mut cluster = Cluster::new();
+        assert!(cluster.push(1, Placement::WHOLE, [7]).is_empty());
+        assert!(cluster.push(2, part(1, false), [1, 2]).is_empty());
+        assert!(cluster.push(3, part(2, false), [3]).is_empty());
+        assert_eq!(cluster.read(), [(7, 1)]);
+        assert!(cluster.push(4, part(3, true), [4]).is_empty());
+        assert_eq!(cluster.read(), [(1, 4), (2, 4), (3, 4), (4, 4)]);
+        // The next one takes their place, and leaves nothing of them behind.
+        cluster.push(5, part(1, false), [8]);
+        cluster.push(6, part(2, true), []);
+        assert_eq!(cluster.read(), [(8, 6)]);
+        cluster.push(7, Placement::WHOLE, [9]);
+        assert_eq!(cluster.read(), [(9, 7)]);
+        assert_eq!(cluster.state.all_pieces().count(), 0);
+    }
+
+    #[test]
+    fn a_part_that_is_missing_or_overtaken_is_told() {
+        let mut cluster = Cluster::new();
+        let told = cluster.push(1, part(2, true), [1]).remove(0);
+        assert!(told.contains("part 2 of table t of node db/1 came, and part 1 is next"), "{told}");
+        cluster.push(2, part(1, false), [1]);
+        assert!(cluster.push(3, part(3, true), [3])[0].contains("and part 2 is next"));
+        cluster.push(4, Placement::WHOLE, [5]);
+        assert!(cluster.push(5, part(2, true), [2])[0].contains("and part 1 is next"));
+        // One that begins anew, and is whole with its first part, has nothing of the one before.
+        cluster.push(6, part(1, false), [6]);
+        cluster.push(7, part(1, true), [7]);
+        assert_eq!((cluster.read(), cluster.state.all_unfinished().count()), (vec![(7, 7)], 0));
+    }
+
+    #[test]
+    fn what_did_not_go_on_is_dropped_and_told() {
+        let mut cluster = Cluster::new();
+        cluster.push(1, part(1, false), [1]);
+        let seen = |state: &State| {
+            let one = |(node, table, unfinished): (&NodeKey, &TableName, &Unfinished)| Abandoned {
+                node: node.clone(),
+                table: table.clone(),
+                begun: unfinished.begun().clone(),
+            };
+            state.all_unfinished().map(one).collect::<Vec<_>>()
+        };
+        let early = seen(&cluster.state);
+        cluster.push(2, part(2, false), [2]);
+        let mut abandon = |abandoned| {
+            let command = Command::Abandon { at_us: 9, abandoned };
+            let outcome = cluster.state.apply(cluster.state.revision + 1, command).outcome;
+            cluster.is_restored();
+            outcome
+        };
+        assert_eq!(abandon(early), Outcome::Swept { gone: 0 }, "it went on since the leader looked");
+        let late = seen(&cluster.state);
+        let mut abandon = |abandoned| {
+            cluster.state.apply(cluster.state.revision + 1, Command::Abandon { at_us: 9, abandoned }).outcome
+        };
+        assert_eq!(abandon(late), Outcome::Swept { gone: 1 });
+        cluster.is_restored();
+        let refused = &cluster.state.nodes[&key()].refused;
+        assert!(refused[0].why.contains("2 parts of it came and the rest did not"), "{refused:?}");
+        assert_eq!(cluster.state.all_pieces().count(), 0);
+    }
+
+    #[test]
+    fn a_log_keeps_what_it_is_told_to() {
+        let mut cluster = Cluster::new();
+        let rows = |rows| log(Kept { rows, ..Kept::ALL });
+        cluster.push(1, Placement::WHOLE, [1, 2]);
+        cluster.push(2, rows(4), [3, 4, 5]);
+        assert_eq!(cluster.read(), [(2, 1), (3, 2), (4, 2), (5, 2)]);
+        cluster.push(3, rows(1), []);
+        assert_eq!(cluster.read(), [(5, 2)]);
+        // By the time at which they came.
+        let young = log(Kept { age_ms: 1, ..Kept::ALL });
+        cluster.push(1_000, young, [6]);
+        assert_eq!(cluster.read(), [(5, 2), (6, 4)]);
+        cluster.push(1_003, young, [7]);
+        assert_eq!(cluster.read(), [(6, 4), (7, 5)]);
+        cluster.push(9_000, young, []);
+        assert_eq!(cluster.read(), []);
+        // In parts, too; and of what is too large at least the last push.
+        let part = |number, is_last, kept| Placement { part: Some(Part { number, is_last }), added: Some(kept) };
+        cluster.push(9_001, log(Kept::ALL), [1]);
+        cluster.push(9_002, part(1, false, Kept::ALL), [2]);
+        cluster.push(9_003, part(2, true, Kept::ALL), [3]);
+        assert_eq!(cluster.read(), [(1, 7), (2, 9), (3, 9)]);
+        cluster.push(9_004, log(Kept { bytes: 1, ..Kept::ALL }), [4, 5]);
+        assert_eq!(cluster.read(), [(4, 10), (5, 10)]);
+    }
+}

@@ -1,0 +1,322 @@
+//! Changes of the catalog that a statement makes, each exactly once for its change key.
+//!
+//! A new one is a variant of [`CatalogChange`] and what it does to the state, beside the others in `transition`. How it is proposed,
+//! told of and found again when it is repeated is the same for all: the key of each that was made is a record. Changes of the nodes'
+//! configuration take time and have a story of their own: [`crate::config`].
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use unum_proto::model::{ColumnName, DataType, NodeKey, ReplicaId, TableName, Who};
+use unum_proto::pki::sealed_secret::SealingKey;
+
+use crate::Hashed;
+use crate::apply::{PushAgain, Transition};
+use crate::rbac::{AccountChange, EnrolmentGrant, TokenHash};
+
+/// Changes whose keys are remembered. A client repeats one for as long as its statement has time, which is far shorter than
+/// anybody needs to make as many others.
+pub const CHANGE_KEYS_MAX: usize = 10_000;
+
+/// What a statement changes in the catalog.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CatalogChange {
+    /// A pushed table leaves, with its columns and the rows of all nodes. A node that pushes it again begins it anew.
+    DropTable {
+        /// Its name, as it was pushed.
+        table: TableName,
+        /// Whether it may be unknown.
+        if_exists: bool,
+    },
+    /// A column of a pushed table leaves, with its values on all nodes.
+    DropColumn {
+        /// The table, as it was pushed.
+        table: TableName,
+        /// The column.
+        column: ColumnName,
+        /// Whether it may be unknown.
+        if_exists: bool,
+    },
+    /// A column of a pushed table gets a type that all its values can have without loss.
+    SetType {
+        /// The table, as it was pushed.
+        table: TableName,
+        /// The column.
+        column: ColumnName,
+        /// The type.
+        data_type: DataType,
+    },
+    /// A node leaves, with its rows and its publisher: only a new epoch brings it back.
+    DropNode {
+        /// Its type and id, or its id where no other node has it.
+        node: String,
+        /// Whether it may be unknown.
+        if_exists: bool,
+    },
+    /// Nothing is wanted any more of a setting that SQL has set.
+    ForgetSetting {
+        /// Of which nodes.
+        nodes: Nodes,
+        /// Its key.
+        key: String,
+    },
+    /// Users and roles come, change or go.
+    Account(AccountChange),
+    /// No certificate counts any more that was made for somebody until now.
+    RevokeCertificates {
+        /// For whom.
+        of: Who,
+    },
+    /// Agents, or a replica, may get certificates by a token.
+    CreateToken {
+        /// Of its secret.
+        hash: TokenHash,
+        /// What it is good for.
+        grant: EnrolmentGrant,
+    },
+    /// An agent does.
+    UseToken {
+        /// Of its secret.
+        hash: TokenHash,
+        /// For which node.
+        node: NodeKey,
+        /// Of the node and its key: who asks again has not used it again.
+        by: TokenHash,
+    },
+    /// No such token is good any more.
+    RevokeTokens,
+    /// Secrets that are set on a node are sealed to another key.
+    SetSealingKey {
+        /// The node, which says so.
+        node: NodeKey,
+        /// The key.
+        key: SealingKey,
+    },
+    /// A replica gets its certificate by a token.
+    UseTokenOfReplica {
+        /// Of its secret.
+        hash: TokenHash,
+        /// Which replica.
+        replica: ReplicaId,
+        /// Of the replica and its key: who asks again has not used it again.
+        by: TokenHash,
+    },
+}
+
+impl CatalogChange {
+    /// Whether it is about who may do what: versions before these did not know of it, and have to say so.
+    pub(super) fn is_about_access(&self) -> bool {
+        match self {
+            Self::Account(_)
+            | Self::RevokeCertificates { .. }
+            | Self::CreateToken { .. }
+            | Self::UseToken { .. }
+            | Self::UseTokenOfReplica { .. }
+            | Self::RevokeTokens
+            | Self::SetSealingKey { .. } => true,
+            Self::DropTable { .. }
+            | Self::DropColumn { .. }
+            | Self::SetType { .. }
+            | Self::DropNode { .. }
+            | Self::ForgetSetting { .. } => false,
+        }
+    }
+}
+
+/// Some nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Nodes {
+    /// Every one.
+    All,
+    /// Those of a type.
+    OfType(String),
+    /// The one with this id, or type and id.
+    Named(String),
+}
+
+impl Nodes {
+    /// Whether a node is one of them.
+    pub fn mean(&self, node: &NodeKey) -> bool {
+        match self {
+            Self::All => true,
+            Self::OfType(name) => node.node_type.as_str() == name,
+            Self::Named(name) => node.id.as_str() == name || node.to_string() == *name,
+        }
+    }
+}
+
+/// What came of a change that was not refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Changed {
+    /// It is made.
+    Made,
+    /// An earlier attempt had made it.
+    Before,
+    /// There was nothing to be changed.
+    Nothing,
+}
+
+/// Which changes were made: by revision, and by change key.
+#[derive(Debug, Clone, Default)]
+pub struct ChangeKeys {
+    by_revision: OrdMap<u64, Arc<Hashed<String>>>,
+    by_key: OrdMap<String, u64>,
+}
+
+impl ChangeKeys {
+    /// The revision of the change with this key.
+    pub fn revision_of(&self, change_key: &str) -> Option<u64> {
+        self.by_key.get(change_key).copied()
+    }
+
+    pub(super) fn get(&self, revision: u64) -> Option<&Arc<Hashed<String>>> {
+        self.by_revision.get(&revision)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Arc<Hashed<String>>)> {
+        self.by_revision.iter().map(|(revision, key)| (*revision, key))
+    }
+
+    pub(super) fn insert(&mut self, revision: u64, change_key: Hashed<String>) {
+        self.by_key.insert(change_key.value().clone(), revision);
+        self.by_revision.insert(revision, Arc::new(change_key));
+    }
+
+    fn remove_oldest(&mut self) -> Option<(u64, Arc<Hashed<String>>)> {
+        let (revision, change_key) = self.by_revision.get_min().cloned()?;
+        self.by_revision.remove(&revision);
+        self.by_key.remove(change_key.value());
+        Some((revision, change_key))
+    }
+}
+
+impl Transition<'_> {
+    /// Makes a change, unless one with its key was made; an error says why not, and nothing is changed then.
+    pub(super) fn change(&mut self, change_key: String, change: CatalogChange) -> Result<Changed, String> {
+        // Done again that is nothing more: its change key is good for nothing, and takes the place of no other one.
+        let has_key = !matches!(change, CatalogChange::SetSealingKey { .. });
+        if has_key && self.state.change_keys.revision_of(&change_key).is_some() {
+            return Ok(Changed::Before);
+        }
+        let changed = match change {
+            CatalogChange::DropTable { table, if_exists } => self.drop_table(&table, if_exists)?,
+            CatalogChange::DropColumn { table, column, if_exists } => {
+                self.drop_column(&table, &column, if_exists, PushAgain::All)?
+            }
+            CatalogChange::SetType { table, column, data_type } => self.set_type(&table, &column, data_type)?,
+            CatalogChange::DropNode { node, if_exists } => self.drop_node(&node, if_exists)?,
+            CatalogChange::ForgetSetting { nodes, key } => self.forget_setting(&nodes, &key)?,
+            CatalogChange::Account(change) => self.change_accounts(change)?,
+            CatalogChange::RevokeCertificates { of } => self.revoke_certificates(of)?,
+            CatalogChange::CreateToken { hash, grant } => self.create_token(hash, grant)?,
+            CatalogChange::UseToken { hash, node, by } => self.use_token(hash, &Who::Node(node), by)?,
+            CatalogChange::UseTokenOfReplica { hash, replica, by } => {
+                self.use_token(hash, &Who::Replica(replica), by)?
+            }
+            CatalogChange::RevokeTokens => self.revoke_tokens(),
+            CatalogChange::SetSealingKey { node, key } => self.set_sealing_key(node, key)?,
+        };
+        if !changed {
+            return Ok(Changed::Nothing);
+        }
+        if has_key {
+            self.remember_change(change_key);
+        }
+        Ok(Changed::Made)
+    }
+
+    fn remember_change(&mut self, change_key: String) {
+        let revision = self.state.revision;
+        let change_key = Hashed::change_key(revision, change_key);
+        self.state.replaced(None, Some(change_key.part()));
+        self.state.change_keys.insert(revision, change_key);
+        if self.state.change_keys.by_revision.len() > CHANGE_KEYS_MAX
+            && let Some((_, forgotten)) = self.state.change_keys.remove_oldest()
+        {
+            self.state.replaced(Some(forgotten.part()), None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot};
+
+    use super::*;
+    use crate::{Command, Outcome, StampedPush, State};
+
+    fn pushed(table: &str) -> State {
+        let schema = TableSchema::of(table, &[("value", DataType::Int64, "")]).expect("a schema");
+        let table = TableSnapshot::new(schema.into(), vec![vec![1i64.into()]], 0);
+        let node = NodeDescription::new(NodeKey::parse("test", "n1").expect("a name"));
+        let push = StampedPush::new(Push::new(node, 1, 1, vec![table]).expect("a push"));
+        let mut state = State::default();
+        state.apply(1, Command::Pushes { received_at_us: 0, pushes: vec![push] });
+        state
+    }
+
+    fn drop_table(state: &mut State, key: &str, table: &str, if_exists: bool) -> Result<Changed, String> {
+        let change = CatalogChange::DropTable { table: TableName::of_record(table).expect("a name"), if_exists };
+        let restored = |state: &State| {
+            State::restore(state.revision, state.records().map(|(key, record)| (key, record.to_owned())))
+        };
+        let command = Command::Change { at_us: 0, change_key: key.to_owned(), change };
+        let mut again = restored(state).expect("a state restores from its records");
+        let outcome = again.apply(state.revision + 1, command.clone()).outcome;
+        let applied = state.apply(state.revision + 1, command);
+        assert_eq!((&applied.outcome, state.whole), (&outcome, again.whole), "a restored state goes on as this one");
+        assert_eq!(restored(state).expect("it restores").whole, state.whole, "the hash is that of the records");
+        match applied.outcome {
+            Outcome::Changed(changed) => changed,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_change_is_made_once_for_its_key() {
+        let mut state = pushed("metrics");
+        assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Made));
+        assert!(state.tables.is_empty());
+        assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Before));
+        assert!(drop_table(&mut state, "k2", "metrics", false).expect_err("it is gone").contains("cluster_metrics"));
+        assert_eq!(drop_table(&mut state, "k2", "metrics", true), Ok(Changed::Nothing));
+        assert_eq!(state.change_keys.iter().count(), 1, "what was refused, or was nothing, is not remembered");
+    }
+
+    #[test]
+    fn a_table_that_was_dropped_begins_anew() {
+        let mut state = pushed("metrics");
+        drop_table(&mut state, "k", "metrics", false).expect("it is there");
+        let schema = TableSchema::of("metrics", &[("value", DataType::Text, "")]).expect("a schema");
+        let table = TableSnapshot::new(schema.into(), vec![vec!["x".into()]], 0);
+        let node = NodeDescription::new(NodeKey::parse("test", "n1").expect("a name"));
+        let push = StampedPush::new(Push::new(node, 1, 2, vec![table]).expect("a push"));
+        state.apply(3, Command::Pushes { received_at_us: 0, pushes: vec![push] });
+        let table = &state.tables[&"metrics".parse::<TableName>().expect("a name")];
+        assert_eq!((table.rows(), table.schema.columns[0].data_type), (1, DataType::Text));
+    }
+
+    #[test]
+    fn the_configuration_of_nodes_is_not_dropped() {
+        let mut state = pushed("config");
+        let refused = drop_table(&mut state, "k", "config", true).expect_err("it is refused");
+        assert!(refused.contains("remove the node"), "{refused}");
+        assert_eq!(state.tables.len(), 1);
+    }
+
+    #[test]
+    fn the_oldest_key_makes_room() {
+        let mut state = State::default();
+        for number in 0..=CHANGE_KEYS_MAX {
+            state.skip(number as u64 + 1);
+            let mut transition = Transition { state: &mut state, at_us: 0, by: None, wanted_changed: false };
+            transition.remember_change(format!("k{number}"));
+        }
+        assert_eq!(state.change_keys.revision_of("k0"), None);
+        assert_eq!(state.change_keys.revision_of("k1"), Some(2));
+        assert_eq!(state.change_keys.iter().count(), CHANGE_KEYS_MAX);
+        let restored = State::restore(state.revision, state.records().map(|(key, record)| (key, record.to_owned())));
+        assert_eq!(restored.expect("it restores").whole, state.whole);
+    }
+}

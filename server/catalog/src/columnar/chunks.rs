@@ -1,0 +1,282 @@
+//! A pushed table in chunks: each covers the rows of some tens of nodes, and is built when somebody asks for it.
+//!
+//! A push makes one chunk anew, and the others are shared with the state before. Of a chunk only the columns that are
+//! asked for are built. Who reads all of a table gets its columns in one piece, built of the chunks and kept until the
+//! table changes.
+//!
+//! It is no part of the replicated state: how nodes are spread over chunks says nothing, and is not hashed.
+
+use std::sync::{Arc, OnceLock};
+
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::concat;
+use imbl::OrdMap;
+use unum_proto::model::NodeKey;
+
+use super::{build_column, columns};
+use crate::{Hashed, NodeStatus, Pieces, Run, Snapshot, State, Table};
+
+/// Nodes of one chunk; one that has more is split. A push makes the next query build so many rows again.
+const NODES_MAX: usize = 128;
+
+/// A chunk with fewer nodes is joined with the one before it.
+const NODES_MIN: usize = NODES_MAX / 4;
+
+/// A node with more bytes in the table has a chunk of its own: others are not built again with it, and a chunk's texts stay
+/// far below what one Arrow array can have.
+const SHARED_BYTES_MAX: u64 = 1024 * 1024;
+
+/// A column of more bytes is not put into one piece: it would be there twice, and a text column has its limit.
+const WHOLE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// All chunks of a table, by the first node that each may have. A clone shares them.
+#[derive(Debug, Clone, Default)]
+pub struct Chunks {
+    by_first: OrdMap<NodeKey, Arc<Chunk>>,
+    whole: Arc<Columns<WholeColumn>>,
+}
+
+/// Some nodes' rows, next to each other in the order of the nodes' names.
+#[derive(Debug, Default)]
+pub struct Chunk {
+    nodes: usize,
+    rows: OnceLock<usize>,
+    nodes_up: OnceLock<usize>,
+    columns: Columns<Column>,
+}
+
+/// Columns that are built one by one.
+#[derive(Debug)]
+struct Columns<T>(OnceLock<Vec<T>>);
+
+impl<T> Default for Columns<T> {
+    fn default() -> Self {
+        Self(OnceLock::new())
+    }
+}
+
+impl<T: Clone + Default> Columns<T> {
+    fn get(&self, table: &Table, position: usize) -> &T {
+        let columns = self.0.get_or_init(|| (0..columns(&table.schema)).map(|_| T::default()).collect());
+        &columns[position]
+    }
+
+    /// The same, but for those that have to be built again.
+    fn without(&self, changed: impl Iterator<Item = usize>) -> Self {
+        let Some(built) = self.0.get() else { return Self::default() };
+        let mut columns = built.clone();
+        changed.for_each(|position| columns[position] = T::default());
+        Self(columns.into())
+    }
+}
+
+/// A column, and the least and the greatest of its texts.
+#[derive(Debug, Clone, Default)]
+struct Column {
+    values: OnceLock<ArrayRef>,
+    bounds: OnceLock<Option<(String, String)>>,
+}
+
+/// A column of all nodes; none if it is too large for one piece.
+type WholeColumn = OnceLock<Option<ArrayRef>>;
+
+type Snapshots = OrdMap<NodeKey, Arc<Hashed<Snapshot>>>;
+
+type NodePieces = OrdMap<NodeKey, Pieces>;
+
+impl Chunk {
+    fn of(nodes: usize) -> Arc<Self> {
+        Arc::new(Self { nodes, ..Self::default() })
+    }
+}
+
+impl Chunks {
+    /// The chunks of a table that has these rows.
+    pub fn of(snapshots: &Snapshots, pieces: &NodePieces) -> Self {
+        // Half full, so that the next nodes find room.
+        let by_first = parted(snapshots.keys(), NODES_MAX / 2, pieces).collect();
+        Self { by_first, whole: Arc::default() }
+    }
+
+    /// A node's rows, or what its rows show of it, are others than before. `snapshots` has them already.
+    pub fn changed(&mut self, node: &NodeKey, is_new: bool, snapshots: &Snapshots, pieces: &NodePieces) {
+        self.whole = Arc::default();
+        let Some((first, chunk)) = self.covering(node) else {
+            self.by_first.insert(node.clone(), Chunk::of(1));
+            return;
+        };
+        let nodes = chunk.nodes + usize::from(is_new);
+        // A node before all others comes into the first chunk.
+        let from = first.clone().min(node.clone());
+        if from != first {
+            self.by_first.remove(&first);
+        }
+        if !pieces.is_empty() {
+            let covered = snapshots.range::<_, NodeKey>(&from..).take(nodes).map(|(key, _)| key);
+            self.by_first.extend(parted(covered, NODES_MAX, pieces));
+            return;
+        }
+        if nodes <= NODES_MAX {
+            self.by_first.insert(from, Chunk::of(nodes));
+            return;
+        }
+        let half = nodes / 2;
+        let middle = snapshots.range::<_, NodeKey>(&from..).nth(half).map(|(key, _)| key.clone());
+        let middle = middle.expect("a chunk has as many nodes as it says");
+        self.by_first.insert(from, Chunk::of(half));
+        self.by_first.insert(middle, Chunk::of(nodes - half));
+    }
+
+    /// A node's rows are as they were, and were read again: only these columns show it.
+    pub fn repeated(&mut self, node: &NodeKey, times: impl Iterator<Item = usize> + Clone) {
+        self.whole = Arc::new(self.whole.without(times.clone()));
+        let Some((first, chunk)) = self.covering(node) else { return };
+        let Chunk { nodes, rows, nodes_up, columns } = &*chunk;
+        let columns = columns.without(times);
+        let again = Chunk { nodes: *nodes, rows: rows.clone(), nodes_up: nodes_up.clone(), columns };
+        self.by_first.insert(first, Arc::new(again));
+    }
+
+    /// A node has no rows any more.
+    pub fn removed(&mut self, node: &NodeKey, pieces: &NodePieces) {
+        self.whole = Arc::default();
+        let Some((first, chunk)) = self.covering(node) else { return };
+        let nodes = chunk.nodes - 1;
+        if nodes >= NODES_MIN {
+            self.by_first.insert(first, Chunk::of(nodes));
+            return;
+        }
+        self.by_first.remove(&first);
+        let before = self.by_first.get_prev(&first).map(|(key, chunk)| (key.clone(), chunk.nodes));
+        match before {
+            Some((before, others)) if others + nodes <= NODES_MAX && pieces.is_empty() => {
+                self.by_first.insert(before, Chunk::of(others + nodes));
+            }
+            _ if nodes > 0 => {
+                self.by_first.insert(first, Chunk::of(nodes));
+            }
+            _ => {}
+        }
+    }
+
+    /// Every row looks another way: the table has a column more.
+    pub fn redrawn(&mut self) {
+        let fresh = self.by_first.iter().map(|(first, chunk)| (first.clone(), Chunk::of(chunk.nodes)));
+        *self = Self { by_first: fresh.collect(), whole: Arc::default() };
+    }
+
+    fn covering(&self, node: &NodeKey) -> Option<(NodeKey, Arc<Chunk>)> {
+        let found = self.by_first.get_prev(node).or_else(|| self.by_first.get_min().map(|(key, chunk)| (key, chunk)));
+        found.map(|(key, chunk)| (key.clone(), Arc::clone(chunk)))
+    }
+}
+
+/// Chunks of at most so many of these nodes.
+fn parted<'a>(
+    nodes: impl Iterator<Item = &'a NodeKey>,
+    most: usize,
+    pieces: &NodePieces,
+) -> impl Iterator<Item = (NodeKey, Arc<Chunk>)> {
+    let is_alone = |node: &NodeKey| pieces.get(node).is_some_and(|pieces| pieces.bytes() > SHARED_BYTES_MAX);
+    let mut chunks: Vec<(&NodeKey, usize)> = Vec::new();
+    let mut is_full = true;
+    for node in nodes {
+        let alone = is_alone(node);
+        match chunks.last_mut() {
+            Some((_, nodes)) if !is_full && !alone && *nodes < most => *nodes += 1,
+            _ => chunks.push((node, 1)),
+        }
+        is_full = alone;
+    }
+    chunks.into_iter().map(|(first, nodes)| (first.clone(), Chunk::of(nodes)))
+}
+
+/// A chunk of a table in a state.
+#[derive(Debug, Clone, Copy)]
+pub struct ChunkView<'a> {
+    state: &'a State,
+    table: &'a Table,
+    first: &'a NodeKey,
+    chunk: &'a Chunk,
+}
+
+/// The chunks of a table, in the order of the nodes' names.
+pub fn chunks<'a>(state: &'a State, table: &'a Table) -> impl Iterator<Item = ChunkView<'a>> {
+    table.columnar.by_first.iter().map(move |(first, chunk)| ChunkView { state, table, first, chunk })
+}
+
+/// How many there are.
+pub fn count(table: &Table) -> usize {
+    table.columnar.by_first.len()
+}
+
+impl<'a> ChunkView<'a> {
+    fn nodes_covered(&self) -> impl Iterator<Item = (&'a NodeKey, &'a Snapshot)> + use<'a> {
+        let from = self.table.snapshots.range::<_, NodeKey>(self.first..).take(self.chunk.nodes);
+        from.map(|(node, snapshot)| (node, snapshot.value()))
+    }
+
+    fn runs(&self) -> impl Iterator<Item = (&'a NodeKey, Run<'a>)> + use<'a> {
+        let table = self.table;
+        self.nodes_covered().flat_map(|(node, snapshot)| table.runs(node, snapshot).map(move |run| (node, run)))
+    }
+
+    /// Its rows.
+    pub fn rows(&self) -> usize {
+        *self.chunk.rows.get_or_init(|| self.runs().map(|(_, run)| run.rows.len()).sum())
+    }
+
+    /// Its nodes: how many are up, of how many.
+    pub fn nodes(&self) -> (usize, usize) {
+        let is_up = |node: &NodeKey| self.state.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Up);
+        let up = self.chunk.nodes_up.get_or_init(|| self.nodes_covered().filter(|(node, _)| is_up(node)).count());
+        (*up, self.chunk.nodes)
+    }
+
+    /// One column of `cluster_T`.
+    pub fn column(&self, position: usize) -> ArrayRef {
+        let build = || build_column(self.state, self.table, position, self.runs());
+        Arc::clone(self.chunk.columns.get(self.table, position).values.get_or_init(build))
+    }
+
+    /// Whether a column may have this text. It never says no to one that is there.
+    pub fn may_have(&self, position: usize, text: &str) -> bool {
+        let column = self.column(position);
+        let Some(texts) = column.as_string_opt::<i32>() else { return true };
+        let bounds = || {
+            let least = texts.iter().flatten().min()?.to_owned();
+            Some((least, texts.iter().flatten().max()?.to_owned()))
+        };
+        match self.chunk.columns.get(self.table, position).bounds.get_or_init(bounds) {
+            Some((least, greatest)) => least.as_str() <= text && text <= greatest.as_str(),
+            // It has no texts: none of them equals anything.
+            None => false,
+        }
+    }
+}
+
+/// One column of `cluster_T` with all nodes' rows; none if it is so large that it had better be read chunk by chunk.
+pub fn whole_column(state: &State, table: &Table, position: usize) -> Option<ArrayRef> {
+    let build = || {
+        let parts: Vec<ArrayRef> = chunks(state, table).map(|chunk| chunk.column(position)).collect();
+        match parts.as_slice() {
+            [] => Some(build_column(state, table, position, std::iter::empty())),
+            [only] => Some(Arc::clone(only)),
+            _ if parts.iter().map(|part| part.get_buffer_memory_size()).sum::<usize>() > WHOLE_BYTES_MAX => None,
+            _ => concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>()).ok(),
+        }
+    };
+    table.columnar.whole.get(table, position).get_or_init(build).clone()
+}
+
+/// Rows of `cluster_T`.
+pub fn rows(state: &State, table: &Table) -> usize {
+    chunks(state, table).map(|chunk| chunk.rows()).sum()
+}
+
+/// Nodes with rows in a table: how many are up, of how many.
+pub fn nodes(state: &State, table: &Table) -> (usize, usize) {
+    chunks(state, table)
+        .map(|chunk| chunk.nodes())
+        .fold((0, 0), |(up, all), (more_up, more)| (up + more_up, all + more))
+}

@@ -1,0 +1,612 @@
+//! What a Raft log entry carries, and its bytes.
+//!
+//! The encoding is a disk format: one byte of version, one of compression, then the body. Versions 1 to 6 are
+//! postcard and frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+use unum_proto::model::{
+    ChangeId, ConfigReport, FeatureLevel, Invalid, NodeKey, Push, PushOutcome, Registered, Registration, UserName,
+    limits,
+};
+use unum_proto::stored;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::change::{CatalogChange, Changed};
+use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
+use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushBefore, Placements};
+use crate::rbac::ActiveRoles;
+use crate::{Abandoned, NodeStatus, Place, compression, push_encoding};
+
+/// A command as it is.
+const VERSION: u8 = 1;
+
+/// Pushes, with each schema once, before tables of a push were refused one by one.
+const VERSION_PACKED_BEFORE: u8 = 2;
+
+/// Pushes, with each schema once.
+const VERSION_PACKED: u8 = 3;
+
+/// The same, and then where rows belong that are not all of their table.
+const VERSION_PLACED: u8 = 4;
+
+/// The same, and then the tables that are unchanged.
+const VERSION_UNCHANGED: u8 = 5;
+
+/// On whose behalf, if it is known, and then a command as it is; also what changes users and roles.
+const VERSION_BY: u8 = 6;
+/// A protobuf command's version is this plus its feature level, so an older binary rejects it before it enters the log.
+const LEVEL_OFFSET: u8 = 5;
+const VERSION_PROTOBUF: u8 = version_of(FeatureLevel::V2);
+const VERSION_MAX: u8 = version_of(FeatureLevel::NEWEST);
+
+const fn version_of(level: FeatureLevel) -> u8 {
+    LEVEL_OFFSET + level.get() as u8
+}
+
+const PLAIN: u8 = 0;
+const ZSTD: u8 = 1;
+
+/// Shorter commands are stored as they are: compressing them costs more than it saves.
+const COMPRESS_FROM_BYTES: usize = 512;
+
+/// The largest command, before compression: a batch, and a closing push beyond it.
+const PLAIN_BYTES_MAX: usize = 2 * limits::PUSH_BYTES_MAX;
+
+/// What a reader takes: more than any writer writes, so that what is in the log can be applied.
+const DECOMPRESSED_BYTES_MAX: usize = 2 * PLAIN_BYTES_MAX;
+
+/// A change to the catalog.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Command {
+    /// Pushes of any nodes, committed together: each is applied, or refused, on its own.
+    Pushes {
+        /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
+        received_at_us: i64,
+        /// In the order of arrival.
+        pushes: Vec<StampedPush>,
+    },
+    /// Nodes that fell silent, as the leader's monotonic clock says.
+    Silences {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// By node.
+        silences: Vec<Silence>,
+    },
+    /// A node's rows leave the catalog.
+    RemoveNode {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The node.
+        node: NodeKey,
+    },
+    /// The configuration of nodes is to change.
+    ProposeConfig {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// How.
+        proposal: ConfigProposal,
+    },
+    /// Such a change goes on, or ends.
+    StepConfig {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The change.
+        change: ChangeId,
+        /// Which.
+        step: ConfigStep,
+    },
+    /// What a node says of its configuration.
+    ReportConfig {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The node.
+        node: NodeKey,
+        /// What came of what it was to set.
+        reports: Vec<ConfigReport>,
+    },
+    /// A statement changes the catalog.
+    Change {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// What tells a repetition from another change.
+        change_key: String,
+        /// How.
+        change: CatalogChange,
+    },
+    /// A publisher takes a node's name.
+    Register {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// Who, and which.
+        registration: Registration,
+    },
+    /// A publisher gives a name back.
+    Release {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The name.
+        node: NodeKey,
+        /// The epoch that it was given.
+        epoch: u64,
+    },
+    /// What is unused for long goes.
+    Sweep {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// What is unused since then goes.
+        before_us: i64,
+        /// Where the leader has looked.
+        places: Vec<Place>,
+    },
+    /// Parts of tables whose rest did not come go.
+    Abandon {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// Which, as far as the leader has seen them.
+        abandoned: Vec<Abandoned>,
+    },
+    /// Nodes that are down for long go.
+    Reap {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// Who is down since then goes.
+        before_us: i64,
+        /// Where the leader has looked.
+        nodes: Vec<NodeKey>,
+    },
+    /// A user asks for it, and it is applied only if he may have it when its turn comes.
+    ///
+    /// It is written apart: of no bytes comes a command within a command within a command.
+    #[serde(skip)]
+    By {
+        /// Who.
+        user: UserName,
+        /// By which of his roles.
+        roles: ActiveRoles,
+        /// What.
+        command: Box<Command>,
+    },
+    /// Raises the feature level.
+    #[serde(skip)]
+    SetLevel {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The new level.
+        level: FeatureLevel,
+    },
+    /// A command that adds its own audit log entry if it succeeds.
+    #[serde(skip)]
+    Audited {
+        /// Who requested what.
+        entry: stored::AuditEntry,
+        /// A command of level 1.
+        command: Box<Command>,
+    },
+}
+
+impl Command {
+    /// The leader's wall clock when it proposed the command, microseconds since the epoch.
+    pub fn at_us(&self) -> i64 {
+        match self {
+            Self::Pushes { received_at_us, .. } => *received_at_us,
+            Self::Silences { at_us, .. }
+            | Self::RemoveNode { at_us, .. }
+            | Self::ProposeConfig { at_us, .. }
+            | Self::StepConfig { at_us, .. }
+            | Self::ReportConfig { at_us, .. }
+            | Self::Change { at_us, .. }
+            | Self::Register { at_us, .. }
+            | Self::Sweep { at_us, .. }
+            | Self::Reap { at_us, .. }
+            | Self::Abandon { at_us, .. }
+            | Self::SetLevel { at_us, .. }
+            | Self::Release { at_us, .. } => *at_us,
+            Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
+        }
+    }
+}
+
+/// A node that did not push for a while, as of its last push: one that pushed since is not silent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Silence {
+    /// The node.
+    pub node: NodeKey,
+    /// The incarnation and …
+    pub epoch: u64,
+    /// … the push since which nothing came.
+    pub sequence: u64,
+    /// What it is called now: stale or down.
+    pub status: NodeStatus,
+}
+
+/// What came of a command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// One per push, in the command's order.
+    Pushes(Vec<PushOutcome>),
+    /// Nodes whose status changed.
+    Silences {
+        /// How many.
+        changed: u32,
+    },
+    /// The node was removed, or why not.
+    NodeRemoved(Result<(), String>),
+    /// The change was committed, or why not.
+    Config(Result<ConfigDone, ConfigRefusal>),
+    /// Reports that said something new.
+    ConfigReported {
+        /// How many.
+        new: u32,
+    },
+    /// The catalog was changed, or why not.
+    Changed(Result<Changed, String>),
+    /// The epoch that was given, or who holds the name.
+    Registered(Registered),
+    /// Whether the name was given back.
+    Released(bool),
+    /// What was unused, or was never finished, went.
+    Swept {
+        /// How much of it.
+        gone: u32,
+    },
+    /// The entry was no legal command, and changed nothing; why.
+    Illegal(String),
+    /// Whoever asked may not do that; why.
+    Denied(String),
+}
+
+/// A push and the hash of its content, computed once by the leader.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StampedPush {
+    /// What a node sent.
+    pub push: Push,
+    /// XXH3-64 of the encoded tables and description: tells a retry from another push under the same sequence.
+    pub content_hash: u64,
+}
+
+/// A command that no log entry may carry.
+#[derive(Debug, thiserror::Error)]
+#[error("the command has {0} bytes; the limit is {PLAIN_BYTES_MAX}")]
+pub struct TooLarge(usize);
+
+/// Why bytes are not a command.
+#[derive(Debug, thiserror::Error)]
+pub enum DecodeError {
+    /// Written by a newer version.
+    #[error("the command has format version {0}, but this unumd supports versions up to {VERSION_MAX}; upgrade it")]
+    UnknownVersion(u8),
+    /// Not what was written.
+    #[error("malformed command: {0}")]
+    Malformed(String),
+}
+
+impl Command {
+    /// The same command at another wall clock: the leader's, when it proposes what another replica was asked.
+    pub fn stamped(mut self, now_us: i64) -> Self {
+        self.stamp(now_us);
+        self
+    }
+
+    fn stamp(&mut self, now_us: i64) {
+        match self {
+            Self::Pushes { received_at_us: at, .. }
+            | Self::Silences { at_us: at, .. }
+            | Self::RemoveNode { at_us: at, .. }
+            | Self::ProposeConfig { at_us: at, .. }
+            | Self::StepConfig { at_us: at, .. }
+            | Self::ReportConfig { at_us: at, .. }
+            | Self::Change { at_us: at, .. }
+            | Self::Register { at_us: at, .. }
+            | Self::Sweep { at_us: at, .. }
+            | Self::Reap { at_us: at, .. }
+            | Self::Abandon { at_us: at, .. }
+            | Self::SetLevel { at_us: at, .. }
+            | Self::Release { at_us: at, .. } => *at = now_us,
+            Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
+        }
+    }
+}
+
+impl Command {
+    /// Checks that a cluster at feature level `current` can apply this command.
+    ///
+    /// # Errors
+    /// Names the command and the level that it requires.
+    pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
+        match self {
+            Self::By { command, .. } => command.check_level(current),
+            Self::Audited { .. } => current.require(FeatureLevel::V2, "the atomic audit log"),
+            // Levels are raised one at a time.
+            Self::SetLevel { level, .. } => {
+                current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
+            }
+            // Level 1. Do not extend this list.
+            Self::Pushes { .. }
+            | Self::Silences { .. }
+            | Self::RemoveNode { .. }
+            | Self::ProposeConfig { .. }
+            | Self::StepConfig { .. }
+            | Self::ReportConfig { .. }
+            | Self::Change { .. }
+            | Self::Register { .. }
+            | Self::Release { .. }
+            | Self::Sweep { .. }
+            | Self::Abandon { .. }
+            | Self::Reap { .. } => Ok(()),
+        }
+    }
+
+    /// Whether it is within the limits that its types do not hold; a push is held to its own when it is applied.
+    pub(super) fn check(&self) -> Result<(), Invalid> {
+        let change_key = match self {
+            Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),
+            Self::Change { change_key, .. }
+            | Self::ProposeConfig { proposal: ConfigProposal { change_key, .. }, .. } => change_key,
+            _ => return Ok(()),
+        };
+        if change_key.is_empty() || change_key.chars().count() > limits::CHANGE_KEY_CHARS_MAX {
+            let what = format!("the change key has {} characters", change_key.chars().count());
+            return Err(Invalid::new(what, format!("use 1 to {}", limits::CHANGE_KEY_CHARS_MAX)));
+        }
+        Ok(())
+    }
+}
+
+impl Outcome {
+    /// The bytes of an outcome on its way to the replica that was asked.
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_extend(self, vec![VERSION]).expect("model types always encode")
+    }
+
+    /// Reads what [`Outcome::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        match bytes {
+            [VERSION, body @ ..] => postcard::from_bytes(body).map_err(|e| DecodeError::Malformed(e.to_string())),
+            [version, ..] => Err(DecodeError::UnknownVersion(*version)),
+            [] => Err(DecodeError::Malformed("it is empty".into())),
+        }
+    }
+}
+
+impl StampedPush {
+    /// Stamps a push with the hash of its content.
+    pub fn new(push: Push) -> Self {
+        let content = (&push.node, &push.tables, &push.refused, push.whole);
+        let mut content = postcard::to_stdvec(&content).expect("model types always encode");
+        let placements = push_encoding::placements(std::iter::once(&push));
+        if !placements.is_empty() {
+            content = postcard::to_extend(&placements, content).expect("model types always encode");
+        }
+        if !push.unchanged.is_empty() {
+            content = postcard::to_extend(&push.unchanged, content).expect("model types always encode");
+        }
+        Self { push, content_hash: xxh3_64(&content) }
+    }
+}
+
+impl Command {
+    /// The bytes of a log entry. An error says that it is too large to be one.
+    pub fn encode(&self) -> Result<Vec<u8>, TooLarge> {
+        let (version, body) = match self {
+            Self::Pushes { received_at_us, pushes } => {
+                let placements = push_encoding::placements(pushes.iter().map(|stamped| &stamped.push));
+                let unchanged = push_encoding::all_unchanged(pushes.iter().map(|stamped| &stamped.push));
+                let pushes = pushes.iter().map(|stamped| (&stamped.push, stamped.content_hash));
+                let packed = Packed::of(*received_at_us, pushes);
+                match (placements.is_empty(), unchanged.is_empty()) {
+                    (true, true) => (VERSION_PACKED, postcard::to_stdvec(&packed)),
+                    (false, true) => (VERSION_PLACED, postcard::to_stdvec(&(packed, placements))),
+                    (_, false) => (VERSION_UNCHANGED, postcard::to_stdvec(&(packed, placements, unchanged))),
+                }
+            }
+            Self::By { user, roles, command } => (VERSION_BY, postcard::to_stdvec(&(Some((user, roles)), command))),
+            Self::Change { change, .. } if change.is_about_access() => {
+                (VERSION_BY, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
+            }
+            Self::SetLevel { at_us, level } => {
+                let kind = Some(stored::command::Kind::SetLevel(level.get()));
+                (version_of(*level), Ok(stored::Command { at_us: *at_us, kind }.encode_to_vec()))
+            }
+            Self::Audited { entry, command } => {
+                let audited = stored::Audited { entry: Some(entry.clone()), command: command.encode()? };
+                let kind = Some(stored::command::Kind::Audited(audited));
+                (VERSION_PROTOBUF, Ok(stored::Command { at_us: command.at_us(), kind }.encode_to_vec()))
+            }
+            other => (VERSION, postcard::to_stdvec(other)),
+        };
+        let body = body.expect("model types always encode");
+        if body.len() > PLAIN_BYTES_MAX {
+            return Err(TooLarge(body.len()));
+        }
+        let (compression, body) = match body.len() {
+            0..COMPRESS_FROM_BYTES => (PLAIN, body),
+            _ => (ZSTD, compression::compress(&body)),
+        };
+        let mut bytes = Vec::with_capacity(body.len() + 2);
+        bytes.extend([version, compression]);
+        bytes.extend(body);
+        Ok(bytes)
+    }
+
+    fn of_unpacked((received_at_us, pushes): (i64, Vec<(Push, u64)>)) -> Self {
+        let stamped = |(push, content_hash)| StampedPush { push, content_hash };
+        Self::Pushes { received_at_us, pushes: pushes.into_iter().map(stamped).collect() }
+    }
+
+    /// Whether this version knows the encoding of these bytes, by their beginning.
+    ///
+    /// # Errors
+    /// When a newer one wrote them, or none.
+    pub fn is_readable(bytes: &[u8]) -> Result<(), DecodeError> {
+        match bytes {
+            [VERSION..=VERSION_MAX, PLAIN | ZSTD, ..] => Ok(()),
+            [VERSION..=VERSION_MAX, ..] | [] => Err(DecodeError::Malformed("invalid header".into())),
+            [version, ..] => Err(DecodeError::UnknownVersion(*version)),
+        }
+    }
+
+    /// The feature level that a binary must support to read this encoded command.
+    pub fn level_of(bytes: &[u8]) -> FeatureLevel {
+        FeatureLevel::new(bytes.first().map_or(0, |version| version.saturating_sub(LEVEL_OFFSET).into()))
+    }
+
+    /// Reads what [`Command::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let malformed = |why: &dyn std::fmt::Display| DecodeError::Malformed(why.to_string());
+        let [version, compression, body @ ..] = bytes else {
+            return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
+        };
+        let plain;
+        let body = match *compression {
+            PLAIN => body,
+            ZSTD => {
+                plain = compression::decompress(body, DECOMPRESSED_BYTES_MAX).map_err(|e| malformed(&e))?;
+                &plain
+            }
+            other => return Err(malformed(&format!("unknown compression {other}"))),
+        };
+        Ok(match *version {
+            VERSION => postcard::from_bytes(body).map_err(|e| malformed(&e))?,
+            VERSION_PACKED => {
+                let packed: Packed<PackedPush<'_>> = postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
+            }
+            VERSION_PLACED => {
+                let (packed, placements): (Packed<PackedPush<'_>>, Placements) =
+                    postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                let (received_at_us, mut pushes) = packed.unpack().map_err(|e| malformed(&e))?;
+                push_encoding::place(&mut pushes, placements).map_err(|e| malformed(&e))?;
+                Self::of_unpacked((received_at_us, pushes))
+            }
+            VERSION_UNCHANGED => {
+                let (packed, placements, unchanged): (Packed<PackedPush<'_>>, Placements, AllUnchanged) =
+                    postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                let (received_at_us, mut pushes) = packed.unpack().map_err(|e| malformed(&e))?;
+                push_encoding::place(&mut pushes, placements).map_err(|e| malformed(&e))?;
+                push_encoding::put_unchanged(&mut pushes, unchanged).map_err(|e| malformed(&e))?;
+                Self::of_unpacked((received_at_us, pushes))
+            }
+            VERSION_BY => {
+                let (by, command): (Option<(UserName, ActiveRoles)>, Self) =
+                    postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                match by {
+                    Some((user, roles)) => Self::By { user, roles, command: Box::new(command) },
+                    None => command,
+                }
+            }
+            VERSION_PACKED_BEFORE => {
+                let packed: Packed<PackedPushBefore<'_>> = postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
+            }
+            VERSION_PROTOBUF..=VERSION_MAX => {
+                let stored::Command { at_us, kind } = Message::decode(body).map_err(|e| malformed(&e))?;
+                let level = Self::level_of(bytes);
+                match kind {
+                    Some(stored::command::Kind::SetLevel(number)) if number == level.get() => {
+                        Self::SetLevel { at_us, level }
+                    }
+                    // The level check also bounds the recursion.
+                    Some(stored::command::Kind::Audited(stored::Audited { entry: Some(entry), command }))
+                        if Self::level_of(&command) == FeatureLevel::V1 =>
+                    {
+                        Self::Audited { entry, command: Box::new(Self::decode(&command)?) }
+                    }
+                    _ => return Err(malformed(&format!("not a command of feature level {level}"))),
+                }
+            }
+            unknown => return Err(DecodeError::UnknownVersion(unknown)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{DataType, NodeDescription, TableSchema, TableSnapshot};
+
+    use super::*;
+
+    fn command(text: &str) -> Command {
+        let schema = TableSchema::of("t", &[("a", DataType::Int64, ""), ("b", DataType::Text, "")]).unwrap().into();
+        let table = TableSnapshot::new(schema, vec![vec![(-7i64).into(), text.into()]], 5);
+        let node = NodeDescription::new(NodeKey::parse("tikv", "tikv_1").unwrap());
+        let push = StampedPush::new(Push::new(node, 3, 4, vec![table]).unwrap());
+        Command::Pushes { received_at_us: 9, pushes: vec![push] }
+    }
+
+    #[test]
+    fn the_bytes_of_a_command_are_frozen() {
+        let hex: String = command("x").encode().unwrap().iter().map(|b| format!("{b:02x}")).collect();
+        insta::assert_snapshot!(hex);
+    }
+
+    #[test]
+    fn the_bytes_of_a_change_and_its_outcome_are_frozen() {
+        let hex = |bytes: Vec<u8>| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
+        let change = CatalogChange::DropTable { table: "t".parse().unwrap(), if_exists: true };
+        let command = Command::Change { at_us: 9, change_key: "k".into(), change };
+        assert_eq!(hex(command.encode().unwrap()), "01000612016b00017401");
+        assert_eq!(hex(Outcome::Changed(Ok(Changed::Before)).encode()), "01050001");
+        assert_eq!(hex(Outcome::Changed(Err("x".into())).encode()), "0105010178");
+    }
+
+    #[test]
+    fn what_was_written_before_schemas_were_packed_is_read() {
+        let command = command("x");
+        let mut bytes = vec![VERSION, PLAIN];
+        bytes.extend(postcard::to_stdvec(&command).unwrap());
+        assert_eq!(Command::decode(&bytes).unwrap(), command);
+    }
+
+    /// Its bytes were written by the version before.
+    #[test]
+    fn what_was_written_when_a_push_was_whole_is_read() {
+        let hex = "0200120101740201610101000162040100010474696b760674696b765f310000009875030401000102020d0501780a95beb\
+                   dc0d1a2d8eb72";
+        let bytes: Vec<u8> =
+            (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect();
+        let Command::Pushes { pushes, .. } = Command::decode(&bytes).unwrap() else { unreachable!() };
+        let Command::Pushes { pushes: now, .. } = command("x") else { unreachable!() };
+        assert_eq!(pushes[0].push, Push { whole: true, ..now[0].push.clone() });
+    }
+
+    #[test]
+    fn a_batch_has_each_schema_once() {
+        let Command::Pushes { received_at_us, pushes } = command("x") else { unreachable!() };
+        let bytes = |count: usize| {
+            let command = Command::Pushes { received_at_us, pushes: vec![pushes[0].clone(); count] };
+            let Packed { schemas, .. } = Packed::of(0, std::iter::repeat_n((&pushes[0].push, 0), count));
+            assert_eq!(schemas.len(), 1);
+            assert_eq!(Command::decode(&command.encode().unwrap()).unwrap(), command);
+        };
+        bytes(1);
+        bytes(50);
+    }
+
+    #[test]
+    fn commands_survive_encoding_plain_and_compressed() {
+        for text in ["x".to_owned(), "long ".repeat(1000)] {
+            let command = command(&text);
+            assert_eq!(Command::decode(&command.encode().unwrap()).unwrap(), command);
+        }
+    }
+
+    #[test]
+    fn a_command_that_could_not_be_read_again_is_not_written() {
+        let Command::Pushes { received_at_us, pushes } = command(&"x".repeat(60_000)) else { unreachable!() };
+        let pushes = vec![pushes[0].clone(); 20];
+        let error = Command::Pushes { received_at_us, pushes }.encode().unwrap_err();
+        assert!(error.to_string().contains("the limit is 1048576"), "{error}");
+    }
+
+    #[test]
+    fn what_is_not_a_command_is_told_and_never_panics() {
+        let mut newer = command("x").encode().unwrap();
+        newer[0] = VERSION_MAX + 1;
+        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 8"));
+        let whole = command(&"long ".repeat(1000)).encode().unwrap();
+        for length in 0..whole.len() {
+            assert!(Command::decode(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Recorded workloads for fleet configuration.
+
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, MASK};
+
+use super::recorder::{Recorder, Workload, node, table};
+use crate::Command;
+use crate::change::{CatalogChange, Nodes};
+use crate::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
+
+pub const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
+
+/// Pushes settings as key, value and type.
+pub fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
+    let rows = settings.iter().map(|setting| setting.map(Into::into).into()).collect();
+    log.push(id, table("config", &["key", "value", "type"], rows));
+}
+
+pub fn wish(log: &Recorder, ids: &[&str], key: &str, value: &str, if_revision: Option<u64>) -> ConfigWish {
+    let nodes = ids.iter().map(|id| node(id)).collect();
+    let assignments = vec![Assignment { key: key.into(), value: value.into(), nodes }];
+    let (canaries, enforce) = ((ids.len() > 1).then_some(1), ids.len() > 1);
+    ConfigWish::Set { assignments, seen: log.state.config.version, canaries, if_revision, enforce }
+}
+
+pub fn proposal(log: &Recorder, wish: ConfigWish) -> Command {
+    let change_key = log.state.revision.to_string();
+    let proposal = ConfigProposal { change_key, who: "dba".into(), host: "host".into(), statement: "SET".into(), wish };
+    Command::ProposeConfig { at_us: 0, proposal }
+}
+
+fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> ChangeId {
+    log.apply(proposal(log, wish(log, ids, key, value, None)));
+    log.state.revision.into()
+}
+
+fn roll_back(log: &mut Recorder, of: ChangeId) {
+    log.apply(proposal(log, ConfigWish::Rollback { of }));
+}
+
+fn step(log: &mut Recorder, change: ChangeId, step: ConfigStep) {
+    log.apply(Command::StepConfig { at_us: 0, change, step });
+}
+
+fn report(log: &mut Recorder, id: &str, change: ChangeId, outcome: ConfigOutcome, attempt: u32) {
+    let reports = vec![ConfigReport::new(change, "k".into(), outcome, attempt)];
+    log.apply(Command::ReportConfig { at_us: 0, node: node(id), reports });
+}
+
+fn rollouts(log: &mut Recorder) {
+    let outdated = proposal(log, wish(log, &["a"], "k", "2", None));
+    ["a", "b", "c"].into_iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
+    log.apply(outdated);
+    for ids in [&[][..], &["x"], &["a"; 20_001]] {
+        set(log, ids, "k", "2");
+    }
+    let command = proposal(log, wish(log, &["a", "b", "c"], "k", "2", None));
+    log.apply(command.clone());
+    let first = log.state.revision.into();
+    log.apply(command);
+    set(log, &["a"], "k", "3");
+    log.change(CatalogChange::ForgetSetting { nodes: Nodes::All, key: "k".into() });
+    report(log, "a", first, ConfigOutcome::Failed("disk".into()), 1);
+    [1, 2].into_iter().for_each(|attempt| report(log, "a", first, ConfigOutcome::Applied, attempt));
+    [first, first, 999.into()].into_iter().for_each(|change| step(log, change, ConfigStep::Resume));
+    report(log, "b", first, ConfigOutcome::NeedsRestart, 1);
+    report(log, "c", first, ConfigOutcome::Rejected("range".into()), 1);
+    step(log, first, ConfigStep::Cancel);
+    ["2", "7"].into_iter().for_each(|value| publish(log, "b", &[["k", value, "integer"]]));
+    log.apply(proposal(log, wish(log, &["a"], "k", "3", Some(1))));
+    let second = set(log, &["a"], "k", "3");
+    roll_back(log, first);
+    [ConfigStep::Cancel, ConfigStep::Cancel, ConfigStep::Resume].into_iter().for_each(|next| step(log, second, next));
+    roll_back(log, second);
+    roll_back(log, first);
+    let rollback = log.state.revision.into();
+    log.apply(Command::RemoveNode { at_us: 0, node: node("b") });
+    report(log, "a", rollback, ConfigOutcome::Applied, 1);
+    for nodes in [Nodes::Named("db/a".into()), Nodes::OfType("db".into())] {
+        log.change(CatalogChange::ForgetSetting { nodes, key: "k".into() });
+    }
+    (0..35).for_each(|value| publish(log, "c", &[["k", &value.to_string(), "integer"]]));
+}
+
+/// Which values each type accepts, and which it treats as equal.
+fn value_types(log: &mut Recorder) {
+    let types = [
+        ("text", "1"),
+        ("int", "1"),
+        ("number", "1"),
+        ("bool", "true"),
+        ("duration", "1m"),
+        ("size", "1KiB"),
+        ("enum(on,off)", "on"),
+        ("unknown", "1"),
+    ];
+    for (data_type, current) in types {
+        publish(log, "a", &[["k", current, data_type]]);
+        for value in ["1", "01", "1.0", "ON", "yes", "t", "60s", "1min", "1024", "1kB", "1 k", "off,on", ""] {
+            let change = set(log, &["a"], "k", value);
+            step(log, change, ConfigStep::Cancel);
+        }
+    }
+}
+
+fn secrets(log: &mut Recorder) {
+    publish(log, "a", &[["k", "plain", "text"]]);
+    let values = [
+        "password=x",
+        "masterauth=x",
+        "primaryauth=x",
+        "key=x",
+        "sort_key=x",
+        "token_ttl=1",
+        "mysql://u:p@host",
+        "Bearer 12345678",
+        "unum_enroll_0123456789",
+        "-----BEGIN PRIVATE KEY",
+    ];
+    for value in values {
+        let change = set(log, &["a"], "k", value);
+        report(log, "a", change, ConfigOutcome::Applied, 1);
+    }
+    let last = (log.state.revision - 1).into();
+    for id in ["a", "a", "x"] {
+        log.change(CatalogChange::SetSealingKey { node: node(id), key: [9; 32][..].try_into().unwrap() });
+    }
+    roll_back(log, last);
+    publish(log, "b", &[["k", MASK, "text"]]);
+    let sealed = log.state.config.sealing_keys[&node("a")].seal(&node("b"), "k", "x").unwrap();
+    let change = set(log, &["b"], "k", &sealed.to_string());
+    report(log, "b", change, ConfigOutcome::Applied, 1);
+    roll_back(log, change);
+    log.apply(Command::RemoveNode { at_us: 0, node: node("a") });
+}
+
+fn change_limit(log: &mut Recorder) {
+    let keys: Vec<_> = (0..91).map(|at| at.to_string()).collect();
+    for id in &keys[..11] {
+        publish(log, id, &keys.iter().map(|key| [key, "1", "text"]).collect::<Vec<_>>());
+        for key in &keys {
+            set(log, &[id], key, "2");
+        }
+    }
+    let oldest = *log.state.config.changes.keys().next().unwrap();
+    step(log, oldest, ConfigStep::Cancel);
+    set(log, &["0"], "0", "3");
+}

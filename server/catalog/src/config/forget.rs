@@ -1,0 +1,25 @@
+//! Nothing is wanted of a setting any more: its nodes keep what they have, and may change it.
+
+use super::records::{ConfigRecordKey, Setting};
+use crate::apply::Transition;
+use crate::change::Nodes;
+
+impl Transition<'_> {
+    /// Whether anything was wanted of it. An error says why it has to stay.
+    pub(crate) fn forget_setting(&mut self, nodes: &Nodes, key: &str) -> Result<bool, String> {
+        let config = &self.state.config;
+        let wanted = config.desired.iter().filter(|(node, keys)| nodes.mean(node) && keys.contains_key(key));
+        let wanted: Vec<Setting> = wanted.map(|(node, _)| Setting::new(node, key)).collect();
+        if let Some((setting, change)) = wanted.iter().find_map(|setting| Some((setting, config.open.get(setting)?))) {
+            return Err(format!(
+                "change {change} is setting {key} of node {}; wait for it or run CANCEL CHANGE {change}",
+                setting.node
+            ));
+        }
+        if wanted.is_empty() {
+            return Err(format!("{key} has no value set through SQL on these nodes; see SELECT * FROM config_changes"));
+        }
+        wanted.into_iter().for_each(|setting| self.put_config(ConfigRecordKey::Desired(setting), None));
+        Ok(true)
+    }
+}

@@ -1,0 +1,43 @@
+//! What must hold after every apply. A failure here is a bug, never bad input: better no replica than a wrong one.
+
+use std::sync::Arc;
+
+use unum_proto::model::Row;
+
+use crate::{Hashed, KnownSchema, Node};
+
+/// I3: (epoch, sequence) of a node never goes back.
+pub(super) fn sequence_advances(before: Option<&Arc<Hashed<Node>>>, after: &Node) {
+    if let Some(before) = before {
+        assert!(
+            (after.epoch, after.sequence) > (before.epoch, before.sequence),
+            "node {} regressed from epoch {} sequence {} to epoch {} sequence {}",
+            after.description.key,
+            before.epoch,
+            before.sequence,
+            after.epoch,
+            after.sequence,
+        );
+    }
+}
+
+/// No row is wider than its table, and each of its values can be read as its column's type. An error names one.
+pub(super) fn rows_fit<'a>(schema: &KnownSchema, rows: impl IntoIterator<Item = &'a Row>) -> Result<(), String> {
+    for row in rows {
+        if row.len() > schema.columns.len() {
+            let (values, columns) = (row.len(), schema.columns.len());
+            return Err(format!("a row of table {} has {values} values for {columns} columns", schema.name));
+        }
+        if let Some((value, column)) =
+            row.iter().zip(&schema.columns).find(|(value, column)| !value.fits(column.data_type))
+        {
+            let (of, name) = (column.data_type, &column.name);
+            return Err(format!(
+                "value {:?} in {}.{name} does not match column type {of}",
+                value.data_type(),
+                schema.name
+            ));
+        }
+    }
+    Ok(())
+}

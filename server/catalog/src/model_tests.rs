@@ -1,0 +1,359 @@
+//! The state against a model that is as naive as can be, over random histories: late, repeated, reordered and foreign
+//! pushes, tables in parts, logs, publishers that take a name and give it back, silences, removals, dropped tables. And: a state that was restored from its parts goes on as the one it came from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proptest::prelude::*;
+use unum_proto::model::{
+    DataType, Evidence, Instance, Kept, NodeDescription, NodeKey, Part, Placement, Push, PushOutcome, Registration,
+    TableSchema, TableSnapshot,
+};
+
+use crate::change::CatalogChange;
+use crate::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
+
+/// One step of a history: few names and small numbers, so that they meet.
+#[derive(Debug, Clone)]
+enum Step {
+    Push {
+        node: u8,
+        epoch: u64,
+        sequence: u64,
+        value: i64,
+        wide: bool,
+        place: Place,
+    },
+    Silence {
+        node: u8,
+        epoch: u64,
+        sequence: u64,
+        down: bool,
+    },
+    /// All that are down; or those that are so since before anything.
+    Reap {
+        all: bool,
+    },
+    Remove {
+        node: u8,
+    },
+    /// Late, if it is after an epoch that the name did not have last; none says nothing of it.
+    Register {
+        node: u8,
+        instance: u8,
+        take_over: bool,
+        late: Option<bool>,
+    },
+    Release {
+        node: u8,
+        epoch: u64,
+    },
+    Drop {
+        key: u8,
+    },
+}
+
+/// Which part of a table a push has, if it is one, and whether that is the last; and whether its rows are added.
+type Place = (Option<(u32, bool)>, bool);
+
+/// Rows that are kept of a log.
+const KEPT: usize = 3;
+
+/// In a step, the epoch that the node's publisher was given.
+const GIVEN: u64 = 4;
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        12 => (0..3u8, 1..=GIVEN, 1..9u64, 0..3i64, any::<bool>(), place()).prop_map(
+            |(node, epoch, sequence, value, wide, place)| Step::Push { node, epoch, sequence, value, wide, place }
+        ),
+        1 => (0..3u8, 1..4u64, 1..5u64, any::<bool>())
+            .prop_map(|(node, epoch, sequence, down)| Step::Silence { node, epoch, sequence, down }),
+        1 => (0..3u8).prop_map(|node| Step::Remove { node }),
+        1 => any::<bool>().prop_map(|all| Step::Reap { all }),
+        2 => (0..3u8, 0..2u8, any::<bool>(), any::<Option<bool>>())
+            .prop_map(|(node, instance, take_over, late)| Step::Register { node, instance, take_over, late }),
+        1 => (0..3u8, 1..=GIVEN).prop_map(|(node, epoch)| Step::Release { node, epoch }),
+        1 => (0..3u8).prop_map(|key| Step::Drop { key }),
+    ];
+    proptest::collection::vec(step, 1..60)
+}
+
+fn place() -> impl Strategy<Value = Place> {
+    let part = prop_oneof![2 => Just(None), 3 => (1..4u32, any::<bool>()).prop_map(Some)];
+    (part, any::<bool>())
+}
+
+fn key(node: u8) -> NodeKey {
+    NodeKey::parse("test", &format!("n{node}")).unwrap()
+}
+
+fn command(step: &Step, model: &Model) -> Command {
+    match *step {
+        Step::Push { node, epoch, sequence, value, wide, place: (part, added) } => {
+            let epoch = model.epoch(node, epoch);
+            let columns: &[(&str, DataType, &str)] = &[("value", DataType::Int64, ""), ("extra", DataType::Text, "")];
+            let (columns, row) = match wide {
+                true => (columns, vec![value.into(), "x".into()]),
+                false => (&columns[..1], vec![value.into()]),
+            };
+            let schema = TableSchema::of("counter", columns).unwrap();
+            let part = part.map(|(number, is_last)| Part { number, is_last });
+            let added = added.then_some(Kept { rows: KEPT as u64, ..Kept::ALL });
+            let placement = Placement { part, added };
+            let table = TableSnapshot { placement, ..TableSnapshot::new(schema.into(), vec![row], 0) };
+            let push = Push::new(NodeDescription::new(key(node)), epoch, sequence, vec![table]).unwrap();
+            Command::Pushes { received_at_us: 1, pushes: vec![StampedPush::new(push)] }
+        }
+        Step::Silence { node, epoch, sequence, down } => {
+            let status = if down { NodeStatus::Down } else { NodeStatus::Stale };
+            Command::Silences { at_us: 2, silences: vec![Silence { node: key(node), epoch, sequence, status }] }
+        }
+        Step::Remove { node } => Command::RemoveNode { at_us: 3, node: key(node) },
+        Step::Reap { all } => {
+            Command::Reap { at_us: 3, before_us: if all { 3 } else { 0 }, nodes: (0..3).map(key).collect() }
+        }
+        Step::Register { node, instance, take_over, late } => {
+            let instance = Instance::new(format!("i{instance}"), Evidence::default()).unwrap();
+            let after = late.map(|late| model.last_epoch(node) + u64::from(late));
+            Command::Register { at_us: 5, registration: Registration { node: key(node), instance, take_over, after } }
+        }
+        Step::Release { node, epoch } => {
+            Command::Release { at_us: 5, node: key(node), epoch: model.epoch(node, epoch) }
+        }
+        Step::Drop { key } => {
+            let change = CatalogChange::DropTable { table: "counter".parse().unwrap(), if_exists: true };
+            Command::Change { at_us: 4, change_key: format!("k{key}"), change }
+        }
+    }
+}
+
+/// What a node is in the model: its last applied push and the revision of that.
+#[derive(Debug, Clone)]
+struct Known {
+    push: (u64, u64, i64, bool, Place),
+    /// Whether its table was refused.
+    refused: bool,
+    revision: u64,
+    status: NodeStatus,
+    /// None if it has none: the table may have been dropped since.
+    rows: Option<Vec<i64>>,
+}
+
+/// What is known of all, and the keys of the changes that were made.
+#[derive(Debug, Default)]
+struct Model {
+    nodes: BTreeMap<u8, Known>,
+    /// The epoch that a node's publisher was given, its instance, and whether it has given the name back.
+    publishers: BTreeMap<u8, (u64, u8, bool)>,
+    changed: BTreeSet<u8>,
+    is_table: bool,
+    /// Parts that came of a table whose last one has not: their epoch, and the row of each.
+    parts: BTreeMap<u8, (u64, Vec<i64>)>,
+}
+
+impl Model {
+    fn epoch(&self, node: u8, epoch: u64) -> u64 {
+        if epoch == GIVEN { self.publishers.get(&node).map_or(GIVEN, |(given, ..)| *given) } else { epoch }
+    }
+
+    fn last_epoch(&self, node: u8) -> u64 {
+        let pushed = self.nodes.get(&node).map_or(0, |pushed| pushed.push.0);
+        pushed.max(self.publishers.get(&node).map_or(0, |(epoch, ..)| *epoch))
+    }
+
+    /// The epoch that is given; none if the name is another one's.
+    fn register(&mut self, revision: u64, node: u8, instance: u8, take_over: bool) -> Option<u64> {
+        let pushed = self.nodes.get(&node);
+        let known = self.publishers.get(&node).copied();
+        if let Some((epoch, holder, released)) = known {
+            let silent = pushed.is_some_and(|pushed| pushed.push.0 == epoch && pushed.status != NodeStatus::Up);
+            if holder != instance && !released && !silent && !take_over {
+                return None;
+            }
+        }
+        let epoch = revision.max(self.last_epoch(node) + 1);
+        self.publishers.insert(node, (epoch, instance, false));
+        self.parts.remove(&node);
+        Some(epoch)
+    }
+}
+
+/// The revision of an accepted push, whether it was a repetition, and whether its table was refused.
+type Accepted = (u64, bool, bool);
+
+/// What a node has in the table after a push that was not refused.
+fn placed(
+    parts: &mut BTreeMap<u8, (u64, Vec<i64>)>,
+    (node, epoch): (u8, u64),
+    before: Option<Vec<i64>>,
+    value: i64,
+    (part, added): Place,
+) -> Option<Vec<i64>> {
+    let mut rows = match part {
+        Some((2.., _)) => parts.remove(&node).map(|(_, rows)| rows).unwrap_or_default(),
+        _ => {
+            parts.remove(&node);
+            Vec::new()
+        }
+    };
+    rows.push(value);
+    if part.is_some_and(|(_, is_last)| !is_last) {
+        parts.insert(node, (epoch, rows));
+        return before;
+    }
+    if added {
+        let all = [before.unwrap_or_default(), rows].concat();
+        return Some(all[all.len().saturating_sub(KEPT)..].to_vec());
+    }
+    Some(rows)
+}
+
+/// The rules of DESIGN.md's data section, one after the other. Returns whether a push is accepted, and as what.
+fn expect(model: &mut Model, revision: u64, step: &Step) -> Option<Accepted> {
+    let given = |model: &Model, node, epoch| model.epoch(node, epoch);
+    let (epoch_of_step, publisher) = match *step {
+        Step::Push { node, epoch, .. } | Step::Release { node, epoch } => {
+            (given(model, node, epoch), model.publishers.get(&node).copied())
+        }
+        _ => (0, None),
+    };
+    let Model { nodes, publishers, changed, is_table, parts } = model;
+    match *step {
+        Step::Register { .. } => None,
+        Step::Release { node, .. } => {
+            if let Some((epoch, instance, _)) = publisher.filter(|(epoch, ..)| *epoch == epoch_of_step) {
+                publishers.insert(node, (epoch, instance, true));
+                parts.remove(&node);
+            }
+            None
+        }
+        Step::Push { node, sequence, value, wide, place, .. } => {
+            let epoch = epoch_of_step;
+            if publisher.is_some_and(|(given, ..)| given != epoch) {
+                return None;
+            }
+            let push = (epoch, sequence, value, wide, place);
+            let accepted = |revision, duplicate, refused| Some((revision, duplicate, refused));
+            if let Some(known) = nodes.get(&node) {
+                if epoch < known.push.0 || (epoch == known.push.0 && known.status == NodeStatus::Removed) {
+                    return None;
+                }
+                if (epoch, sequence) == (known.push.0, known.push.1) {
+                    return if push == known.push { accepted(known.revision, true, known.refused) } else { None };
+                }
+                if epoch == known.push.0 && sequence < known.push.1 {
+                    return None;
+                }
+            }
+            let before = nodes.get(&node).and_then(|known| known.rows.clone());
+            let came = parts.get(&node).filter(|(of, _)| *of == epoch).map_or(0, |(_, rows)| rows.len());
+            let refused = place.0.is_some_and(|(number, _)| number != 1 && number as usize != came + 1);
+            let rows = if refused { before } else { placed(parts, (node, epoch), before, value, place) };
+            nodes.insert(node, Known { push, refused, revision, status: NodeStatus::Up, rows });
+            *is_table |= !refused;
+            accepted(revision, false, refused)
+        }
+        Step::Silence { node, epoch, sequence, down } => {
+            let known = nodes.get_mut(&node)?;
+            if (epoch, sequence) == (known.push.0, known.push.1) && known.status != NodeStatus::Removed {
+                let status = if down { NodeStatus::Down } else { NodeStatus::Stale };
+                if std::mem::replace(&mut known.status, status) != status {
+                    parts.remove(&node);
+                }
+            }
+            None
+        }
+        Step::Remove { node } => {
+            // A name that nobody has pushed under is free then, too.
+            publishers.remove(&node);
+            if let Some(known) = nodes.get_mut(&node) {
+                if known.status != NodeStatus::Removed {
+                    parts.remove(&node);
+                }
+                known.status = NodeStatus::Removed;
+                known.rows = None;
+            }
+            None
+        }
+        Step::Reap { all } => {
+            let down: Vec<u8> =
+                nodes.iter().filter(|(_, known)| known.status == NodeStatus::Down).map(|(node, _)| *node).collect();
+            for node in down.into_iter().filter(|_| all) {
+                nodes.remove(&node);
+                publishers.remove(&node);
+                parts.remove(&node);
+            }
+            None
+        }
+        Step::Drop { key } => {
+            if !changed.contains(&key) && *is_table {
+                changed.insert(key);
+                *is_table = false;
+                nodes.values_mut().for_each(|known| known.rows = None);
+                parts.clear();
+            }
+            None
+        }
+    }
+}
+
+fn restored(state: &State) -> State {
+    let records = state.records().map(|(key, record)| (key, record.to_owned()));
+    State::restore(state.revision, records).unwrap()
+}
+
+proptest! {
+    #[test]
+    fn the_state_is_what_the_model_says_and_goes_on_from_its_parts(steps in steps(), cut in any::<prop::sample::Index>()) {
+        let cut = cut.index(steps.len());
+        let mut state = State::default();
+        let mut copy = None;
+        let mut model = Model::default();
+        for (position, step) in steps.iter().enumerate() {
+            if position == cut {
+                copy = Some(restored(&state));
+            }
+            let revision = position as u64 + 1;
+            let command = command(step, &model);
+            let registered = match *step {
+                Step::Register { late: Some(true), .. } => None,
+                Step::Register { node, instance, take_over, .. } => model.register(revision, node, instance, take_over),
+                _ => None,
+            };
+            let expected = expect(&mut model, revision, step);
+            let applied = state.apply(revision, command.clone());
+            if let Some(copy) = &mut copy {
+                // As on a replica that got a raft snapshot: the same outcomes, the same hash, at every revision.
+                let again = copy.apply(revision, command);
+                prop_assert_eq!(&again.outcome, &applied.outcome);
+                prop_assert_eq!(copy.whole, state.whole);
+            }
+            if let Outcome::Registered(outcome) = &applied.outcome {
+                prop_assert_eq!(outcome.as_ref().ok(), registered.as_ref());
+            }
+            if let Outcome::Pushes(outcomes) = &applied.outcome {
+                match (&outcomes[0], expected) {
+                    (PushOutcome::Refused { .. }, None) => {}
+                    (PushOutcome::Accepted { revision, duplicate, refused, .. }, Some(expected)) => {
+                        prop_assert_eq!((*revision, *duplicate, !refused.is_empty()), expected, "{:?}", step)
+                    }
+                    (outcome, Some(_)) => prop_assert!(false, "{:?} was to be accepted: {:?}", step, outcome),
+                    (outcome, None) => prop_assert!(false, "{:?} was to be refused: {:?}", step, outcome),
+                }
+            }
+        }
+        prop_assert_eq!(restored(&state).whole, state.whole, "the hash that is kept up to date is that of the parts");
+        prop_assert_eq!(&restored(&state).addresses, &state.addresses);
+        prop_assert_eq!(state.tables.len(), usize::from(model.is_table));
+        for (node, known) in &model.nodes {
+            let key = key(*node);
+            prop_assert_eq!(state.nodes[&key].status, known.status);
+            let rows = state.tables.values().find_map(|table| table.rows_of(&key));
+            let rows = rows.map(|rows| rows.map(|row| row[0].clone()).collect::<Vec<_>>());
+            let expected = known.rows.as_ref().map(|rows| rows.iter().map(|row| (*row).into()).collect());
+            prop_assert_eq!(rows, expected, "{}", key);
+        }
+        let unfinished = state.all_unfinished().map(|(_, _, unfinished)| unfinished.pieces().rows() as usize);
+        prop_assert_eq!(unfinished.sum::<usize>(), model.parts.values().map(|(_, rows)| rows.len()).sum::<usize>());
+    }
+}

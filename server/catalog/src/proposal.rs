@@ -1,0 +1,226 @@
+//! A command by the type of its outcome: who proposes pushes is answered with outcomes of pushes.
+
+use unum_proto::model::{
+    ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,
+};
+use unum_proto::stored::AuditEntry;
+
+use crate::change::{CatalogChange, Changed};
+use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
+use crate::rbac::{ActiveRoles, Denied};
+use crate::{Abandoned, Command, Outcome, Place, Silence, StampedPush, State};
+
+/// A command, and how to read what comes of it.
+#[derive(Debug, Clone)]
+pub struct Proposal<O> {
+    command: Command,
+    read: fn(Outcome) -> Result<O, Outcome>,
+}
+
+/// An outcome of another kind than the command: the leader runs a version that does not go with this one.
+#[derive(Debug, thiserror::Error)]
+#[error("the leader returned an outcome that does not match the command: {0:?}")]
+pub struct ForeignOutcome(Outcome);
+
+impl Proposal<Vec<PushOutcome>> {
+    /// See [`Command::Pushes`]; one outcome per push, in order.
+    pub fn pushes(received_at_us: i64, pushes: Vec<StampedPush>) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::Pushes(outcomes) => Ok(outcomes),
+            other => Err(other),
+        };
+        Self { command: Command::Pushes { received_at_us, pushes }, read }
+    }
+}
+
+impl Proposal<u32> {
+    /// See [`Command::Silences`]; how many nodes changed their status.
+    pub fn silences(at_us: i64, silences: Vec<Silence>) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::Silences { changed } => Ok(changed),
+            other => Err(other),
+        };
+        Self { command: Command::Silences { at_us, silences }, read }
+    }
+
+    /// See [`Command::ReportConfig`]; how many reports said something new.
+    pub fn report_config(at_us: i64, node: NodeKey, reports: Vec<ConfigReport>) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::ConfigReported { new } => Ok(new),
+            other => Err(other),
+        };
+        Self { command: Command::ReportConfig { at_us, node, reports }, read }
+    }
+}
+
+impl Proposal<Result<(), String>> {
+    /// See [`Command::RemoveNode`]; an error says why it was not removed.
+    pub fn remove_node(at_us: i64, node: NodeKey) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::NodeRemoved(removed) => Ok(removed),
+            other => Err(other),
+        };
+        Self { command: Command::RemoveNode { at_us, node }, read }
+    }
+}
+
+impl Proposal<u32> {
+    /// See [`Command::Reap`]; how many went.
+    pub fn reap(at_us: i64, before_us: i64, nodes: Vec<NodeKey>) -> Self {
+        Self { command: Command::Reap { at_us, before_us, nodes }, ..Self::sweep(at_us, before_us, Vec::new()) }
+    }
+
+    /// See [`Command::Sweep`]; how much went.
+    pub fn sweep(at_us: i64, before_us: i64, places: Vec<Place>) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::Swept { gone } => Ok(gone),
+            other => Err(other),
+        };
+        Self { command: Command::Sweep { at_us, before_us, places }, read }
+    }
+
+    /// See [`Command::Abandon`]; how many tables went.
+    pub fn abandon(at_us: i64, abandoned: Vec<Abandoned>) -> Self {
+        Self { command: Command::Abandon { at_us, abandoned }, ..Self::sweep(at_us, at_us, Vec::new()) }
+    }
+}
+
+impl Proposal<Registered> {
+    /// See [`Command::Register`]; an error says who holds the name.
+    pub fn register(at_us: i64, registration: Registration) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::Registered(registered) => Ok(registered),
+            other => Err(other),
+        };
+        Self { command: Command::Register { at_us, registration }, read }
+    }
+}
+
+impl Proposal<bool> {
+    /// See [`Command::Release`]; whether the name was given back.
+    pub fn release(at_us: i64, node: NodeKey, epoch: u64) -> Self {
+        let read = |outcome| match outcome {
+            Outcome::Released(released) => Ok(released),
+            other => Err(other),
+        };
+        Self { command: Command::Release { at_us, node, epoch }, read }
+    }
+}
+
+impl Proposal<Result<Changed, String>> {
+    /// See [`Command::Change`]; an error says why nothing was changed.
+    pub fn change(at_us: i64, change_key: String, change: CatalogChange) -> Self {
+        Self { command: Command::Change { at_us, change_key, change }, read: read_changed }
+    }
+
+    /// See [`Command::SetLevel`].
+    pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
+        Self { command: Command::SetLevel { at_us, level }, read: read_changed }
+    }
+}
+
+fn read_changed(outcome: Outcome) -> Result<Result<Changed, String>, Outcome> {
+    match outcome {
+        Outcome::Changed(changed) => Ok(changed),
+        other => Err(other),
+    }
+}
+
+impl Proposal<Result<ConfigDone, ConfigRefusal>> {
+    /// See [`Command::ProposeConfig`].
+    pub fn propose_config(at_us: i64, proposal: ConfigProposal) -> Self {
+        Self { command: Command::ProposeConfig { at_us, proposal }, read: read_config }
+    }
+
+    /// See [`Command::StepConfig`].
+    pub fn step_config(at_us: i64, change: ChangeId, step: ConfigStep) -> Self {
+        Self { command: Command::StepConfig { at_us, change, step }, read: read_config }
+    }
+}
+
+fn read_config(outcome: Outcome) -> Result<Result<ConfigDone, ConfigRefusal>, Outcome> {
+    match outcome {
+        Outcome::Config(done) => Ok(done),
+        other => Err(other),
+    }
+}
+
+impl<O> Proposal<O> {
+    /// The same on somebody's behalf: it is applied only if he may have it.
+    #[must_use]
+    pub fn by(self, who: &Principal, roles: &ActiveRoles) -> Self {
+        match who.user() {
+            Some(user) => {
+                let (user, roles) = (user.clone(), roles.clone());
+                let command = Command::By { user, roles, command: Box::new(self.command) };
+                Self { command, ..self }
+            }
+            None => self,
+        }
+    }
+
+    /// Commits `entry` to the audit log together with the change. Call it after [`Proposal::by`].
+    #[must_use]
+    pub fn audited(self, entry: Option<AuditEntry>) -> Self {
+        let Some(entry) = entry else { return self };
+        Self { command: Command::Audited { entry, command: Box::new(self.command) }, ..self }
+    }
+
+    /// What the log entry carries.
+    pub fn command(&self) -> &Command {
+        &self.command
+    }
+
+    /// What came of it.
+    ///
+    /// # Errors
+    /// When the outcome is of another kind.
+    pub fn read(&self, outcome: Outcome) -> Result<O, ForeignOutcome> {
+        (self.read)(outcome).map_err(ForeignOutcome)
+    }
+}
+
+impl State {
+    /// What the proposal would come to if it were the next entry, and the state after it. This state stays as it is.
+    ///
+    /// # Errors
+    /// When whoever asks may not have it, or nobody may.
+    pub fn draft<O>(&self, proposal: &Proposal<O>) -> Result<(Self, O), Denied> {
+        let mut draft = self.clone();
+        match draft.apply(self.revision + 1, proposal.command.clone()).outcome {
+            Outcome::Denied(why) | Outcome::Illegal(why) => Err(Denied(why)),
+            outcome => Ok((draft, proposal.read(outcome).expect("apply answers with the outcome of its command"))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{Evidence, Instance};
+
+    use super::*;
+
+    #[test]
+    fn every_proposal_reads_the_outcome_of_its_command_and_no_other() {
+        fn outcome<O>(proposal: &Proposal<O>) -> O {
+            State::default().draft(proposal).expect("nobody is named who may not").1
+        }
+        let node = NodeKey::parse("tikv", "1").unwrap();
+        assert!(outcome(&Proposal::pushes(0, Vec::new())).is_empty());
+        assert_eq!(outcome(&Proposal::silences(0, Vec::new())), 0);
+        assert_eq!(outcome(&Proposal::report_config(0, node.clone(), Vec::new())), 0);
+        assert_eq!(outcome(&Proposal::sweep(0, 0, Vec::new())), 0);
+        assert_eq!(outcome(&Proposal::reap(0, 0, vec![node.clone()])), 0);
+        assert_eq!(outcome(&Proposal::abandon(0, Vec::new())), 0);
+        assert!(!outcome(&Proposal::release(0, node.clone(), 1)));
+        let instance = Instance::new("a", Evidence::default()).unwrap();
+        let registration = Registration { node: node.clone(), instance, take_over: false, after: Some(0) };
+        assert_eq!(outcome(&Proposal::register(0, registration)), Ok(1));
+        assert!(outcome(&Proposal::remove_node(0, node)).unwrap_err().contains("tikv"));
+        assert!(outcome(&Proposal::step_config(0, 7.into(), ConfigStep::Cancel)).is_err());
+        let change = CatalogChange::DropTable { table: "t".parse().unwrap(), if_exists: false };
+        assert!(outcome(&Proposal::change(0, "k".into(), change)).is_err());
+        let foreign = Proposal::silences(0, Vec::new()).read(Outcome::NodeRemoved(Ok(()))).unwrap_err();
+        assert!(foreign.to_string().contains("NodeRemoved"), "{foreign}");
+    }
+}

@@ -1,0 +1,107 @@
+//! Whether a command may be applied for the user who asked for it.
+//!
+//! This is decided when its turn comes, on all replicas alike: between a look before and the log a grant may have been taken away. Whoever
+//! proposes a command finds out the same on a draft, so there is one place that says who may change what.
+
+use unum_proto::model::{ChangeId, NodeKey, UserName};
+
+use super::account::BUILT_IN;
+use super::change::AccountChange;
+use super::privilege::{Privilege, Scope};
+use super::rights::{ActiveRoles, Denied, Rights};
+use crate::change::CatalogChange;
+use crate::config::{ConfigWish, Setting};
+use crate::{Command, State};
+
+impl State {
+    /// Whether that user may have the command applied now.
+    ///
+    /// # Errors
+    /// Says what it needs.
+    pub(crate) fn permit(&self, user: &UserName, roles: &ActiveRoles, command: &Command) -> Result<(), Denied> {
+        let rights = self.rights_of(user, roles)?;
+        match command {
+            Command::Change { change: CatalogChange::Account(change), .. } => {
+                self.permit_account(user, &rights, change)
+            }
+            Command::Change { change: CatalogChange::CreateToken { grant, .. }, .. } => {
+                self.permit_token(user, &rights, grant)
+            }
+            Command::Change { change: CatalogChange::RevokeCertificates { of }, .. } => {
+                self.permit_revoking(user, &rights, of)
+            }
+            Command::Change { change: CatalogChange::ForgetSetting { nodes, .. }, .. } => {
+                configure(&rights, self.config.desired.keys().filter(|node| nodes.mean(node)))
+            }
+            Command::Change { .. } | Command::RemoveNode { .. } | Command::Reap { .. } => {
+                rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
+            }
+            Command::ProposeConfig { proposal, .. } => match &proposal.wish {
+                ConfigWish::Set { assignments, .. } => {
+                    configure(&rights, assignments.iter().flat_map(|assignment| &assignment.nodes))
+                }
+                ConfigWish::Rollback { of } => configure(&rights, self.nodes_of_change(*of)),
+            },
+            Command::StepConfig { change, .. } => configure(&rights, self.nodes_of_change(*change)),
+            // Nobody asks for these: they are what the leader finds out, and what nodes say.
+            Command::Pushes { .. }
+            | Command::Silences { .. }
+            | Command::ReportConfig { .. }
+            | Command::Register { .. }
+            | Command::Release { .. }
+            | Command::Sweep { .. }
+            | Command::Abandon { .. }
+            | Command::SetLevel { .. }
+            | Command::Audited { .. }
+            | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
+        }
+    }
+
+    /// The nodes whose settings a change is about, each as often as it sets something there.
+    fn nodes_of_change(&self, change: ChangeId) -> impl Iterator<Item = &NodeKey> {
+        let targets = self.config.targets.get(&change).into_iter().flatten();
+        targets.map(|(Setting { node, .. }, _)| node)
+    }
+
+    /// Whoever makes users makes none who may do more than he does, and does not become one.
+    fn permit_account(&self, user: &UserName, rights: &Rights, change: &AccountChange) -> Result<(), Denied> {
+        if matches!(change, AccountChange::SetPassword { name, .. } if name == user) {
+            return Ok(());
+        }
+        rights.need(&Privilege::UserAdmin, "change users and roles")?;
+        let granted = change.granted();
+        let roles = || granted.into_iter().flat_map(|granted| &granted.roles);
+        for name in change.accounts().iter().chain(roles()) {
+            if self.rights_of_any(name).is_some_and(|theirs| !rights.cover(&theirs)) {
+                return Err(Denied(format!(
+                    "{user} may not change or grant {name}, which has privileges that {user} lacks"
+                )));
+            }
+        }
+        // What a role may do later its holders may do then: so who lacks one gives it to nobody, who might be himself.
+        if let Some(own) = rights.privileges().and(self.accounts.get(user)) {
+            let own = self.all_roles(own.roles.iter());
+            let is_own =
+                |role: &&UserName| own.contains(role) || BUILT_IN.iter().any(|known| known.name == role.as_str());
+            if let Some(role) = roles().find(|role| !is_own(role)) {
+                return Err(Denied(format!("{user} may not grant or revoke the role {role} without holding it")));
+            }
+        }
+        let mut privileges = granted.into_iter().flat_map(|granted| &granted.privileges);
+        match privileges.find(|privilege| !rights.has(privilege)) {
+            Some(lacked) => Err(Denied(format!("{user} may not grant or revoke {lacked} without holding it"))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether somebody configures all of these nodes; and any, if there are none.
+fn configure<'a>(rights: &Rights, mut nodes: impl Iterator<Item = &'a NodeKey>) -> Result<(), Denied> {
+    let (scope, what) = match nodes.find(|node| !rights.configures(node)) {
+        // By its type: that there is such a node may be news.
+        Some(node) => (Scope::Type(node.node_type.clone()), format!("configure nodes of type {}", node.node_type)),
+        None if rights.configures_any() => return Ok(()),
+        None => (Scope::All, "configure nodes".to_owned()),
+    };
+    rights.need(&Privilege::Config(scope), &what)
+}

@@ -1,0 +1,494 @@
+//! Users and roles come, change and go.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use unum_proto::model::UserName;
+
+use super::account::{Account, BUILT_IN, Kind, check_name};
+use super::password::Verifier;
+use super::privilege::{Privilege, Tables};
+use crate::apply::Transition;
+use crate::{Hashed, State};
+
+/// Users and roles of one catalog.
+pub const ACCOUNTS_MAX: usize = 10_000;
+
+/// What one account has, its roles counted in.
+pub const GRANTS_MAX: usize = 1_000;
+
+/// What all roles have: whoever has one may have them all, and all of it is looked at for each of his statements.
+pub const ROLE_GRANTS_MAX: usize = 5_000;
+
+/// What all accounts have.
+pub const ALL_GRANTS_MAX: usize = 100_000;
+
+/// What happens to users and roles.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountChange {
+    /// They are made, with nothing granted.
+    Create {
+        /// Which.
+        names: Vec<UserName>,
+        /// What they are.
+        kind: Kind,
+        /// Whether they may be there.
+        if_not_exists: bool,
+        /// What the password of a user is known by.
+        password: Option<Verifier>,
+    },
+    /// They go, and so does whatever they were granted, or were a role of.
+    Drop {
+        /// Which.
+        names: Vec<UserName>,
+        /// What they are.
+        kind: Kind,
+        /// Whether they may be unknown.
+        if_exists: bool,
+    },
+    /// A user has another password.
+    SetPassword {
+        /// Who.
+        name: UserName,
+        /// What it is known by.
+        password: Verifier,
+    },
+    /// They may do more.
+    Grant {
+        /// What.
+        granted: Granted,
+        /// Who.
+        to: Vec<UserName>,
+    },
+    /// They may do less.
+    Revoke {
+        /// What, and all that is included in it.
+        granted: Granted,
+        /// Who.
+        from: Vec<UserName>,
+    },
+}
+
+/// What is given or taken away.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Granted {
+    /// Privileges.
+    pub privileges: BTreeSet<Privilege>,
+    /// Roles.
+    pub roles: BTreeSet<UserName>,
+}
+
+impl AccountChange {
+    /// Whom it is about.
+    pub fn accounts(&self) -> &[UserName] {
+        match self {
+            Self::Create { names, .. } | Self::Drop { names, .. } => names,
+            Self::SetPassword { name, .. } => std::slice::from_ref(name),
+            Self::Grant { to, .. } => to,
+            Self::Revoke { from, .. } => from,
+        }
+    }
+
+    /// What it gives or takes away.
+    pub fn granted(&self) -> Option<&Granted> {
+        match self {
+            Self::Grant { granted, .. } | Self::Revoke { granted, .. } => Some(granted),
+            Self::Create { .. } | Self::Drop { .. } | Self::SetPassword { .. } => None,
+        }
+    }
+
+    /// Whether a password was typed for it.
+    pub fn has_password(&self) -> bool {
+        matches!(self, Self::Create { password: Some(_), .. } | Self::SetPassword { .. })
+    }
+}
+
+impl Privilege {
+    /// Whether taking this away takes the other one away.
+    fn takes(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Select(Tables::All), Self::Select(_)) => true,
+            (Self::Select(Tables::Named(mine)), Self::Select(Tables::Column(theirs, _))) => mine == theirs,
+            (Self::Config(mine), Self::Config(theirs)) | (Self::Push(mine), Self::Push(theirs)) => {
+                mine.includes(theirs)
+            }
+            _ => self == other,
+        }
+    }
+}
+
+impl State {
+    fn account(&self, name: &UserName, kind: Kind) -> Option<&Account> {
+        self.accounts.get(name).map(|account| account.value()).filter(|account| account.kind == kind)
+    }
+
+    /// A user or role to be changed.
+    fn known(&self, name: &UserName) -> Result<&Account, String> {
+        check_name(name)?;
+        let known = self.accounts.get(name).map(|account| account.value());
+        known.ok_or_else(|| {
+            format!("unknown user or role {name}; create it with CREATE USER {name} or CREATE ROLE {name}")
+        })
+    }
+}
+
+impl Transition<'_> {
+    /// Changes users and roles; says whether anything was changed. An error says why nothing was.
+    pub(crate) fn change_accounts(&mut self, change: AccountChange) -> Result<bool, String> {
+        // All that can refuse comes before all that changes.
+        let changed = match change {
+            AccountChange::Create { names, kind, if_not_exists, password } => {
+                self.created(names, kind, if_not_exists, password)?
+            }
+            AccountChange::Drop { names, kind, if_exists } => return self.drop_accounts(&names, kind, if_exists),
+            AccountChange::SetPassword { name, password } => {
+                let account = self.state.known(&name)?;
+                if account.kind == Kind::Role {
+                    return Err(format!("{name} is a role; roles cannot log in or have a password"));
+                }
+                vec![(name, Account { password: Some(password), since: self.state.revision, ..account.clone() })]
+            }
+            AccountChange::Grant { granted, to } => self.granted(&granted, to)?,
+            AccountChange::Revoke { granted, from } => self.revoked(&granted, from)?,
+        };
+        let any = !changed.is_empty();
+        changed.into_iter().for_each(|(name, account)| self.put_account(name, Some(account)));
+        Ok(any)
+    }
+
+    fn created(
+        &self,
+        names: Vec<UserName>,
+        kind: Kind,
+        if_not_exists: bool,
+        password: Option<Verifier>,
+    ) -> Result<Vec<(UserName, Account)>, String> {
+        let names: BTreeSet<UserName> = names.into_iter().collect();
+        if self.state.accounts.len() + names.len() > ACCOUNTS_MAX {
+            return Err(format!("the limit of {ACCOUNTS_MAX} users and roles would be exceeded; drop unused accounts"));
+        }
+        let mut created = Vec::new();
+        for name in names {
+            check_name(&name)?;
+            match self.state.accounts.get(&name) {
+                Some(_) if if_not_exists => {}
+                Some(other) => return Err(format!("{} {name} already exists", other.kind.as_str())),
+                None => {
+                    let (privileges, roles, since) = (BTreeSet::new(), BTreeSet::new(), self.state.revision);
+                    created.push((name, Account { kind, privileges, roles, password: password.clone(), since }));
+                }
+            }
+        }
+        // Who makes a role may grant it.
+        if kind == Kind::Role
+            && let Some((user, account)) = self.by.as_ref().and_then(|user| self.state.accounts.get_key_value(user))
+        {
+            let mut account = account.value().clone();
+            account.roles.extend(created.iter().map(|(name, _)| name.clone()));
+            if account.roles.len() > GRANTS_MAX {
+                return Err(format!("{user} would have more than {GRANTS_MAX} roles; drop unused roles"));
+            }
+            created.push((user.clone(), account));
+        }
+        Ok(created)
+    }
+
+    fn drop_accounts(&mut self, names: &[UserName], kind: Kind, if_exists: bool) -> Result<bool, String> {
+        for name in names {
+            check_name(name)?;
+            if !if_exists && self.state.account(name, kind).is_none() {
+                let kind = kind.as_str();
+                return Err(format!("unknown {kind} {name}; see information_schema.accounts"));
+            }
+        }
+        let names: Vec<&UserName> = names.iter().filter(|name| self.state.account(name, kind).is_some()).collect();
+        if kind == Kind::User {
+            self.revoke_dropped_users(&names)?;
+        }
+        for name in &names {
+            self.put_account((*name).clone(), None);
+        }
+        let has_one = |account: &Account| names.iter().any(|name| account.roles.contains(*name));
+        let holders: Vec<(UserName, Account)> = self
+            .state
+            .accounts
+            .iter()
+            .filter(|(_, account)| has_one(account))
+            .map(|(holder, account)| (holder.clone(), account.value().clone()))
+            .collect();
+        for (holder, mut account) in holders {
+            account.roles.retain(|role| !names.contains(&role));
+            self.put_account(holder, Some(account));
+        }
+        Ok(!names.is_empty())
+    }
+
+    fn granted(&self, granted: &Granted, to: Vec<UserName>) -> Result<Vec<(UserName, Account)>, String> {
+        for role in &granted.roles {
+            let is_role = BUILT_IN.iter().any(|known| known.name == role.as_str());
+            if !is_role && self.state.account(role, Kind::Role).is_none() {
+                return Err(format!(
+                    "unknown role {role}; create it with CREATE ROLE {role}, or see SHOW PRIVILEGES for \
+                     privilege names"
+                ));
+            }
+        }
+        let to: BTreeSet<UserName> = to.into_iter().collect();
+        self.check_room(granted, &to)?;
+        let roles = self.state.all_roles(granted.roles.iter());
+        let mut changed = Vec::new();
+        for name in &to {
+            let before = self.state.known(name)?;
+            if roles.contains(name) {
+                return Err(format!("{name} would become a member of itself; role grants cannot be circular"));
+            }
+            let mut account = before.clone();
+            account.privileges.extend(granted.privileges.iter().cloned());
+            account.roles.extend(granted.roles.iter().cloned());
+            if account.privileges.len() + account.roles.len() > GRANTS_MAX {
+                return Err(format!("{name} would have more than {GRANTS_MAX} grants; move some of them into a role"));
+            }
+            if account != *before {
+                changed.push((name.clone(), account));
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Whether there is room for that, all of it counted as new.
+    fn check_room(&self, granted: &Granted, to: &BTreeSet<UserName>) -> Result<(), String> {
+        let new = granted.privileges.len() + granted.roles.len();
+        let (mut all, mut of_roles) = (0, 0);
+        for (name, account) in &self.state.accounts {
+            let grants = account.privileges.len() + account.roles.len() + if to.contains(name) { new } else { 0 };
+            all += grants;
+            of_roles += if account.kind == Kind::Role { grants } else { 0 };
+        }
+        match (all > ALL_GRANTS_MAX, of_roles > ROLE_GRANTS_MAX) {
+            (true, _) => Err(format!(
+                "the cluster would have more than {ALL_GRANTS_MAX} grants; move shared privileges into roles"
+            )),
+            (_, true) => Err(format!(
+                "roles would have more than {ROLE_GRANTS_MAX} grants in total; use broader grants (ON TYPE or ON *)"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn revoked(&self, granted: &Granted, from: Vec<UserName>) -> Result<Vec<(UserName, Account)>, String> {
+        let mut changed = Vec::new();
+        for name in from {
+            let before = self.state.known(&name)?;
+            let mut account = before.clone();
+            account.privileges.retain(|own| !granted.privileges.iter().any(|taken| taken.takes(own)));
+            account.roles.retain(|role| !granted.roles.contains(role));
+            if account == *before {
+                return Err(format!(
+                    "none of these privileges or roles is granted directly to {name}; see SHOW GRANTS FOR {name}"
+                ));
+            }
+            changed.push((name, account));
+        }
+        Ok(changed)
+    }
+
+    fn put_account(&mut self, name: UserName, account: Option<Account>) {
+        let account = account.map(|account| Arc::new(Hashed::account(&name, account)));
+        let added = account.as_ref().map(|account| account.part());
+        let before = match account {
+            Some(account) => self.state.accounts.insert(name, account),
+            None => self.state.accounts.remove(&name),
+        };
+        self.state.replaced(before.map(|before| before.part()), added);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{NodeKey, Principal, TableName, Who};
+
+    use super::*;
+    use crate::change::{CatalogChange, Changed};
+    use crate::rbac::{ActiveRoles, Scope, Seen};
+    use crate::{Command, Outcome};
+
+    fn name(text: &str) -> UserName {
+        text.parse().unwrap()
+    }
+
+    /// Applied as a replica does, from its bytes; and a restored state goes on as this one.
+    fn ask(state: &mut State, by: &str, change: AccountChange) -> Result<Changed, String> {
+        let revision = state.revision + 1;
+        let change =
+            Command::Change { at_us: 0, change_key: format!("k{revision}"), change: CatalogChange::Account(change) };
+        let command = match by {
+            "" => change,
+            by => Command::By { user: name(by), roles: ActiveRoles::All, command: Box::new(change) },
+        };
+        let bytes = command.encode().unwrap();
+        assert_eq!(Command::decode(&bytes).unwrap(), command);
+        let outcome = state.apply_entry(revision, &bytes).unwrap().outcome;
+        let restored = State::restore(revision, state.records().map(|(key, record)| (key, record.to_owned()))).unwrap();
+        assert_eq!((restored.whole, &restored.accounts), (state.whole, &state.accounts));
+        match outcome {
+            Outcome::Changed(changed) => changed,
+            Outcome::Denied(why) => Err(why),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn create(kind: Kind, names: &[&str]) -> AccountChange {
+        let names = names.iter().map(|text| name(text)).collect();
+        AccountChange::Create { names, kind, if_not_exists: false, password: None }
+    }
+
+    fn grant(privileges: &[Privilege], roles: &[&str], to: &str) -> AccountChange {
+        let roles = roles.iter().map(|text| name(text)).collect();
+        AccountChange::Grant {
+            granted: Granted { privileges: privileges.iter().cloned().collect(), roles },
+            to: vec![name(to)],
+        }
+    }
+
+    fn seen(state: &State, user: &str, table: &str) -> Seen {
+        let who = Principal::Known(Who::User(name(user)));
+        state.rights(&who, &ActiveRoles::All).map_or(Seen::Nothing, |rights| rights.seen(table))
+    }
+
+    #[test]
+    fn who_was_granted_something_may_do_it_and_no_more() {
+        let mut state = State::default();
+        let slow = Privilege::Select(Tables::Named(TableName::of_record("slow_query").unwrap()));
+        ask(&mut state, "root", create(Kind::User, &["ann", "bob"])).unwrap();
+        ask(&mut state, "root", create(Kind::Role, &["r"])).unwrap();
+        ask(&mut state, "root", grant(std::slice::from_ref(&slow), &[], "r")).unwrap();
+        ask(&mut state, "root", grant(&[], &["r"], "ann")).unwrap();
+        ask(&mut state, "root", grant(&[], &["reader"], "bob")).unwrap();
+        for (user, table, expected) in [
+            ("ann", "slow_query", Seen::All),
+            ("ann", "node_info", Seen::Nothing),
+            ("bob", "node_info", Seen::All),
+            ("bob", "slow_query", Seen::Nothing),
+            ("bob", "config", Seen::Nothing),
+            ("bob", "audit_log", Seen::Nothing),
+            ("root", "audit_log", Seen::All),
+            ("nobody", "node_info", Seen::Nothing),
+        ] {
+            assert_eq!(seen(&state, user, table), expected, "{user} {table}");
+        }
+        let tikv = Privilege::Config(Scope::Type("tikv".parse().unwrap()));
+        ask(&mut state, "root", grant(&[tikv], &[], "bob")).unwrap();
+        assert_eq!(seen(&state, "bob", "config"), Seen::Configured);
+        let rights = state.rights_of(&name("bob"), &ActiveRoles::All).unwrap();
+        let configures = |node_type: &str| rights.configures(&NodeKey::parse(node_type, "1").unwrap());
+        assert!(configures("tikv") && !configures("tidb"));
+        let drop = AccountChange::Drop { names: vec![name("r")], kind: Kind::Role, if_exists: false };
+        ask(&mut state, "root", drop).unwrap();
+        assert_eq!(seen(&state, "ann", "slow_query"), Seen::Nothing);
+    }
+
+    #[test]
+    fn who_makes_users_does_not_become_more_than_he_is() {
+        let mut state = State::default();
+        ask(&mut state, "root", create(Kind::User, &["ann", "bob", "eve"])).unwrap();
+        ask(&mut state, "root", grant(&[Privilege::UserAdmin], &["reader"], "ann")).unwrap();
+        ask(&mut state, "root", grant(&[], &["admin"], "bob")).unwrap();
+        let password = |name: UserName| AccountChange::SetPassword { name, password: Verifier::native("x").unwrap() };
+        let dropped = |text: &str| AccountChange::Drop { names: vec![name(text)], kind: Kind::User, if_exists: false };
+        for (by, change, why) in [
+            ("ann", grant(&[], &["admin"], "ann"), "has privileges that ann lacks"),
+            ("ann", grant(&[Privilege::Audit], &[], "ann"), "may not grant or revoke AUDIT"),
+            (
+                "ann",
+                grant(&[Privilege::Select(Tables::Named(TableName::of_record("config").unwrap()))], &[], "ann"),
+                "config",
+            ),
+            ("ann", password(name("bob")), "has privileges that ann lacks"),
+            ("ann", dropped("bob"), "has privileges that ann lacks"),
+            ("eve", password(name("ann")), "requires USER_ADMIN"),
+            ("eve", create(Kind::User, &["x"]), "requires USER_ADMIN"),
+            ("mallory", create(Kind::User, &["x"]), "unknown user mallory"),
+        ] {
+            let refused = ask(&mut state, by, change.clone()).expect_err(why);
+            assert!(refused.contains(why), "{change:?}: {refused}");
+        }
+        for (by, change) in [
+            ("ann", grant(&[], &["reader"], "eve")),
+            ("ann", create(Kind::User, &["x"])),
+            ("eve", password(name("eve"))),
+            ("root", create(Kind::Role, &["dba"])),
+            ("ann", create(Kind::Role, &["own"])),
+            ("ann", grant(&[], &["own"], "eve")),
+        ] {
+            assert_eq!(ask(&mut state, by, change.clone()), Ok(Changed::Made), "{change:?}");
+        }
+        // The settings of some nodes are no reason to show others a column of all of them.
+        let of_tikv = Privilege::Config(Scope::Type("tikv".parse().unwrap()));
+        ask(&mut state, "root", grant(&[of_tikv], &[], "ann")).unwrap();
+        let value = Tables::Column(TableName::of_record("config").unwrap(), "value".parse().unwrap());
+        let refused = ask(&mut state, "ann", grant(&[Privilege::Select(value)], &[], "eve")).unwrap_err();
+        assert!(refused.contains("without holding it"), "{refused}");
+        // It may come to do more.
+        let early = ask(&mut state, "ann", grant(&[], &["dba"], "eve")).unwrap_err();
+        assert!(early.contains("without holding it"), "{early}");
+        assert_eq!(ask(&mut state, "bob", grant(&[], &["admin"], "ann")), Ok(Changed::Made));
+    }
+
+    /// Whoever asks again after a lost answer hears that it was done, also if he could not do it any more.
+    #[test]
+    fn who_has_taken_a_right_from_himself_hears_so() {
+        let mut state = State::default();
+        ask(&mut state, "", create(Kind::User, &["ann"])).unwrap();
+        ask(&mut state, "", grant(&[], &["admin"], "ann")).unwrap();
+        let drop = AccountChange::Drop { names: vec![name("ann")], kind: Kind::User, if_exists: false };
+        let change = Command::Change { at_us: 0, change_key: "k".into(), change: CatalogChange::Account(drop) };
+        let command = Command::By { user: name("ann"), roles: ActiveRoles::All, command: Box::new(change) };
+        assert_eq!(state.apply(8, command.clone()).outcome, Outcome::Changed(Ok(Changed::Made)));
+        assert_eq!(state.apply(9, command).outcome, Outcome::Changed(Ok(Changed::Before)));
+    }
+
+    #[test]
+    fn grants_are_bounded() {
+        let mut state = State::default();
+        let names: Vec<String> = (0..20).map(|number| format!("r{number}")).collect();
+        ask(&mut state, "", create(Kind::Role, &names.iter().map(String::as_str).collect::<Vec<_>>())).unwrap();
+        let table =
+            |number: usize| Privilege::Select(Tables::Named(TableName::of_record(&format!("t{number}")).unwrap()));
+        let many: Vec<Privilege> = (0..600).map(table).collect();
+        let refused = names.iter().find_map(|name| ask(&mut state, "", grant(&many, &[], name)).err());
+        assert!(refused.is_some_and(|why| why.contains("5000 grants")));
+    }
+
+    #[test]
+    fn what_makes_no_sense_is_refused_and_changes_nothing() {
+        let mut state = State::default();
+        ask(&mut state, "", create(Kind::Role, &["a", "b"])).unwrap();
+        ask(&mut state, "", grant(&[], &["a"], "b")).unwrap();
+        let revoke = |privilege: Privilege| {
+            let granted = Granted { privileges: [privilege].into(), ..Granted::default() };
+            AccountChange::Revoke { granted, from: vec![name("a")] }
+        };
+        for (change, why) in [
+            (grant(&[], &["b"], "a"), "a would become a member of itself"),
+            (grant(&[], &["a"], "a"), "a would become a member of itself"),
+            (grant(&[], &["x"], "a"), "unknown role x"),
+            (grant(&[], &["reader"], "x"), "unknown user or role x"),
+            (create(Kind::User, &["a"]), "role a already exists"),
+            (create(Kind::User, &["new", "Root"]), "built-in superuser"),
+            (create(Kind::Role, &["process"]), "a reserved word in GRANT"),
+            (revoke(Privilege::Audit), "none of these privileges or roles is granted"),
+            (
+                AccountChange::SetPassword { name: name("a"), password: Verifier::native("x").unwrap() },
+                "roles cannot log in",
+            ),
+        ] {
+            let before = state.whole;
+            let refused = ask(&mut state, "", change.clone()).expect_err(why);
+            assert!(refused.contains(why), "{change:?}: {refused}");
+            assert_eq!(state.whole, before);
+        }
+        ask(&mut state, "", grant(&[Privilege::Push(Scope::Type("tikv".parse().unwrap()))], &[], "a")).unwrap();
+        assert_eq!(ask(&mut state, "", revoke(Privilege::Push(Scope::All))), Ok(Changed::Made));
+    }
+}

@@ -1,0 +1,91 @@
+//! Certificates that count no more: all that were made for somebody up to a moment.
+
+use std::sync::Arc;
+
+use unum_proto::model::{FeatureLevel, UserName, Who};
+
+use super::privilege::Privilege;
+use super::rights::{Denied, Rights};
+use crate::apply::Transition;
+use crate::{Hashed, State};
+
+/// Those whose certificates were revoked.
+pub const REVOKED_MAX: usize = 100_000;
+
+impl State {
+    /// Whether a certificate that was made for somebody at that time, in microseconds since the epoch, was revoked since.
+    pub fn is_revoked(&self, who: &Who, made_at_us: i64) -> bool {
+        self.revoked.get(who).is_some_and(|until_us| made_at_us <= *until_us.value())
+    }
+
+    /// Whether somebody may revoke the certificates of others: whoever answers for them.
+    pub(super) fn permit_revoking(&self, user: &UserName, rights: &Rights, of: &Who) -> Result<(), Denied> {
+        let (privilege, what) = match of {
+            Who::Replica(_) => (Privilege::ReplicationAdmin, "revoke the certificates of replicas"),
+            Who::Node(_) => (Privilege::NodeAdmin, "revoke the certificates of nodes"),
+            Who::User(_) => (Privilege::UserAdmin, "revoke the certificates of users"),
+        };
+        rights.need(&privilege, what)?;
+        match of {
+            Who::User(name) if self.rights_of_any(name).is_some_and(|theirs| !rights.cover(&theirs)) => Err(Denied(
+                format!("{user} may not revoke the certificates of {name}, who has privileges that {user} lacks"),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Transition<'_> {
+    /// Keeps the certificates of dropped users from authenticating later users with the same names.
+    pub(super) fn revoke_dropped_users(&mut self, names: &[&UserName]) -> Result<(), String> {
+        if self.state.level() < FeatureLevel::V2 {
+            return Ok(());
+        }
+        if self.state.revoked.len() + names.len() > REVOKED_MAX {
+            return Err(format!(
+                "DROP USER would exceed the limit of {REVOKED_MAX} revoked identities; use REVOKE instead"
+            ));
+        }
+        names.iter().try_for_each(|name| self.revoke_certificates(Who::User((*name).clone())).map(drop))
+    }
+
+    /// What was made for somebody until now counts no more; says whether there is anything new in that.
+    pub(crate) fn revoke_certificates(&mut self, of: Who) -> Result<bool, String> {
+        let before = self.state.revoked.get(&of).cloned();
+        if before.is_none() && self.state.revoked.len() >= REVOKED_MAX {
+            return Err(format!(
+                "the limit of {REVOKED_MAX} revoked identities has been reached; create a new certificate \
+                 authority (CA)"
+            ));
+        }
+        let until_us = before.as_ref().map_or(self.at_us, |before| self.at_us.max(*before.value()));
+        let revoked = Hashed::revoked(&of, until_us);
+        self.state.replaced(before.map(|before| before.part()), Some(revoked.part()));
+        self.state.revoked.insert(of, Arc::new(revoked));
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::ROOT;
+
+    use super::*;
+    use crate::change::{CatalogChange, Changed};
+    use crate::{Command, Outcome};
+
+    #[test]
+    fn what_was_made_before_counts_no_more_and_what_comes_after_does() {
+        let (mut state, who) = (State::default(), "node/tikv/tikv_1".parse::<Who>().unwrap());
+        let change = CatalogChange::RevokeCertificates { of: who.clone() };
+        let command = Command::Change { at_us: 1_000, change_key: "k".into(), change };
+        let applied = state.apply_entry(1, &command.encode().unwrap()).unwrap();
+        assert_eq!(applied.outcome, Outcome::Changed(Ok(Changed::Made)));
+        let restored = State::restore(1, state.records().map(|(key, record)| (key, record.to_owned()))).unwrap();
+        assert_eq!(restored.whole, state.whole);
+        for (made_at_us, revoked) in [(0, true), (1_000, true), (1_001, false)] {
+            assert_eq!(restored.is_revoked(&who, made_at_us), revoked);
+        }
+        assert!(!restored.is_revoked(&Who::User(ROOT.parse().unwrap()), 0));
+    }
+}

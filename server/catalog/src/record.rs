@@ -1,0 +1,571 @@
+//! The records that a state consists of: what a raft snapshot has, and the state hash adds up.
+//!
+//! What a kind of record is stands here: its name, its value, its hash, and the bytes of both. `taken_apart` has where each is in a state.
+//! The bytes are a disk format: a key begins with the kind's letter and `/`, a value is one byte of version and postcard,
+//! or protobuf for the kinds of feature level 2 and later.
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+use unum_proto::model::{NodeDescription, NodeKey, TableName, UserName, Who};
+use unum_proto::stored::{Level, Refusals};
+
+use crate::config::{ConfigRecord, ConfigRecordKey};
+use crate::rbac::{Account, EnrolmentGrant, TokenHash};
+use crate::state_hash::Hashed;
+use crate::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Unused};
+
+/// What was written before tables were refused one by one, and types became wider. Only these two kinds differ.
+const VERSION_BEFORE: u8 = 1;
+
+const VERSION: u8 = 2;
+const VERSION_PROTOBUF: u8 = 3;
+
+const NODE: u8 = b'n';
+const SCHEMA: u8 = b's';
+const SNAPSHOT: u8 = b't';
+const CONFIG: u8 = b'c';
+const CHANGE_KEY: u8 = b'k';
+const PUBLISHER: u8 = b'p';
+const UNUSED: u8 = b'u';
+const PIECE: u8 = b'r';
+const UNFINISHED: u8 = b'f';
+const ACCOUNT: u8 = b'a';
+const REVOKED: u8 = b'x';
+const TOKEN: u8 = b'e';
+const LEVEL: u8 = b'l';
+const REFUSALS: u8 = b'q';
+
+fn prefix(kind: u8) -> [u8; 2] {
+    [kind, b'/']
+}
+
+/// The name of a record.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordKey {
+    /// A node.
+    Node(NodeKey),
+    /// A table's schema.
+    Schema(TableName),
+    /// A node's rows of a table.
+    Snapshot(NodeKey, TableName),
+    /// Something of the configuration's changes.
+    Config(ConfigRecordKey),
+    /// The change that was made at a revision.
+    ChangeKey(u64),
+    /// The publisher of a node.
+    Publisher(NodeKey),
+    /// What of a table is unused.
+    Unused(TableName),
+    /// Some of a node's rows of a table, by the order in which they came.
+    Piece(NodeKey, TableName, u64),
+    /// A node's table whose last part has not come.
+    Unfinished(NodeKey, TableName),
+    /// A user or a role.
+    Account(UserName),
+    /// Somebody whose certificates were revoked.
+    Revoked(Who),
+    /// A token by which agents get certificates.
+    Token(TokenHash),
+    /// The feature level.
+    Level,
+    /// The tables that `apply` left out of a node's last push.
+    Refusals(NodeKey),
+}
+
+/// A record, as it is read.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Record {
+    /// See [`RecordKey::Node`].
+    Node(Node),
+    /// See [`RecordKey::Schema`].
+    Schema(KnownSchema),
+    /// See [`RecordKey::Snapshot`].
+    Snapshot(Snapshot),
+    /// See [`RecordKey::Config`].
+    Config(ConfigRecord),
+    /// See [`RecordKey::ChangeKey`].
+    ChangeKey(String),
+    /// See [`RecordKey::Publisher`].
+    Publisher(Publisher),
+    /// See [`RecordKey::Unused`].
+    Unused(Unused),
+    /// See [`RecordKey::Piece`].
+    Piece(Piece),
+    /// See [`RecordKey::Unfinished`].
+    Unfinished(Begun),
+    /// See [`RecordKey::Account`].
+    Account(Account),
+    /// See [`RecordKey::Revoked`].
+    Revoked(i64),
+    /// See [`RecordKey::Token`].
+    Token(EnrolmentGrant),
+    /// See [`RecordKey::Level`].
+    Level(Level),
+    /// See [`RecordKey::Refusals`].
+    Refusals(Refusals),
+}
+
+/// A record of a state.
+#[derive(Debug, Clone)]
+pub enum RecordRef<'a> {
+    /// See [`RecordKey::Node`].
+    Node(&'a Node),
+    /// See [`RecordKey::Schema`].
+    Schema(&'a KnownSchema),
+    /// See [`RecordKey::Snapshot`].
+    Snapshot(&'a Snapshot),
+    /// See [`RecordKey::Config`].
+    Config(ConfigRecord),
+    /// See [`RecordKey::ChangeKey`].
+    ChangeKey(&'a String),
+    /// See [`RecordKey::Publisher`].
+    Publisher(&'a Publisher),
+    /// See [`RecordKey::Unused`].
+    Unused(&'a Unused),
+    /// See [`RecordKey::Piece`].
+    Piece(&'a Piece),
+    /// See [`RecordKey::Unfinished`].
+    Unfinished(&'a Begun),
+    /// See [`RecordKey::Account`].
+    Account(&'a Account),
+    /// See [`RecordKey::Revoked`].
+    Revoked(i64),
+    /// See [`RecordKey::Token`].
+    Token(&'a EnrolmentGrant),
+    /// See [`RecordKey::Level`].
+    Level(&'a Level),
+    /// See [`RecordKey::Refusals`].
+    Refusals(&'a Refusals),
+}
+
+/// Why bytes are not a record.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecordError {
+    /// Written by a newer version.
+    #[error(
+        "record {key} has format version {version}, but this unumd supports {VERSION}; run the version that wrote it"
+    )]
+    Newer {
+        /// Its key.
+        key: String,
+        /// That version.
+        version: u8,
+    },
+    /// Not what was written.
+    #[error("record {key} does not decode: {why}")]
+    Corrupt {
+        /// Its key.
+        key: String,
+        /// What is wrong.
+        why: String,
+    },
+}
+
+impl Hashed<Node> {
+    /// A node's record.
+    pub fn node(value: Node) -> Self {
+        Self::new(NODE, value)
+    }
+}
+
+impl Hashed<KnownSchema> {
+    /// A table's schema.
+    pub fn schema(value: KnownSchema) -> Self {
+        Self::new(SCHEMA, value)
+    }
+}
+
+impl Hashed<Snapshot> {
+    /// A node's rows of a table.
+    pub fn snapshot(node: &NodeKey, table: &TableName, value: Snapshot) -> Self {
+        let rows = value.rows.len();
+        Self::named(SNAPSHOT, (node, table), value).with_rows(rows)
+    }
+}
+
+impl Hashed<String> {
+    /// The key of the change that was made at a revision.
+    pub fn change_key(revision: u64, value: String) -> Self {
+        Self::named(CHANGE_KEY, revision, value)
+    }
+}
+
+impl Hashed<Publisher> {
+    /// The publisher of a node.
+    pub fn publisher(node: &NodeKey, value: Publisher) -> Self {
+        Self::named(PUBLISHER, node, value)
+    }
+}
+
+impl Hashed<Unused> {
+    /// What of a table is unused.
+    pub fn unused(table: &TableName, value: Unused) -> Self {
+        Self::named(UNUSED, table, value)
+    }
+}
+
+impl Hashed<Piece> {
+    /// Some of a node's rows of a table.
+    pub fn piece(node: &NodeKey, table: &TableName, number: u64, value: Piece) -> Self {
+        let rows = value.rows.len();
+        Self::named(PIECE, (node, table, number), value).with_rows(rows)
+    }
+}
+
+impl Hashed<Begun> {
+    /// A node's table whose last part has not come.
+    pub fn begun(node: &NodeKey, table: &TableName, value: Begun) -> Self {
+        Self::named(UNFINISHED, (node, table), value)
+    }
+}
+
+impl Hashed<Account> {
+    /// A user or a role.
+    pub fn account(name: &UserName, value: Account) -> Self {
+        Self::named(ACCOUNT, name, value)
+    }
+}
+
+impl Hashed<i64> {
+    /// Until when somebody's certificates are revoked.
+    pub fn revoked(who: &Who, until_us: i64) -> Self {
+        Self::named(REVOKED, who, until_us)
+    }
+}
+
+impl Hashed<EnrolmentGrant> {
+    /// A token by which agents get certificates.
+    pub fn token(hash: TokenHash, value: EnrolmentGrant) -> Self {
+        Self::named(TOKEN, hash, value)
+    }
+}
+
+impl Hashed<Level> {
+    /// The feature level.
+    pub fn level(value: Level) -> Self {
+        Self::message(LEVEL, (), value)
+    }
+}
+
+impl Hashed<Refusals> {
+    /// A node's refused tables.
+    pub fn refusals(node: &NodeKey, value: Refusals) -> Self {
+        Self::message(REFUSALS, node, value)
+    }
+}
+
+impl RecordKey {
+    /// Its bytes. Names hold none of `/` and no character under 0x20, so they split without ambiguity and sort by their names.
+    pub fn bytes(&self) -> Vec<u8> {
+        let key = |kind: u8, name: &[u8]| [&prefix(kind), name].concat();
+        match self {
+            Self::Node(node) => key(NODE, node.to_string().as_bytes()),
+            Self::Schema(table) => key(SCHEMA, table.as_str().as_bytes()),
+            Self::Snapshot(node, table) => key(SNAPSHOT, format!("{node}/{table}").as_bytes()),
+            Self::Config(name) => key(CONFIG, &postcard::to_stdvec(name).expect("model types always encode")),
+            Self::ChangeKey(revision) => key(CHANGE_KEY, &revision.to_be_bytes()),
+            Self::Publisher(node) => key(PUBLISHER, node.to_string().as_bytes()),
+            Self::Unused(table) => key(UNUSED, table.as_str().as_bytes()),
+            // In hexadecimal, so that they sort by their number and the names still split.
+            Self::Piece(node, table, number) => key(PIECE, format!("{node}/{table}/{number:016x}").as_bytes()),
+            Self::Unfinished(node, table) => key(UNFINISHED, format!("{node}/{table}").as_bytes()),
+            Self::Account(name) => key(ACCOUNT, name.as_str().as_bytes()),
+            Self::Revoked(who) => key(REVOKED, who.to_string().as_bytes()),
+            Self::Token(hash) => key(TOKEN, &hash.0),
+            Self::Level => key(LEVEL, &[]),
+            Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
+        }
+    }
+}
+
+impl RecordRef<'_> {
+    /// The bytes of the record of that name.
+    pub fn bytes(&self, key: &RecordKey) -> Vec<u8> {
+        match (key, self) {
+            (_, Self::Node(node)) => encode(node),
+            (_, Self::Schema(schema)) => encode(schema),
+            (_, Self::Snapshot(snapshot)) => encode(snapshot),
+            (_, Self::ChangeKey(change_key)) => encode(change_key),
+            (_, Self::Publisher(publisher)) => encode(publisher),
+            (_, Self::Unused(unused)) => encode(unused),
+            (_, Self::Piece(piece)) => encode(piece),
+            (_, Self::Unfinished(begun)) => encode(begun),
+            (_, Self::Account(account)) => encode(account),
+            (_, Self::Revoked(until_us)) => encode(until_us),
+            (_, Self::Token(grant)) => encode(grant),
+            (_, Self::Level(level)) => encode_message(*level),
+            (_, Self::Refusals(refusals)) => encode_message(*refusals),
+            // The key is in the record, too: it cannot be read back from its bytes.
+            (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
+            (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
+        }
+    }
+}
+
+impl Record {
+    /// Reads what [`RecordKey::bytes`] and [`RecordRef::bytes`] wrote.
+    ///
+    /// # Errors
+    /// When they did not write it, or a newer version did.
+    pub fn read(key: &[u8], bytes: &[u8]) -> Result<(RecordKey, Self), RecordError> {
+        let corrupt = |why: &str| RecordError::Corrupt { key: key.escape_ascii().to_string(), why: why.to_owned() };
+        let [kind, b'/', name @ ..] = key else { return Err(corrupt("unknown record kind")) };
+        Ok(match *kind {
+            NODE => {
+                let node: Node = match bytes {
+                    [VERSION_BEFORE, ..] => decode::<NodeBefore>(key, bytes)?.into(),
+                    _ => decode(key, bytes).or_else(|error| node_without_repeated(bytes).ok_or(error))?,
+                };
+                (RecordKey::Node(node.description.key.clone()), Self::Node(node))
+            }
+            SCHEMA => {
+                let schema = match bytes {
+                    [VERSION_BEFORE, ..] => KnownSchema::of_old_record(decode(key, bytes)?),
+                    _ => decode::<KnownSchema>(key, bytes)?,
+                };
+                if !schema.is_whole() {
+                    return Err(corrupt("inconsistent column metadata"));
+                }
+                (RecordKey::Schema(schema.name.clone()), Self::Schema(schema))
+            }
+            SNAPSHOT => {
+                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("invalid node or table name"))?;
+                (RecordKey::Snapshot(node, table), Self::Snapshot(decode(key, bytes)?))
+            }
+            CONFIG => {
+                let (key, record) = decode::<(ConfigRecordKey, ConfigRecord)>(key, bytes)?;
+                (RecordKey::Config(key), Self::Config(record))
+            }
+            CHANGE_KEY => {
+                let revision = name.try_into().map_err(|_| corrupt("its key has no revision"))?;
+                (RecordKey::ChangeKey(u64::from_be_bytes(revision)), Self::ChangeKey(decode(key, bytes)?))
+            }
+            PUBLISHER => {
+                let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
+                (RecordKey::Publisher(node), Self::Publisher(decode(key, bytes)?))
+            }
+            UNUSED => {
+                let table = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
+                let table = table.ok_or_else(|| corrupt("invalid table name"))?;
+                (RecordKey::Unused(table), Self::Unused(decode(key, bytes)?))
+            }
+            PIECE => {
+                let named = piece_names(name).ok_or_else(|| corrupt("invalid piece key"))?;
+                let (node, table, number) = named;
+                (RecordKey::Piece(node, table, number), Self::Piece(decode(key, bytes)?))
+            }
+            UNFINISHED => {
+                let (node, table) = snapshot_names(name).ok_or_else(|| corrupt("invalid node or table name"))?;
+                (RecordKey::Unfinished(node, table), Self::Unfinished(decode(key, bytes)?))
+            }
+            ACCOUNT => {
+                let name = std::str::from_utf8(name).ok().and_then(|name| name.parse().ok());
+                let name = name.ok_or_else(|| corrupt("invalid user name"))?;
+                (RecordKey::Account(name), Self::Account(decode(key, bytes)?))
+            }
+            REVOKED => {
+                let who = std::str::from_utf8(name).ok().and_then(|who| who.parse().ok());
+                let who = who.ok_or_else(|| corrupt("invalid identity"))?;
+                (RecordKey::Revoked(who), Self::Revoked(decode(key, bytes)?))
+            }
+            TOKEN => {
+                let hash = name.try_into().map_err(|_| corrupt("invalid token hash"))?;
+                (RecordKey::Token(TokenHash(hash)), Self::Token(decode(key, bytes)?))
+            }
+            LEVEL => (RecordKey::Level, Self::Level(decode_message(bytes).map_err(|why| corrupt(&why))?)),
+            REFUSALS => {
+                let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
+                (RecordKey::Refusals(node), Self::Refusals(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            _ => return Err(corrupt("unknown record kind")),
+        })
+    }
+}
+
+/// A node as version 1 wrote it.
+#[derive(Deserialize)]
+struct NodeBefore {
+    description: NodeDescription,
+    status: NodeStatus,
+    epoch: u64,
+    sequence: u64,
+    content_hash: u64,
+    received_at_us: i64,
+    revision: u64,
+    status_since_us: i64,
+}
+
+impl From<NodeBefore> for Node {
+    fn from(before: NodeBefore) -> Self {
+        let NodeBefore {
+            description,
+            status,
+            epoch,
+            sequence,
+            content_hash,
+            received_at_us,
+            revision,
+            status_since_us,
+        } = before;
+        let (refused, repeated) = (Vec::new(), Vec::new());
+        Self {
+            description,
+            status,
+            epoch,
+            sequence,
+            content_hash,
+            received_at_us,
+            revision,
+            status_since_us,
+            refused,
+            repeated,
+        }
+    }
+}
+
+/// A node none of whose tables was pushed again as it was.
+fn node_without_repeated(bytes: &[u8]) -> Option<Node> {
+    let (node, rest) = postcard::take_from_bytes::<(NodeBefore, _)>(bytes.get(1..)?).ok()?;
+    let (before, refused) = node;
+    rest.is_empty().then(|| Node { refused, ..before.into() })
+}
+
+fn snapshot_names(name: &[u8]) -> Option<(NodeKey, TableName)> {
+    let mut names = std::str::from_utf8(name).ok()?.split('/');
+    let (node_type, id, table) = (names.next()?, names.next()?, names.next()?);
+    let node = NodeKey::parse(node_type, id).ok()?;
+    names.next().is_none().then_some((node, TableName::of_record(table).ok()?))
+}
+
+fn piece_names(name: &[u8]) -> Option<(NodeKey, TableName, u64)> {
+    let at = name.iter().rposition(|byte| *byte == b'/')?;
+    let (node, table) = snapshot_names(&name[..at])?;
+    let number = u64::from_str_radix(std::str::from_utf8(&name[at + 1..]).ok()?, 16).ok()?;
+    Some((node, table, number))
+}
+
+fn node_name(name: &[u8]) -> Option<NodeKey> {
+    let (node_type, id) = std::str::from_utf8(name).ok()?.split_once('/')?;
+    NodeKey::parse(node_type, id).ok()
+}
+
+fn encode_message(message: &impl Message) -> Vec<u8> {
+    [vec![VERSION_PROTOBUF], message.encode_to_vec()].concat()
+}
+
+fn decode_message<T: Message + Default>(bytes: &[u8]) -> Result<T, String> {
+    let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or("invalid format version")?;
+    T::decode(body).map_err(|error| error.to_string())
+}
+
+fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+    postcard::to_extend(value, vec![VERSION]).expect("model types always encode")
+}
+
+fn decode<T: for<'de> Deserialize<'de>>(key: &[u8], bytes: &[u8]) -> Result<T, RecordError> {
+    let key = || key.escape_ascii().to_string();
+    match bytes {
+        [VERSION_BEFORE | VERSION, body @ ..] => {
+            postcard::from_bytes(body).map_err(|e| RecordError::Corrupt { key: key(), why: e.to_string() })
+        }
+        [version, ..] => Err(RecordError::Newer { key: key(), version: *version }),
+        [] => Err(RecordError::Corrupt { key: key(), why: "it is empty".to_owned() }),
+    }
+}
+
+impl RecordRef<'_> {
+    /// A copy of it.
+    pub fn to_owned(&self) -> Record {
+        match self {
+            Self::Node(node) => Record::Node((*node).clone()),
+            Self::Schema(schema) => Record::Schema((*schema).clone()),
+            Self::Snapshot(snapshot) => Record::Snapshot((*snapshot).clone()),
+            Self::Config(record) => Record::Config(record.clone()),
+            Self::ChangeKey(key) => Record::ChangeKey((*key).clone()),
+            Self::Publisher(publisher) => Record::Publisher((*publisher).clone()),
+            Self::Unused(unused) => Record::Unused((*unused).clone()),
+            Self::Piece(piece) => Record::Piece((*piece).clone()),
+            Self::Unfinished(begun) => Record::Unfinished((*begun).clone()),
+            Self::Account(account) => Record::Account((*account).clone()),
+            Self::Revoked(until_us) => Record::Revoked(*until_us),
+            Self::Token(grant) => Record::Token((*grant).clone()),
+            Self::Level(level) => Record::Level(**level),
+            Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{DataType, TableRefusal, TableSchema};
+
+    use super::*;
+
+    #[test]
+    fn keys_are_frozen() {
+        let node = NodeKey::parse("tikv", "tikv-1.eu").unwrap();
+        let table: TableName = "slow_query".parse().unwrap();
+        let bytes = |key: RecordKey| key.bytes().escape_ascii().to_string();
+        assert_eq!(bytes(RecordKey::Node(node.clone())), "n/tikv/tikv-1.eu");
+        assert_eq!(bytes(RecordKey::Schema(table.clone())), "s/slow_query");
+        assert_eq!(bytes(RecordKey::Snapshot(node.clone(), table)), "t/tikv/tikv-1.eu/slow_query");
+        assert_eq!(bytes(RecordKey::Config(ConfigRecordKey::Since(node))), "c/\\x05\\x04tikv\\ttikv-1.eu");
+        let node = NodeKey::parse("tikv", "tikv-1.eu").unwrap();
+        assert_eq!(bytes(RecordKey::Publisher(node)), "p/tikv/tikv-1.eu");
+        assert_eq!(bytes(RecordKey::Unused("load".parse().unwrap())), "u/load");
+        assert_eq!(bytes(RecordKey::ChangeKey(258)), "k/\\x00\\x00\\x00\\x00\\x00\\x00\\x01\\x02");
+    }
+
+    #[test]
+    fn a_table_whose_name_was_reserved_since_is_read() {
+        let node = NodeKey::parse("tikv", "1").unwrap();
+        let key = RecordKey::Snapshot(node, TableName::of_record("nodes").unwrap());
+        let snapshot = Snapshot { rows: Vec::new(), collected_at_us: 1, received_at_us: 2, revision: 3 };
+        let bytes = RecordRef::Snapshot(&snapshot).bytes(&key);
+        assert_eq!(Record::read(&key.bytes(), &bytes), Ok((key, Record::Snapshot(snapshot))));
+    }
+
+    #[test]
+    fn nodes_and_schemas_of_the_version_before_are_read() {
+        let key = NodeKey::parse("tikv", "1").unwrap();
+        let description = NodeDescription::new(key.clone());
+        let before = (&description, NodeStatus::Stale, 5u64, 6u64, 7u64, 8i64, 9u64, 10i64);
+        let bytes = postcard::to_extend(&before, vec![VERSION_BEFORE]).unwrap();
+        let (_, Record::Node(node)) = Record::read(&RecordKey::Node(key).bytes(), &bytes).unwrap() else { panic!() };
+        assert_eq!((node.status, node.sequence, node.status_since_us), (NodeStatus::Stale, 6, 10));
+        let schema = TableSchema::of("t", &[("a", DataType::Int64, "")]).unwrap();
+        let bytes = postcard::to_extend(&schema, vec![VERSION_BEFORE]).unwrap();
+        let key = RecordKey::Schema(schema.name.clone());
+        let expected = Record::Schema(KnownSchema::of_old_record(schema));
+        assert_eq!(Record::read(&key.bytes(), &bytes), Ok((key, expected)));
+    }
+
+    /// The state hash is over these bytes: a directory whose nodes had others would not be opened.
+    #[test]
+    fn a_node_is_written_as_before_tables_could_be_unchanged() {
+        let key = NodeKey::parse("tikv", "1").unwrap();
+        let refused = vec![TableRefusal::new("t", "why")];
+        let before = (NodeDescription::new(key.clone()), NodeStatus::Up, 5u64, 6u64, 7u64, 8i64, 9u64, 10i64, refused);
+        let bytes = postcard::to_extend(&before, vec![VERSION]).unwrap();
+        let (key, record) = Record::read(&RecordKey::Node(key).bytes(), &bytes).unwrap();
+        let Record::Node(node) = &record else { panic!("{record:?}") };
+        assert_eq!((node.sequence, node.refused.len()), (6, 1));
+        assert_eq!(RecordRef::Node(node).bytes(&key), bytes);
+    }
+
+    #[test]
+    fn what_is_no_record_is_told_with_its_key() {
+        for (key, bytes, part) in [
+            (&b"k/1"[..], &[VERSION, 1, b'x'][..], "record k/1 does not decode: its key has no revision"),
+            (b"y/1", &[VERSION], "unknown record kind"),
+            (b"", &[VERSION], "unknown record kind"),
+            (b"t/tikv/1", &[VERSION], "invalid node or table name"),
+            (b"n/tikv/1", &[], "it is empty"),
+            (b"n/tikv/1", &[VERSION, 3], "record n/tikv/1 does not decode"),
+            (b"n/tikv/1", &[9, 3], "has format version 9, but this unumd supports 2; run the version that wrote it"),
+        ] {
+            let error = Record::read(key, bytes).unwrap_err().to_string();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}

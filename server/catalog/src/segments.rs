@@ -1,0 +1,307 @@
+//! Rows of a node's table that came by more than one push.
+//!
+//! A table snapshot that is larger than a push comes in parts, and is visible whole with the last one: until then it is
+//! [`Unfinished`]. To a table that is a log each push adds rows. Either way the rows are pieces, records of their own under
+//! numbers in the order in which they came, and the node's [`Snapshot`] has none itself. So a part is written once, and a push
+//! to a log costs what it adds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::Vector;
+use serde::{Deserialize, Serialize};
+use unum_proto::model::{NodeKey, Row, TableName};
+
+use crate::{Hashed, Snapshot, State, Table};
+
+/// Rows that came by one push.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Piece {
+    /// As those of [`Snapshot`].
+    pub rows: Vec<Row>,
+    /// None: with the next piece that says it. Then these are rows of a part, and visible since the last one came.
+    pub came: Option<Came>,
+}
+
+/// When rows came.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Came {
+    /// The node's wall clock when it read the rows, microseconds since the epoch.
+    pub collected_at_us: i64,
+    /// The leader's wall clock when it took them in.
+    pub received_at_us: i64,
+    /// The revision since which they are visible.
+    pub revision: u64,
+}
+
+/// Pieces of one node's table, in the order of their numbers.
+#[derive(Debug, Clone, Default)]
+pub struct Pieces {
+    first: u64,
+    list: Vector<Arc<Hashed<Piece>>>,
+    rows: u64,
+    bytes: u64,
+    kept: u64,
+}
+
+/// What is known of a table snapshot whose last part has not come.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Begun {
+    /// The epoch of its pushes.
+    pub epoch: u64,
+    /// Parts that came.
+    pub parts: u32,
+    /// The number of its first piece.
+    pub first: u64,
+}
+
+/// A table snapshot whose parts came to so many, and then to no more for long.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Abandoned {
+    /// Whose.
+    pub node: NodeKey,
+    /// Which.
+    pub table: TableName,
+    /// How far it was: one that went on since is not meant.
+    pub begun: Begun,
+}
+
+/// A table snapshot whose last part has not come: nobody sees it.
+#[derive(Debug, Clone)]
+pub struct Unfinished {
+    pub(super) begun: Hashed<Begun>,
+    pub(super) pieces: Pieces,
+}
+
+/// Rows that came together.
+#[derive(Debug, Clone, Copy)]
+pub struct Run<'a> {
+    /// As those of [`Snapshot`].
+    pub rows: &'a [Row],
+    /// When.
+    pub came: Came,
+}
+
+impl Pieces {
+    /// None yet; the first one has this number.
+    pub(super) fn from(first: u64) -> Self {
+        Self { first, ..Self::default() }
+    }
+
+    /// The number of the next piece.
+    pub(super) fn next(&self) -> u64 {
+        self.first + self.list.len() as u64
+    }
+
+    /// The number of the first one.
+    pub(super) fn first(&self) -> u64 {
+        self.first
+    }
+
+    /// How many there are.
+    pub(super) fn len(&self) -> usize {
+        self.list.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// How many rows they have.
+    pub fn rows(&self) -> u64 {
+        self.rows
+    }
+
+    /// Bytes of their values.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Bytes that they take as they are kept.
+    pub fn kept_bytes(&self) -> u64 {
+        self.kept
+    }
+
+    /// Each with its number.
+    pub(super) fn numbered(&self) -> impl Iterator<Item = (u64, &Arc<Hashed<Piece>>)> {
+        (self.first..).zip(&self.list)
+    }
+
+    pub(super) fn get(&self, number: u64) -> Option<&Arc<Hashed<Piece>>> {
+        self.list.get(usize::try_from(number.checked_sub(self.first)?).ok()?)
+    }
+
+    pub(super) fn push(&mut self, piece: Arc<Hashed<Piece>>) {
+        self.rows += piece.rows.len() as u64;
+        self.bytes += bytes_of(&piece.rows);
+        self.kept += piece.part().bytes;
+        self.list.push_back(piece);
+    }
+
+    /// The first one leaves, with its number.
+    pub(super) fn pop_first(&mut self) -> Option<(u64, Arc<Hashed<Piece>>)> {
+        let piece = self.list.pop_front()?;
+        self.rows -= piece.rows.len() as u64;
+        self.bytes -= bytes_of(&piece.rows);
+        self.kept -= piece.part().bytes;
+        self.first += 1;
+        Some((self.first - 1, piece))
+    }
+
+    /// Another piece takes the place of the first one.
+    pub(super) fn replace_first(&mut self, piece: Arc<Hashed<Piece>>) {
+        self.pop_first();
+        self.first -= 1;
+        self.rows += piece.rows.len() as u64;
+        self.bytes += bytes_of(&piece.rows);
+        self.kept += piece.part().bytes;
+        self.list.push_front(piece);
+    }
+
+    /// How many of the first ones came together, and when.
+    pub(super) fn first_came(&self) -> Option<(usize, Came)> {
+        self.list.iter().enumerate().find_map(|(at, piece)| Some((at + 1, piece.came?)))
+    }
+
+    fn runs(&self) -> Vec<Run<'_>> {
+        let mut came = None;
+        let mut runs = Vec::with_capacity(self.list.len());
+        for piece in self.list.iter().rev() {
+            came = piece.came.or(came);
+            runs.extend(came.map(|came| Run { rows: &piece.rows, came }));
+        }
+        runs.reverse();
+        runs
+    }
+
+    /// All their rows.
+    pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
+        self.list.iter().flat_map(|piece| &piece.rows)
+    }
+}
+
+fn bytes_of(rows: &[Row]) -> u64 {
+    rows.iter().flatten().map(|value| value.bytes() as u64).sum()
+}
+
+impl Snapshot {
+    /// When its rows came.
+    pub fn came(&self) -> Came {
+        Came { collected_at_us: self.collected_at_us, received_at_us: self.received_at_us, revision: self.revision }
+    }
+}
+
+impl Table {
+    /// A node's rows, in the order in which they came.
+    pub fn runs<'a>(&'a self, node: &NodeKey, snapshot: &'a Snapshot) -> impl Iterator<Item = Run<'a>> + use<'a> {
+        let pieces = if snapshot.rows.is_empty() { self.pieces.get(node) } else { None };
+        let own = pieces.is_none().then(|| Run { rows: &snapshot.rows, came: snapshot.came() });
+        own.into_iter().chain(pieces.map(Pieces::runs).unwrap_or_default())
+    }
+
+    /// The rows of a node; none if it has nothing in the table.
+    pub fn rows_of<'a>(&'a self, node: &NodeKey) -> Option<impl Iterator<Item = &'a Row> + use<'a>> {
+        let snapshot = self.snapshots.get(node)?;
+        Some(self.runs(node, snapshot).flat_map(|run| run.rows))
+    }
+
+    /// All rows of all nodes.
+    pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
+        let own = self.snapshots.values().flat_map(|snapshot| &snapshot.rows);
+        own.chain(self.pieces.values().flat_map(Pieces::all_rows))
+    }
+}
+
+impl State {
+    /// All tables whose last part has not come.
+    pub fn all_unfinished(&self) -> impl Iterator<Item = (&NodeKey, &TableName, &Unfinished)> {
+        self.unfinished.iter().map(|((node, table), unfinished)| (node, table, unfinished.as_ref()))
+    }
+
+    /// One piece, visible or not.
+    pub(super) fn piece(&self, node: &NodeKey, table: &TableName, number: u64) -> Option<&Arc<Hashed<Piece>>> {
+        let visible = self.tables.get(table).and_then(|table| table.pieces.get(node)?.get(number));
+        visible.or_else(|| self.unfinished(node, table)?.pieces.get(number))
+    }
+
+    /// All pieces, those of unfinished tables included: of a node's table in the order of their numbers.
+    pub(super) fn all_pieces(&self) -> impl Iterator<Item = (&NodeKey, &TableName, u64, &Arc<Hashed<Piece>>)> {
+        let visible = self
+            .tables
+            .iter()
+            .flat_map(|(name, table)| table.pieces.iter().map(move |(node, pieces)| (node, name, pieces)));
+        let unfinished = self.unfinished.iter().map(|((node, name), unfinished)| (node, name, &unfinished.pieces));
+        let all: Vec<(_, _, &Pieces)> = visible.chain(unfinished).collect();
+        all.into_iter()
+            .flat_map(|(node, name, pieces)| pieces.numbered().map(move |(number, piece)| (node, name, number, piece)))
+    }
+
+    /// What came so far of a node's table whose last part has not.
+    pub fn unfinished(&self, node: &NodeKey, table: &TableName) -> Option<&Unfinished> {
+        self.unfinished.get(&(node.clone(), table.clone())).map(Arc::as_ref)
+    }
+}
+
+impl Unfinished {
+    /// Its pieces.
+    pub fn pieces(&self) -> &Pieces {
+        &self.pieces
+    }
+
+    /// What is known of it.
+    pub fn begun(&self) -> &Begun {
+        &self.begun
+    }
+}
+
+/// Pieces of a state that is being restored, before it is known which of them are of unfinished tables.
+#[derive(Debug, Default)]
+pub(super) struct RestoredPieces(BTreeMap<(NodeKey, TableName), BTreeMap<u64, Hashed<Piece>>>);
+
+impl RestoredPieces {
+    pub(super) fn add(&mut self, of: (NodeKey, TableName), number: u64, piece: Hashed<Piece>) -> Result<(), String> {
+        let known = self.0.entry(of).or_default().insert(number, piece);
+        known.map_or(Ok(()), |_| Err(format!("duplicate table piece {number}")))
+    }
+
+    /// The parts of an unfinished table. They came after all that is visible.
+    pub(super) fn unfinished(
+        &mut self,
+        of: (&NodeKey, &TableName),
+        begun: Hashed<Begun>,
+    ) -> Result<Unfinished, String> {
+        let key = (of.0.clone(), of.1.clone());
+        let parts = self.0.get_mut(&key).map(|pieces| pieces.split_off(&begun.first)).unwrap_or_default();
+        let pieces = in_order(&key, parts)?;
+        match pieces.first() == begun.first && pieces.len() == begun.parts as usize {
+            true => Ok(Unfinished { begun, pieces }),
+            false => Err(format!("table {} of node {} is missing parts that were received", of.1, of.0)),
+        }
+    }
+
+    /// All others are the rows of snapshots that have none themselves.
+    pub(super) fn put_into(self, tables: &mut BTreeMap<TableName, Table>) -> Result<(), String> {
+        for (of, pieces) in self.0.into_iter().filter(|(_, pieces)| !pieces.is_empty()) {
+            let pieces = in_order(&of, pieces)?;
+            let (node, name) = of;
+            let table = tables
+                .get_mut(&name)
+                .filter(|table| table.snapshots.get(&node).is_some_and(|snapshot| snapshot.rows.is_empty()));
+            let table =
+                table.ok_or_else(|| format!("found rows of table {name} for node {node}, but no matching snapshot"))?;
+            table.pieces.insert(node, pieces);
+        }
+        Ok(())
+    }
+}
+
+fn in_order(of: &(NodeKey, TableName), numbered: BTreeMap<u64, Hashed<Piece>>) -> Result<Pieces, String> {
+    let mut pieces = Pieces::from(numbered.keys().next().copied().unwrap_or(0));
+    for (number, piece) in numbered {
+        if number != pieces.next() {
+            return Err(format!("piece {} of table {} on node {} is missing", pieces.next(), of.1, of.0));
+        }
+        pieces.push(Arc::new(piece));
+    }
+    Ok(pieces)
+}

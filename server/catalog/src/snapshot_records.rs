@@ -1,0 +1,196 @@
+//! A state as its records, and put together from them.
+//!
+//! Raft snapshots and tests take a state apart by [`State::records`] and put it together by [`State::restore`]; nobody else enumerates what
+//! it has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use unum_proto::model::TableName;
+
+use crate::columnar::chunks::Chunks;
+use crate::rbac::AUDIT_TABLE;
+use crate::segments::RestoredPieces;
+use crate::state_hash::Part;
+use crate::{Hashed, Record, RecordKey, RecordRef, State, Table, config, invariants};
+
+/// Puts a record among its like; says what it adds to the whole.
+fn put<K: Ord + Clone, T>(
+    records: &mut OrdMap<K, Arc<Hashed<T>>>,
+    key: K,
+    record: impl FnOnce(&K) -> Hashed<T>,
+) -> Part {
+    let record = record(&key);
+    let added = record.part();
+    records.insert(key, Arc::new(record));
+    added
+}
+
+impl State {
+    /// A record, if there is one of that name.
+    pub fn record(&self, key: &RecordKey) -> Option<RecordRef<'_>> {
+        Some(match key {
+            RecordKey::Node(node) => RecordRef::Node(self.nodes.get(node)?.value()),
+            RecordKey::Schema(table) => RecordRef::Schema(self.tables.get(table)?.schema.value()),
+            RecordKey::Snapshot(node, table) => {
+                RecordRef::Snapshot(self.tables.get(table)?.snapshots.get(node)?.value())
+            }
+            RecordKey::Config(key) => RecordRef::Config(self.config.get(key)?),
+            RecordKey::ChangeKey(revision) => RecordRef::ChangeKey(self.change_keys.get(*revision)?.value()),
+            RecordKey::Publisher(node) => RecordRef::Publisher(self.publishers.get(node)?.value()),
+            RecordKey::Unused(table) => RecordRef::Unused(self.unused.get(table)?.value()),
+            RecordKey::Piece(node, table, number) => RecordRef::Piece(self.piece(node, table, *number)?.value()),
+            RecordKey::Unfinished(node, table) => RecordRef::Unfinished(self.unfinished(node, table)?.begun()),
+            RecordKey::Account(name) => RecordRef::Account(self.accounts.get(name)?.value()),
+            RecordKey::Revoked(who) => RecordRef::Revoked(*self.revoked.get(who)?.value()),
+            RecordKey::Token(hash) => RecordRef::Token(self.tokens.get(hash)?.value()),
+            RecordKey::Level => RecordRef::Level(self.level.as_ref()?.value()),
+            RecordKey::Refusals(node) => RecordRef::Refusals(self.refusals.get(node)?.value()),
+        })
+    }
+
+    /// Every record, in an order that [`State::restore`] takes.
+    pub fn records(&self) -> impl Iterator<Item = (RecordKey, RecordRef<'_>)> {
+        let nodes = self.nodes.iter().map(|(key, node)| (RecordKey::Node(key.clone()), RecordRef::Node(node.value())));
+        let schemas = self.tables.iter();
+        let schemas =
+            schemas.map(|(name, table)| (RecordKey::Schema(name.clone()), RecordRef::Schema(table.schema.value())));
+        let snapshots = self.tables.iter().flat_map(|(name, table)| {
+            table.snapshots.iter().map(|(node, snapshot)| {
+                (RecordKey::Snapshot(node.clone(), name.clone()), RecordRef::Snapshot(snapshot.value()))
+            })
+        });
+        let config = self.config.records().map(|(key, record)| (RecordKey::Config(key), RecordRef::Config(record)));
+        let change_keys = self.change_keys.iter();
+        let change_keys =
+            change_keys.map(|(revision, key)| (RecordKey::ChangeKey(revision), RecordRef::ChangeKey(key.value())));
+        let unused = self.unused.iter();
+        let unused = unused.map(|(table, one)| (RecordKey::Unused(table.clone()), RecordRef::Unused(one.value())));
+        let publishers = self.publishers.iter();
+        let publishers =
+            publishers.map(|(node, one)| (RecordKey::Publisher(node.clone()), RecordRef::Publisher(one.value())));
+        let pieces = self.all_pieces().map(|(node, table, number, piece)| {
+            (RecordKey::Piece(node.clone(), table.clone(), number), RecordRef::Piece(piece.value()))
+        });
+        let unfinished = self.unfinished.iter().map(|((node, table), unfinished)| {
+            (RecordKey::Unfinished(node.clone(), table.clone()), RecordRef::Unfinished(unfinished.begun()))
+        });
+        let accounts = self.accounts.iter();
+        let accounts =
+            accounts.map(|(name, account)| (RecordKey::Account(name.clone()), RecordRef::Account(account.value())));
+        let of_tables = nodes.chain(schemas).chain(snapshots);
+        let of_changes = config.chain(change_keys).chain(publishers).chain(unused);
+        let tokens = self.tokens.iter();
+        let tokens = tokens.map(|(hash, grant)| (RecordKey::Token(*hash), RecordRef::Token(grant.value())));
+        let revoked = self.revoked.iter();
+        let revoked = revoked.map(|(who, until)| (RecordKey::Revoked(who.clone()), RecordRef::Revoked(*until.value())));
+        let level = self.level.iter().map(|level| (RecordKey::Level, RecordRef::Level(level.value())));
+        let refusals = self.refusals.iter();
+        let refusals =
+            refusals.map(|(node, all)| (RecordKey::Refusals(node.clone()), RecordRef::Refusals(all.value())));
+        let of_access = accounts.chain(revoked).chain(tokens);
+        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(level).chain(refusals)
+    }
+
+    /// Builds a state again from its records. A table's rows come after its schema and after their node.
+    ///
+    /// # Errors
+    /// Says which record does not go with those before it.
+    pub fn restore(revision: u64, records: impl IntoIterator<Item = (RecordKey, Record)>) -> Result<Self, String> {
+        let mut state = Self { revision, ..Self::default() };
+        let mut tables: BTreeMap<TableName, Table> = BTreeMap::new();
+        let mut pieces = RestoredPieces::default();
+        for (key, record) in records {
+            if state.record(&key).is_some() || matches!(&key, RecordKey::Schema(name) if tables.contains_key(name)) {
+                return Err(format!("record {key:?} appears twice"));
+            }
+            let added = match (key, record) {
+                (RecordKey::Node(key), Record::Node(node)) => {
+                    let node = Hashed::node(node);
+                    let added = node.part();
+                    state.set_node(&key, Some(Arc::new(node)));
+                    added
+                }
+                (RecordKey::Schema(name), Record::Schema(schema)) => {
+                    let schema = Hashed::schema(schema);
+                    let added = schema.part();
+                    tables.insert(name, Table::new(schema));
+                    added
+                }
+                (RecordKey::Snapshot(node, name), Record::Snapshot(snapshot)) => {
+                    let table =
+                        tables.get_mut(&name).ok_or_else(|| format!("rows of table {name}, which has no schema"))?;
+                    // Audit entries outlive their node.
+                    if !state.nodes.contains_key(&node) && name.as_str() != AUDIT_TABLE {
+                        return Err(format!("rows of table {name} on node {node}, which is not known"));
+                    }
+                    let snapshot = Hashed::snapshot(&node, &name, snapshot);
+                    let added = snapshot.part();
+                    let before = table.snapshots.insert(node, Arc::new(snapshot));
+                    before.map_or(Ok(()), |_| Err(format!("rows of table {name} on one node appear twice")))?;
+                    added
+                }
+                (RecordKey::Config(key), Record::Config(record)) if record.belongs_to(&key) => {
+                    let added = config::part_of(&key, &record);
+                    state.config.set(&key, Some(record));
+                    added
+                }
+                (RecordKey::ChangeKey(revision), Record::ChangeKey(change_key)) => {
+                    let change_key = Hashed::change_key(revision, change_key);
+                    let added = change_key.part();
+                    state.change_keys.insert(revision, change_key);
+                    added
+                }
+                (RecordKey::Publisher(node), Record::Publisher(publisher)) => {
+                    put(&mut state.publishers, node, |node| Hashed::publisher(node, publisher))
+                }
+                (RecordKey::Unused(table), Record::Unused(unused)) => {
+                    put(&mut state.unused, table, |table| Hashed::unused(table, unused))
+                }
+                (RecordKey::Piece(node, table, number), Record::Piece(piece)) => {
+                    let piece = Hashed::piece(&node, &table, number, piece);
+                    let added = piece.part();
+                    pieces.add((node, table), number, piece)?;
+                    added
+                }
+                (RecordKey::Unfinished(node, table), Record::Unfinished(begun)) => {
+                    let begun = Hashed::begun(&node, &table, begun);
+                    let added = begun.part();
+                    let unfinished = pieces.unfinished((&node, &table), begun)?;
+                    state.unfinished.insert((node, table), Arc::new(unfinished));
+                    added
+                }
+                (RecordKey::Account(name), Record::Account(account)) => {
+                    put(&mut state.accounts, name, |name| Hashed::account(name, account))
+                }
+                (RecordKey::Revoked(who), Record::Revoked(until_us)) => {
+                    put(&mut state.revoked, who, |who| Hashed::revoked(who, until_us))
+                }
+                (RecordKey::Token(hash), Record::Token(grant)) => {
+                    put(&mut state.tokens, hash, |hash| Hashed::token(*hash, grant))
+                }
+                (RecordKey::Level, Record::Level(level)) => state.level.insert(Hashed::level(level)).part(),
+                (RecordKey::Refusals(node), Record::Refusals(refusals)) => {
+                    put(&mut state.refusals, node, |node| Hashed::refusals(node, refusals))
+                }
+                (key, _) => return Err(format!("the record kind does not match its key {key:?}")),
+            };
+            state.whole += added;
+        }
+        pieces.put_into(&mut tables)?;
+        for table in tables.values() {
+            invariants::rows_fit(&table.schema, table.all_rows())?;
+        }
+        for ((_, name), unfinished) in &state.unfinished {
+            let table = tables.get(name).ok_or_else(|| format!("parts of table {name}, which has no schema"))?;
+            invariants::rows_fit(&table.schema, unfinished.pieces().all_rows())?;
+        }
+        let drawn = |mut table: Table| {
+            table.columnar = Chunks::of(&table.snapshots, &table.pieces);
+            Arc::new(table)
+        };
+        state.tables = tables.into_iter().map(|(name, table)| (name, drawn(table))).collect();
+        Ok(state)
+    }
+}

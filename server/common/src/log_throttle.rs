@@ -1,0 +1,52 @@
+//! Log lines that somebody else could make many of: one now and then, and how many there would have been.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Between two lines.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Whether it is time for a line.
+#[derive(Debug, Default)]
+pub struct LogThrottle(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    last: Option<Instant>,
+    left_out: u64,
+}
+
+impl LogThrottle {
+    /// Nothing was logged yet.
+    pub const fn new() -> Self {
+        Self(Mutex::new(State { last: None, left_out: 0 }))
+    }
+
+    /// If a line may be logged now: how many were left out since the last one.
+    pub fn now(&self) -> Option<u64> {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.last.is_some_and(|last| last.elapsed() < INTERVAL) {
+            state.left_out += 1;
+            return None;
+        }
+        state.last = Some(Instant::now());
+        Some(std::mem::take(&mut state.left_out))
+    }
+}
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use LogThrottle as Seldom;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_of_many_is_logged() {
+        let seldom = LogThrottle::new();
+        assert_eq!([seldom.now(), seldom.now(), seldom.now()], [Some(0), None, None]);
+        seldom.0.lock().unwrap().last = None;
+        assert_eq!(seldom.now(), Some(2));
+    }
+}

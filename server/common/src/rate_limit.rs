@@ -1,0 +1,68 @@
+//! How often each of many may do something.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Those that are remembered. More at a time are served, and nobody counts how often.
+const KNOWN_MAX: usize = 100_000;
+
+/// What each has left of its second.
+#[derive(Debug, Default)]
+pub struct RateLimiter(Mutex<HashMap<String, Left>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Left {
+    /// Times, as of `at`.
+    times: f64,
+    at: Instant,
+}
+
+impl Left {
+    fn now(self, per_second: f64, now: Instant) -> f64 {
+        per_second.min(self.times + per_second * now.duration_since(self.at).as_secs_f64())
+    }
+}
+
+impl RateLimiter {
+    /// Counts one time; or says when there is the next one.
+    pub fn take(&self, who: &str, per_second: u32, now: Instant) -> Result<(), Duration> {
+        let per_second = f64::from(per_second);
+        // Nothing panics while it is held.
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(left) = known.get_mut(who) {
+            let times = left.now(per_second, now);
+            if times < 1.0 {
+                return Err(Duration::from_secs_f64((1.0 - times) / per_second));
+            }
+            *left = Left { times: times - 1.0, at: now };
+            return Ok(());
+        }
+        if known.len() >= KNOWN_MAX {
+            known.retain(|_, left| left.now(per_second, now) < per_second);
+        }
+        if known.len() < KNOWN_MAX {
+            known.insert(who.to_owned(), Left { times: per_second - 1.0, at: now });
+        }
+        Ok(())
+    }
+}
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use RateLimiter as Rates;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_has_its_own_second() {
+        let (rates, start) = (RateLimiter::default(), Instant::now());
+        let taken = |who: &str, at: Instant| (0..100).take_while(|_| rates.take(who, 10, at).is_ok()).count();
+        assert_eq!((taken("a", start), taken("b", start)), (10, 10));
+        assert_eq!(rates.take("a", 10, start), Err(Duration::from_millis(100)));
+        assert_eq!(taken("a", start + Duration::from_millis(500)), 5);
+        assert_eq!(taken("a", start + Duration::from_secs(9)), 10, "what was not used is not saved");
+    }
+}

@@ -1,0 +1,503 @@
+//! Threads for tasks that may not give them back.
+//!
+//! A few threads share the tasks, as long as each comes back within moments. While one does not and others wait, another thread takes its
+//! place; the one that was held ends when it comes back, if there are enough. So whatever a task does, it holds up itself alone, up to
+//! a number of threads.
+//!
+//! Tasks that have had much time go to a lane of their own, whose threads have what processors others leave; one that does not come back has
+//! no more of them either.
+//!
+//! What a task waits for with tokio's timers and channels works here, too.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use async_task::{Builder, FallibleTask, Runnable};
+use futures::FutureExt;
+use rustix::process::{Pid, setpriority_process};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+/// How long a task may have had threads before it is a long one.
+const SHORT: Duration = Duration::from_millis(100);
+
+/// How long short tasks wait for the threads that there are, before another one is added …
+const SHORT_PATIENCE: Duration = Duration::from_millis(25);
+
+/// … and long ones: they are in no hurry, and more threads than processors make none of them faster.
+const LONG_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Between two looks whether all threads have ended.
+const END_POLL: Duration = Duration::from_millis(10);
+
+/// What the system makes of threads of long tasks: a tenth of the others' share of a processor that both want.
+const LONG_NICE: i32 = 10;
+
+/// How large each lane of a crew is.
+#[derive(Debug, Clone, Copy)]
+pub struct Size {
+    /// Threads that share the tasks.
+    pub threads: usize,
+    /// Threads at the most, those included that are held.
+    pub threads_max: usize,
+    /// Of each thread. What is not used costs nothing.
+    pub stack_bytes: usize,
+}
+
+/// Threads, and the tasks that they share. `J` is what a task is known by. Clones share them.
+pub struct ThreadPool<J>(Arc<Inner<J>>);
+
+struct Inner<J> {
+    name: &'static str,
+    size: Size,
+    short: Lane<J>,
+    long: Lane<J>,
+    /// Runs what tasks wait for.
+    timers: tokio::runtime::Handle,
+    closed: CancellationToken,
+}
+
+/// Tasks that have had as much time, and the threads that share them.
+struct Lane<J> {
+    queue: Mutex<Queue<J>>,
+    work: Condvar,
+    /// Tasks wait, and all threads are at work.
+    crowded: Notify,
+    patience: Duration,
+    nice: i32,
+}
+
+/// What is known of a task.
+struct Task<J> {
+    job: J,
+    /// Microseconds that it has had a thread.
+    had_us: Arc<AtomicU64>,
+}
+
+struct Queue<J> {
+    ready: VecDeque<Runnable<Task<J>>>,
+    at_work: BTreeMap<u64, AtWork<J>>,
+    /// Threads that are slow now, which no system makes fast again: each ends when it comes back.
+    slow: BTreeSet<u64>,
+    threads: usize,
+    idle: usize,
+    /// Turns that came to their end.
+    turns: u64,
+    next: u64,
+}
+
+/// A thread that a task has.
+#[derive(Debug, Clone)]
+pub struct AtWork<J> {
+    /// What the task is known by.
+    pub job: J,
+    /// Since when it has it.
+    pub since: Instant,
+    /// The thread, as the system knows it; none where it does not say.
+    pub thread: Option<i32>,
+}
+
+impl<J> Queue<J> {
+    /// Threads that have not come back for long have what processors others leave.
+    fn slow_down(&mut self) {
+        let Self { at_work, slow, .. } = self;
+        for (number, one) in at_work.iter().filter(|(_, one)| one.since.elapsed() >= SHORT) {
+            if !slow.contains(number) && one.thread.is_some_and(|thread| set_nice(thread, LONG_NICE)) {
+                slow.insert(*number);
+            }
+        }
+    }
+}
+
+/// Whether a thread of this process could be told so.
+fn set_nice(thread: i32, nice: i32) -> bool {
+    Pid::from_raw(thread).is_some_and(|thread| setpriority_process(Some(thread), nice).is_ok())
+}
+
+/// How a task ended.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// By itself.
+    Done,
+    /// By a panic, with what it said.
+    Panicked(String),
+    /// The crew was closed before.
+    Closed,
+}
+
+type Outcome = Result<Option<()>, Box<dyn std::any::Any + Send>>;
+
+/// A task on its way. Dropping it ends the task where it next waits.
+pub struct Job<J>(FallibleTask<Outcome, Task<J>>);
+
+impl<J> std::fmt::Debug for Job<J> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Job")
+    }
+}
+
+impl<J> std::fmt::Debug for ThreadPool<J> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Crew").field("name", &self.0.name).field("size", &self.0.size).finish_non_exhaustive()
+    }
+}
+
+impl<J> Clone for ThreadPool<J> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
+    /// A crew whose threads have this name. They start when there is work.
+    ///
+    /// # Errors
+    /// When the system gives no thread.
+    pub fn new(name: &'static str, size: Size) -> std::io::Result<Self> {
+        let timers = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        let inner = Arc::new(Inner {
+            name,
+            size,
+            short: Lane::new(SHORT_PATIENCE, 0),
+            long: Lane::new(LONG_PATIENCE, LONG_NICE),
+            timers: timers.handle().clone(),
+            closed: CancellationToken::new(),
+        });
+        let (crew, working) = (Self(Arc::clone(&inner)), Arc::clone(&inner));
+        let watched = async move {
+            let both = async { tokio::join!(watch(&inner, Inner::short), watch(&inner, Inner::long)) };
+            inner.closed.run_until_cancelled(both).await.is_none()
+        };
+        let keep_time = move || {
+            timers.block_on(watched);
+            // Whoever still works may want to know the time, and panics where nobody keeps it.
+            while working.has_threads() {
+                timers.block_on(async { tokio::time::sleep(END_POLL).await });
+            }
+        };
+        std::thread::Builder::new().name(format!("{name}-timers")).spawn(keep_time)?;
+        Ok(crew)
+    }
+
+    /// Starts a task.
+    pub fn spawn(&self, job: J, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
+        let closed = self.0.closed.clone();
+        let had_us = Arc::new(AtomicU64::new(0));
+        let task = measured(Box::pin(closed.run_until_cancelled_owned(task)), Arc::clone(&had_us));
+        let task = AssertUnwindSafe(task).catch_unwind();
+        let inner = Arc::clone(&self.0);
+        let schedule = move |runnable| schedule(&inner, runnable);
+        let (runnable, task) = Builder::new().metadata(Task { job, had_us }).spawn(|_| task, schedule);
+        runnable.schedule();
+        Job(task.fallible())
+    }
+
+    /// The threads that tasks have.
+    pub fn at_work(&self) -> Vec<AtWork<J>> {
+        let of = |lane: &Lane<J>| lane.lock().at_work.values().cloned().collect::<Vec<_>>();
+        [of(&self.0.short), of(&self.0.long)].concat()
+    }
+
+    /// Ends all tasks where they next wait. Nobody waits for a thread that is held.
+    pub fn close(&self) {
+        self.0.closed.cancel();
+        for lane in [&self.0.short, &self.0.long] {
+            let left = std::mem::take(&mut lane.lock().ready);
+            // Outside of the lock: what is dropped may wake others.
+            drop(left);
+            lane.work.notify_all();
+        }
+    }
+}
+
+impl<J> Lane<J> {
+    fn new(patience: Duration, nice: i32) -> Self {
+        let queue = Queue {
+            ready: VecDeque::new(),
+            at_work: BTreeMap::new(),
+            slow: BTreeSet::new(),
+            threads: 0,
+            idle: 0,
+            turns: 0,
+            next: 0,
+        };
+        Self { queue: Mutex::new(queue), work: Condvar::new(), crowded: Notify::new(), patience, nice }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue<J>> {
+        // Nothing panics while it is held.
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<J> Inner<J> {
+    fn short(&self) -> &Lane<J> {
+        &self.short
+    }
+
+    fn long(&self) -> &Lane<J> {
+        &self.long
+    }
+
+    /// Whether a thread has a task, or has not ended yet.
+    fn has_threads(&self) -> bool {
+        [&self.short, &self.long].iter().any(|lane| {
+            let queue = lane.lock();
+            queue.threads > 0 || !queue.at_work.is_empty()
+        })
+    }
+}
+
+/// Which lane of a crew.
+type Which<J> = fn(&Inner<J>) -> &Lane<J>;
+
+/// A task that counts how long it has had a thread.
+async fn measured<T>(mut task: Pin<Box<impl Future<Output = T>>>, had_us: Arc<AtomicU64>) -> T {
+    poll_fn(|context| {
+        let began = Instant::now();
+        let polled = task.as_mut().poll(context);
+        had_us.fetch_add(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        polled
+    })
+    .await
+}
+
+fn schedule<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, runnable: Runnable<Task<J>>) {
+    if inner.closed.is_cancelled() {
+        // Dropping it ends the task.
+        return drop(runnable);
+    }
+    let had = Duration::from_micros(runnable.metadata().had_us.load(Ordering::Relaxed));
+    let which: Which<J> = if had < SHORT { Inner::short } else { Inner::long };
+    let lane = which(inner);
+    let mut queue = lane.lock();
+    // Who closes the crew takes what is ready after that, and nobody comes for what is put there later.
+    if inner.closed.is_cancelled() {
+        drop(queue);
+        return drop(runnable);
+    }
+    queue.ready.push_back(runnable);
+    // Each that is idle takes one, and none of them has woken up yet.
+    if queue.ready.len() <= queue.idle {
+        lane.work.notify_one();
+    } else if queue.threads < inner.size.threads {
+        add_thread(inner, which, &mut queue);
+    } else {
+        lane.crowded.notify_one();
+    }
+}
+
+fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>, queue: &mut Queue<J>) {
+    queue.next += 1;
+    let (number, own) = (queue.next, Arc::clone(inner));
+    let thread = std::thread::Builder::new().name(inner.name.to_owned()).stack_size(inner.size.stack_bytes);
+    match thread.spawn(move || work(&own, which, number)) {
+        Ok(_) => queue.threads += 1,
+        // The others go on; the next task that waits asks again.
+        Err(error) => tracing::warn!(%error, name = inner.name, "cannot start a thread"),
+    }
+}
+
+/// Adds a thread whenever tasks wait and none of the threads comes back.
+async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>) {
+    let lane = which(inner);
+    loop {
+        lane.crowded.notified().await;
+        loop {
+            let before = lane.lock().turns;
+            tokio::time::sleep(lane.patience).await;
+            let mut queue = lane.lock();
+            if queue.ready.is_empty() {
+                break;
+            }
+            if queue.turns == before && queue.threads < inner.size.threads_max {
+                if lane.nice == 0 {
+                    queue.slow_down();
+                }
+                add_thread(inner, which, &mut queue);
+            }
+        }
+    }
+}
+
+/// One thread: it takes tasks until there are others enough.
+fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>, number: u64) {
+    let (lane, thread) = (which(inner), own_thread_id());
+    if let Some(own) = thread.filter(|_| lane.nice > 0) {
+        // Where it is refused, they share as all do.
+        set_nice(own, lane.nice);
+    }
+    let mut queue = lane.lock();
+    loop {
+        if let Some(runnable) = queue.ready.pop_front() {
+            let (job, since) = (runnable.metadata().job.clone(), Instant::now());
+            queue.at_work.insert(number, AtWork { job, since, thread });
+            drop(queue);
+            // Inside of a runtime, so that what yields by tokio's budget has one: outside it would never come back.
+            inner.timers.block_on(async { runnable.run() });
+            queue = lane.lock();
+            queue.at_work.remove(&number);
+            queue.turns += 1;
+            if queue.slow.remove(&number) {
+                queue.threads -= 1;
+                if !queue.ready.is_empty() && queue.idle == 0 && queue.threads < inner.size.threads {
+                    add_thread(inner, which, &mut queue);
+                }
+                return;
+            }
+            continue;
+        }
+        if inner.closed.is_cancelled() || queue.idle >= inner.size.threads {
+            queue.threads -= 1;
+            return;
+        }
+        queue.idle += 1;
+        queue = lane.work.wait(queue).unwrap_or_else(PoisonError::into_inner);
+        queue.idle -= 1;
+    }
+}
+
+/// What the system calls this thread.
+fn own_thread_id() -> Option<i32> {
+    let own = std::fs::read_link("/proc/thread-self").ok()?;
+    own.file_name()?.to_str()?.parse().ok()
+}
+
+impl<J> Job<J> {
+    /// Comes back when the task has ended, with how.
+    pub async fn ended(&mut self) -> Ended {
+        match (&mut self.0).await {
+            Some(Ok(Some(()))) => Ended::Done,
+            Some(Err(panic)) => Ended::Panicked(said(panic.as_ref())),
+            None | Some(Ok(None)) => Ended::Closed,
+        }
+    }
+}
+
+fn said(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
+}
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use ThreadPool as Crew;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicBool;
+
+    use super::*;
+
+    const SIZE: Size = Size { threads: 2, threads_max: 5, stack_bytes: 1 << 20 };
+
+    #[tokio::test]
+    async fn a_task_that_holds_its_thread_holds_up_nobody_else() {
+        let crew = ThreadPool::new("test", SIZE).unwrap();
+        let goes_on = Arc::new(AtomicBool::new(true));
+        let hold = |job: u32| {
+            let goes_on = Arc::clone(&goes_on);
+            crew.spawn(job, async move {
+                while goes_on.load(Ordering::Relaxed) {
+                    std::thread::sleep(Duration::from_millis(1));
+                }
+            })
+        };
+        let mut held: Vec<_> = (0..4).map(hold).collect();
+        for job in 10..20 {
+            let task = async { tokio::time::sleep(Duration::from_millis(1)).await };
+            assert_eq!(crew.spawn(job, task).ended().await, Ended::Done);
+        }
+        assert_eq!(crew.at_work().iter().filter(|at_work| at_work.job < 4).count(), 4);
+        goes_on.store(false, Ordering::Relaxed);
+        for job in &mut held {
+            assert_eq!(job.ended().await, Ended::Done);
+        }
+    }
+
+    #[tokio::test]
+    async fn who_has_had_little_goes_first() {
+        let crew = ThreadPool::new("test", Size { threads: 1, threads_max: 1, ..SIZE }).unwrap();
+        let (turns, begun) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+        let long = |_| {
+            let (turns, begun) = (Arc::clone(&turns), Arc::clone(&begun));
+            crew.spawn(0, async move {
+                begun.fetch_add(1, Ordering::Relaxed);
+                loop {
+                    std::thread::sleep(SHORT);
+                    turns.fetch_add(1, Ordering::Relaxed);
+                    tokio::task::yield_now().await;
+                }
+            })
+        };
+        let _long: Vec<_> = (0..20).map(long).collect();
+        while begun.load(Ordering::Relaxed) < 20 {
+            tokio::time::sleep(SHORT).await;
+        }
+        let before = turns.load(Ordering::Relaxed);
+        assert_eq!(crew.spawn(1, async {}).ended().await, Ended::Done);
+        assert!(turns.load(Ordering::Relaxed) - before <= 3, "it waited for all of them");
+    }
+
+    #[tokio::test]
+    async fn tasks_have_a_budget() {
+        let crew = ThreadPool::new("test", Size { threads: 1, threads_max: 1, ..SIZE }).unwrap();
+        let mut endless = crew.spawn((), async {
+            loop {
+                tokio::task::consume_budget().await;
+            }
+        });
+        assert_eq!(crew.spawn((), async {}).ended().await, Ended::Done);
+        crew.close();
+        assert_eq!(endless.ended().await, Ended::Closed);
+    }
+
+    #[tokio::test]
+    async fn a_panic_and_the_end_of_the_crew_are_told() {
+        let crew = ThreadPool::new("test", SIZE).unwrap();
+        let panicked = crew.spawn((), async { panic!("planted") }).ended().await;
+        assert_eq!(panicked, Ended::Panicked("planted".into()));
+        let mut waits = crew.spawn((), std::future::pending());
+        crew.close();
+        assert_eq!(waits.ended().await, Ended::Closed);
+        assert_eq!(crew.spawn((), async {}).ended().await, Ended::Closed);
+    }
+
+    #[tokio::test]
+    async fn a_task_that_nobody_waits_for_ends() {
+        let crew = ThreadPool::new("test", SIZE).unwrap();
+        let (kept, dropped) = tokio::sync::oneshot::channel::<()>();
+        let job = crew.spawn((), async move {
+            let _kept = kept;
+            std::future::pending::<()>().await;
+        });
+        drop(job);
+        assert!(dropped.await.is_err());
+    }
+
+    /// As a statement that computes when its replica stops, and sleeps then.
+    #[tokio::test]
+    async fn who_waits_for_a_time_when_the_crew_has_ended_hears_of_its_end() {
+        let crew = ThreadPool::new("test", SIZE).unwrap();
+        let (begun, go_on) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+        let (begins, goes_on) = (Arc::clone(&begun), Arc::clone(&go_on));
+        let mut sleeps = crew.spawn((), async move {
+            begins.notify_one();
+            while !goes_on.load(Ordering::Relaxed) {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            tokio::time::sleep(Duration::from_secs(60)).await;
+        });
+        begun.notified().await;
+        crew.close();
+        // Long enough for whoever keeps the time to end with it.
+        tokio::time::sleep(SHORT).await;
+        go_on.store(true, Ordering::Relaxed);
+        assert_eq!(sleeps.ended().await, Ended::Closed);
+    }
+}

@@ -1,0 +1,79 @@
+//! The newest applied state of this replica, for all who read it or wait for it.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use tokio::sync::watch;
+use unum_catalog::State;
+
+use crate::health::progress::ProgressTable;
+use crate::types::StoredMembership;
+
+/// The newest applied state, and word of every newer one.
+#[derive(Debug)]
+pub struct AppliedState {
+    state: ArcSwap<State>,
+    applied: watch::Sender<u64>,
+    config: watch::Sender<()>,
+    membership: ArcSwap<StoredMembership>,
+    progress: ProgressTable,
+}
+
+impl AppliedState {
+    pub(super) fn new(state: State, membership: StoredMembership) -> Self {
+        let applied = watch::Sender::new(state.revision);
+        let progress = ProgressTable::default();
+        progress.remember(state.revision, state.hash());
+        let config = watch::Sender::new(());
+        Self {
+            state: ArcSwap::from_pointee(state),
+            applied,
+            config,
+            membership: ArcSwap::from_pointee(membership),
+            progress,
+        }
+    }
+
+    /// The newest applied state of this replica; nothing is said about other replicas.
+    pub fn state(&self) -> Arc<State> {
+        self.state.load_full()
+    }
+
+    /// The newest membership that is decided here: no later leader takes it back.
+    pub fn membership(&self) -> Arc<StoredMembership> {
+        self.membership.load_full()
+    }
+
+    /// How far all replicas are.
+    pub fn progress(&self) -> &ProgressTable {
+        &self.progress
+    }
+
+    /// Returns once entry `index` is applied here.
+    pub async fn wait_for(&self, index: u64) -> Arc<State> {
+        // The sender lives as long as self: the wait cannot fail.
+        let _ = self.applied.subscribe().wait_for(|applied| *applied >= index).await;
+        self.state()
+    }
+
+    /// Changes whenever something else is wanted of the configuration of some node.
+    pub fn config_updates(&self) -> watch::Receiver<()> {
+        self.config.subscribe()
+    }
+
+    /// A membership is decided. Said before the state of that entry is published.
+    pub(super) fn decided(&self, membership: StoredMembership) {
+        self.membership.store(Arc::new(membership));
+    }
+
+    /// Makes a state the newest. `wanted_changed` says that something else is wanted of the configuration of some node.
+    pub(super) fn publish(&self, state: State, wanted_changed: bool) {
+        let revision = state.revision;
+        self.progress.remember(revision, state.hash());
+        self.state.store(Arc::new(state));
+        self.applied.send_replace(revision);
+        if wanted_changed {
+            self.config.send_replace(());
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! What is wrong with replicas. Each says it of itself with its progress, so that all know, also while nothing can be written.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// What can be wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AlarmKind {
+    /// The disk has less room than its reserve. The value is the bytes that are free.
+    DiskFull,
+    /// Writes take long, and have for a while: the milliseconds of the longest.
+    SlowDisk,
+    /// The catalog has nearly all bytes that it may have: how many it has.
+    CatalogFull,
+    /// The leader does not hear a member: which one.
+    Silent,
+    /// Nobody is heard that leads with a majority: for so many seconds.
+    NoLeader,
+    /// The directory has less than its replica had: the entries that it lacks at the least.
+    FromThePast,
+    /// The directory was copied: the voters that have not said yet what it had.
+    Copied,
+    /// The group went on without what is committed here: so many revisions.
+    LeftBehind,
+    /// Whoever reaches the replica may do anything.
+    Insecure,
+    /// Its certificates end soon, and nobody speaks with it then: in so many hours.
+    CertificateEnds,
+    /// Two processes recently ran as one replica: its id.
+    DuplicateReplica,
+    /// The round trip to a member is close to the heartbeat interval, or longer: its milliseconds.
+    PeerLatency,
+    /// No member has a key for signing certificates.
+    NoSigner,
+}
+
+impl AlarmKind {
+    /// All of them.
+    pub const ALL: [Self; 13] = [
+        Self::DiskFull,
+        Self::SlowDisk,
+        Self::CatalogFull,
+        Self::Silent,
+        Self::NoLeader,
+        Self::FromThePast,
+        Self::Copied,
+        Self::LeftBehind,
+        Self::Insecure,
+        Self::CertificateEnds,
+        Self::DuplicateReplica,
+        Self::PeerLatency,
+        Self::NoSigner,
+    ];
+
+    /// As SQL shows it, and `docs/MONITORING.md` has it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::DiskFull => "disk_full",
+            Self::SlowDisk => "slow_disk",
+            Self::CatalogFull => "catalog_full",
+            Self::Silent => "silent",
+            Self::NoLeader => "no_leader",
+            Self::FromThePast => "from_the_past",
+            Self::Copied => "copied",
+            Self::LeftBehind => "left_behind",
+            Self::Insecure => "insecure",
+            Self::CertificateEnds => "certificate_ends",
+            Self::DuplicateReplica => "duplicate_replica",
+            Self::PeerLatency => "peer_latency",
+            Self::NoSigner => "no_signer",
+        }
+    }
+}
+
+/// Something that is wrong, and how much of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Alarm {
+    /// What.
+    pub kind: AlarmKind,
+    /// How much, as the kind has it.
+    pub value: u64,
+}
+
+impl Alarm {
+    /// Whether a replica that has it should not be asked to lead.
+    pub fn keeps_from_leading(&self) -> bool {
+        self.is_of_disk() || matches!(self.kind, AlarmKind::FromThePast | AlarmKind::Copied | AlarmKind::LeftBehind)
+    }
+
+    /// Whether a leader that has it should let another one lead.
+    pub fn is_of_disk(&self) -> bool {
+        matches!(self.kind, AlarmKind::DiskFull | AlarmKind::SlowDisk)
+    }
+}
+
+impl fmt::Display for Alarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let value = self.value;
+        match self.kind {
+            AlarmKind::DiskFull => write!(
+                f,
+                "the disk has {value} bytes free, less than storage.disk_reserve_bytes: pushes are rejected while \
+                 this replica is the leader; free disk space"
+            ),
+            AlarmKind::SlowDisk => write!(f, "disk writes are persistently slow, taking up to {value} ms"),
+            AlarmKind::CatalogFull => {
+                write!(
+                    f,
+                    "the catalog is nearly full at {value} bytes: pushes that exceed the quota are rejected; drop \
+                     unneeded data or raise limits.catalog_bytes_max"
+                )
+            }
+            AlarmKind::Silent => write!(f, "replica {value} is unreachable from the leader"),
+            AlarmKind::NoLeader => write!(
+                f,
+                "no leader for {value} s: writes fail and only `stale` reads are served until a quorum of voters is \
+                 reachable"
+            ),
+            AlarmKind::FromThePast => write!(
+                f,
+                "the data directory was rolled back and lacks at least {value} log entries: the replica cannot become \
+                 leader until it has caught up"
+            ),
+            AlarmKind::Copied => write!(
+                f,
+                "the data directory was copied: the replica cannot vote until {value} more voters report its last \
+                 known log position"
+            ),
+            AlarmKind::LeftBehind => write!(
+                f,
+                "the cluster continued without {value} revisions that this replica committed: the replica is excluded \
+                 and its data directory is preserved"
+            ),
+            AlarmKind::DuplicateReplica => write!(
+                f,
+                "a copy of replica {value} was started and rejected; stop it, because it can take over if the original stops"
+            ),
+            AlarmKind::Insecure => {
+                write!(f, "started with --insecure: authentication is disabled and every client has full access")
+            }
+            AlarmKind::PeerLatency => write!(
+                f,
+                "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
+                 elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+            ),
+            AlarmKind::NoSigner => write!(
+                f,
+                "no member can sign certificates, so agents cannot enroll or renew; reissue a replica's certificates \
+                 with `unum cert issue`"
+            ),
+            AlarmKind::CertificateEnds if value == 0 => {
+                write!(f, "a certificate of this replica has expired or expires within an hour; run `unum cert issue`")
+            }
+            AlarmKind::CertificateEnds => write!(
+                f,
+                "a certificate of this replica expires in {value} hours, after which connections will fail; renew it \
+                 with `unum cert issue`"
+            ),
+        }
+    }
+}
+
+/// What is wrong with this replica. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Alarms(Arc<Mutex<BTreeSet<Alarm>>>);
+
+impl Alarms {
+    /// There are those of this kind from now on, and no others.
+    pub fn set(&self, kind: AlarmKind, values: impl IntoIterator<Item = u64>) {
+        let mut alarms = self.lock();
+        alarms.retain(|alarm| alarm.kind != kind);
+        alarms.extend(values.into_iter().map(|value| Alarm { kind, value }));
+    }
+
+    /// All that there are.
+    pub fn all(&self) -> Vec<Alarm> {
+        self.lock().iter().copied().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<Alarm>> {
+        // Nothing panics while it is held.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,93 @@
+//! Says in the log what an operator asks of the group: who leads since when, and who is not heard.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
+use unum_common::ticker;
+use unum_proto::model::ReplicaId;
+
+use super::alarm::AlarmKind;
+use crate::group::Group;
+use crate::types::Metrics;
+
+/// Between two looks.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Group {
+    /// Runs as long as the replica.
+    pub(crate) async fn observe(self) {
+        let mut told = Told { silent_after: self.silent_after(), ..Told::default() };
+        let mut leaders = self.raft.server_metrics();
+        loop {
+            tokio::select! {
+                changed = leaders.changed() => if changed.is_err() {
+                    // Raft has ended, and whoever waits for that says why.
+                    std::future::pending().await
+                },
+                () = ticker::next(LOOK_INTERVAL) => {
+                    told.of_silence(&self.raft.metrics().borrow_watched());
+                    self.alarms.set(AlarmKind::Silent, told.silent.iter().map(|id| u64::from(*id)));
+                    self.alarms.set(AlarmKind::NoLeader, told.of_nobody(self.heard_leader().is_some()));
+                }
+            }
+            let now = leaders.borrow_and_update();
+            told.of_leader(now.current_leader, now.vote.leader_id.term);
+        }
+    }
+}
+
+/// What was told last.
+#[derive(Default)]
+struct Told {
+    leader: Option<ReplicaId>,
+    silent_after: Duration,
+    /// Since when nobody is heard that leads.
+    led_by_nobody_since: Option<Instant>,
+    /// Since when this replica leads.
+    leads_since: Option<Instant>,
+    silent: BTreeSet<ReplicaId>,
+}
+
+impl Told {
+    /// An election without a winner is no news.
+    fn of_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
+        let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
+        let before = self.leader.replace(leader).map_or("unknown".to_owned(), |id| format!("replica {id}"));
+        metrics::counter!("unum_leader_changes_total").increment(1);
+        tracing::info!(leader = u64::from(leader), term, before, "leader changed");
+    }
+
+    /// For how many seconds nobody has led, if that is no election.
+    fn of_nobody(&mut self, has_leader: bool) -> Option<u64> {
+        if has_leader {
+            self.led_by_nobody_since = None;
+            return None;
+        }
+        let for_so_long = self.led_by_nobody_since.get_or_insert_with(Instant::now).elapsed();
+        (for_so_long >= self.silent_after).then_some(for_so_long.as_secs())
+    }
+
+    /// Who answers a leader, and who does not. Only the leader hears them.
+    fn of_silence(&mut self, metrics: &Metrics) {
+        let Some(answered) = &metrics.heartbeat else {
+            self.silent.clear();
+            self.leads_since = None;
+            return;
+        };
+        let leads_for = self.leads_since.get_or_insert_with(Instant::now).elapsed();
+        for (id, at) in answered {
+            // Whoever has not answered this leader at all may have been silent before it led.
+            let silent_for = at.as_ref().map_or(leads_for, |at| at.elapsed());
+            let is_silent = *id != metrics.id && silent_for >= self.silent_after;
+            if is_silent && self.silent.insert(*id) {
+                tracing::warn!(replica = u64::from(*id), "replica is unreachable");
+            } else if !is_silent && self.silent.remove(id) {
+                tracing::info!(replica = u64::from(*id), "replica is reachable again");
+            }
+        }
+        self.silent.retain(|id| answered.contains_key(id));
+    }
+}

@@ -1,0 +1,283 @@
+//! The replicas tell each other how far they are, and who must not go on.
+//!
+//! A follower reports to the leader; without a leader to any other member, because it may have been removed while it
+//! was away. No replica ends because one other says so: it asks the others, and heeds most of them.
+
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::MissedTickBehavior;
+use unum_proto::model::{Address, ReplicaId};
+use unum_storage::StoreId;
+
+use super::alarm::AlarmKind;
+use super::progress::Progress;
+use crate::error::ProposeError;
+use crate::group::Group;
+use crate::membership::eviction::{Stop, StopReason};
+use crate::recovery::durable_state::DurableState;
+use crate::transport::roster::Member;
+use crate::transport::{Report, ReportAnswer, wiped};
+
+/// Between two reports of a follower to the leader.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A replica exits after this many consecutive rounds in which every reachable peer reports its removal.
+const REMOVAL_ROUNDS: u32 = 5;
+
+/// Why a progress report has no answer.
+#[derive(Debug)]
+pub enum ReportError {
+    /// Ask the leader.
+    NotLeader(ProposeError),
+    /// The reporter has another state than the leader at the same revision, or was removed.
+    MustStop(Stop),
+}
+
+/// What a member answered to a report.
+pub(crate) struct Answered {
+    /// What it remembers that this replica had.
+    pub had: DurableState,
+    /// The term and the index of its own last entry.
+    pub last: (u64, u64),
+    /// Whether it leads.
+    pub leads: bool,
+}
+
+impl Group {
+    /// What this replica tells of itself.
+    pub(crate) fn own_progress(&self) -> Progress {
+        let state = self.newest.state();
+        // After the state: who hears that an entry of the log is applied remembers that it was there. Not while the metrics are held, for which Raft
+        // waits: the disk may take its time. A mark that does not decode ends the replica at its next start.
+        let had = DurableState::committed_in(&self.store, self.inbound().committed_in_log()).unwrap_or_default();
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = &metrics.membership_config;
+        if membership.membership().get_node(&self.replica()).is_some() {
+            let index = membership.log_id().map_or(0, |log_id| log_id.index);
+            self.member_at.fetch_max(index + 1, Ordering::AcqRel);
+        }
+        Progress {
+            replica: self.replica(),
+            last_log: metrics.last_log_index.unwrap_or(0),
+            revision: state.revision,
+            state_hash: state.hash(),
+            member_at: self.member_at.load(Ordering::Acquire).checked_sub(1),
+            had,
+            alarms: self.own_alarms(),
+            catalog_bytes_max: self.room.own(),
+        }
+    }
+
+    /// Takes in how far another replica is; returns what this one knows of all, or why that one must not go on.
+    pub async fn report(&self, report: Report) -> Result<ReportAnswer, ReportError> {
+        let progress = report.progress;
+        if let Some(why) = self.removed(progress.replica, progress.member_at) {
+            return Err(ReportError::MustStop(why));
+        }
+        // A replica that was never a member in its own eyes may be on its way in; only a leader of now knows.
+        if self.leads() && progress.member_at.is_none() && !self.is_member(progress.replica) {
+            self.confirm_read_index().await.map_err(ReportError::NotLeader)?;
+            if !self.is_member(progress.replica) {
+                return Err(ReportError::MustStop(removed(progress.replica)));
+            }
+        }
+        // By its directory a member is known to the others: only to one that says its own they are named.
+        let own = report.stores.iter().find(|(replica, _)| *replica == progress.replica).map(|(_, store)| *store);
+        let known_by = self.peers.store_of(progress.replica);
+        if own.is_some() && known_by.is_some() && own != known_by {
+            return Err(ReportError::MustStop(wiped(progress.replica)));
+        }
+        let is_itself = own.is_some() && own == known_by;
+        let stores = if is_itself { self.peers.all() } else { Vec::new() };
+        let had = if is_itself { self.peers.had(progress.replica) } else { DurableState::default() };
+        let known = |all| ReportAnswer { all, stores, members: self.roster.members(), had, has: self.inbound().has() };
+        // What somebody says who is no member, or not the one that it says, is not kept.
+        if !is_itself || !self.is_member(progress.replica) {
+            return Ok(ReportAnswer { stores: Vec::new(), ..known(Vec::new()) });
+        }
+        // This replica's log and memory belong to another history, so they say nothing about the reporter.
+        if self.peers.contradicted_from().is_some() {
+            return Ok(ReportAnswer {
+                had: DurableState::default(),
+                has: DurableState::default(),
+                ..known(Vec::new())
+            });
+        }
+        // Where the group went on without what it has, its state has to be another one. All shall see that it says so.
+        let says_so = progress.alarms.iter().any(|alarm| alarm.kind == AlarmKind::LeftBehind);
+        let disputed =
+            report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported, progress.had));
+        if let Some(disputed) = disputed {
+            // Either side may be the minority, and only this one may have a log long enough to notice.
+            self.peers.forked_at(disputed.id.index).await;
+        }
+        if says_so || disputed.is_some() || self.inbound().contradicts(progress.had) {
+            let replica = progress.replica;
+            self.newest.progress().report(progress);
+            return Err(ReportError::MustStop(Stop { replica, reason: StopReason::LeftBehind }));
+        }
+        if let Some(difference) = self.newest.progress().difference(&progress) {
+            // One of the two is wrong. Most of the others know which.
+            self.peers.doubt();
+            return Err(ReportError::MustStop(diverged(progress.replica, &difference)));
+        }
+        self.peers.remember(std::slice::from_ref(&progress)).await;
+        if !self.leads() {
+            return Ok(known(Vec::new()));
+        }
+        if let Some(addr) = &report.addr {
+            self.follow_member(progress.replica, addr);
+        }
+        self.learn(report.stores).await;
+        self.newest.progress().report(self.own_progress());
+        self.newest.progress().report(progress);
+        Ok(known(self.newest.progress().all()))
+    }
+
+    /// Takes over which data directories members have: two followers may never have spoken to each other. Of others nothing is
+    /// kept, for their ids would be used for good.
+    async fn learn(&self, stores: Vec<(ReplicaId, StoreId)>) {
+        for (replica, store) in stores {
+            let is_new = replica != self.replica() && self.is_member(replica) && !self.peers.knows(replica);
+            if is_new && let Err(error) = self.inbound().meet(replica, store).await {
+                tracing::debug!(replica = u64::from(replica), %error, "the peer's data directory is not yet known");
+            }
+        }
+    }
+
+    /// Whether the log has it as a member.
+    pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {
+        self.raft.metrics().borrow_watched().membership_config.membership().get_node(&replica).is_some()
+    }
+
+    /// Why a replica that was a member at log index `member_at` is none any more, if that is certain here: the
+    /// membership has to be committed, and newer than that.
+    fn removed(&self, replica: ReplicaId, member_at: Option<u64>) -> Option<Stop> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = &metrics.membership_config;
+        let at = (*membership.log_id())?;
+        let committed = Some(at) <= metrics.last_applied;
+        let newer = member_at.is_some_and(|member_at| at.index > member_at);
+        let member = membership.membership().get_node(&replica).is_some();
+        (committed && newer && !member).then(|| removed(replica))
+    }
+
+    /// Tells the leader now and then how far this replica is, and hears who is in the group, and whether it is itself.
+    pub(crate) async fn report_progress(self) {
+        let mut ticks = tokio::time::interval(REPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut rounds_removed = 0;
+        for turn in 0.. {
+            let met_stranger = tokio::select! {
+                _ = ticks.tick() => false,
+                () = self.roster.stranger() => true,
+            };
+            let progress = self.own_progress();
+            if let Some(why) = self.removed(self.replica(), progress.member_at) {
+                self.peers.stop(why);
+            }
+            for member in self.roster.members() {
+                self.channels.told(member.to());
+            }
+            let others = self.roster.fellows();
+            let leader = self.leader().map(|leader| leader.replica);
+            // What one says of this replica the others have to confirm, and a stranger may be known to any.
+            if met_stranger || self.peers.is_doubted() {
+                let answers =
+                    futures::future::join_all(others.iter().map(|other| self.report_to(other, REPORT_INTERVAL))).await;
+                // Peers that were removed as well never answer, so a majority may be out of reach.
+                let reachable: Vec<_> =
+                    others.iter().zip(answers).filter_map(|(other, answer)| answer.map(|_| other.replica)).collect();
+                let is_removed = !reachable.is_empty() && reachable.iter().all(|id| self.peers.reports_removal(*id));
+                rounds_removed = if is_removed { rounds_removed + 1 } else { 0 };
+                if rounds_removed >= REMOVAL_ROUNDS {
+                    self.peers.stop(removed(self.replica()));
+                }
+                // Whoever makes this replica ask cannot make it ask all the time.
+                tokio::time::sleep(REPORT_INTERVAL / 4).await;
+                continue;
+            }
+            if leader == Some(self.replica()) {
+                if let Some(addr) = self.advertised() {
+                    self.follow_member(self.replica(), &addr);
+                }
+                continue;
+            }
+            // Without a leader any other member will do: it may know that this one was removed.
+            let asked = others.iter().find(|member| Some(member.replica) == leader && turn % 4 != 3);
+            if let Some(asked) = asked.or_else(|| others.get(turn / 4 % others.len().max(1))) {
+                self.report_to(asked, REPORT_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Where this replica is, until the group has had it: what somebody says by hand later goes before it.
+    fn advertised(&self) -> Option<Address> {
+        let mut advertise = self.advertise.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.roster.members().into_iter().find(|member| member.replica == self.replica());
+        if known.is_some_and(|own| advertise.as_ref().is_some_and(|addr| addr.to_string() == own.addr)) {
+            *advertise = None;
+        }
+        advertise.clone()
+    }
+
+    /// Tells a member how this replica is, and takes in what it answers; none if it does not.
+    pub(crate) async fn report_to(&self, member: &Member, timeout: Duration) -> Option<Answered> {
+        let addr = self.advertised();
+        let progress = self.own_progress();
+        let fingerprint = self.inbound().reported_fingerprint(progress.had);
+        let report = Report { progress, stores: self.peers.all(), addr, fingerprint };
+        match self.peer_client().report(member.to(), report, timeout).await {
+            Ok(Ok(ReportAnswer { all, stores, members, had, has })) => {
+                self.roster.vouch(members);
+                let leads = !all.is_empty();
+                if leads {
+                    // Only who leads has heard it from themselves.
+                    if self.leader().is_some_and(|leader| leader.replica == member.replica) {
+                        self.peers.remember(&all).await;
+                    }
+                    self.newest.progress().replace(all);
+                }
+                self.learn(stores).await;
+                Some(Answered { had, last: has.last, leads })
+            }
+            Ok(Err(why)) => {
+                self.peers.told(member.replica, why);
+                Some(Answered { had: DurableState::default(), last: (0, 0), leads: false })
+            }
+            Err(error) => {
+                tracing::debug!(replica = u64::from(member.replica), %error, "progress report failed");
+                None
+            }
+        }
+    }
+
+    /// Ends this replica when enough of the others say so.
+    pub(crate) async fn heed(self) {
+        let others = |reason: &StopReason| {
+            // Learners on an abandoned fork must not outvote the working quorum.
+            let counts = |member: &Member| member.votes || *reason != StopReason::LeftBehind;
+            self.roster.fellows().into_iter().filter(counts).map(|member| member.replica).collect()
+        };
+        // One whose log names nobody yet has nothing to lose, and others that lost their directories may be among the members.
+        let needed = |others: usize| if self.roster.members().is_empty() { 1 } else { others / 2 + 1 };
+        let keep_out = || {
+            self.standing.keep_out();
+            self.raft.runtime_config().elect(false);
+        };
+        self.peers.heed(others, needed, keep_out).await;
+    }
+}
+
+fn diverged(replica: ReplicaId, how: &str) -> Stop {
+    Stop { replica, reason: StopReason::Diverged(how.to_owned()) }
+}
+
+fn removed(replica: ReplicaId) -> Stop {
+    Stop { replica, reason: StopReason::Removed }
+}

@@ -1,0 +1,6 @@
+//! TODO
+
+pub(crate) mod codec;
+pub(crate) mod compaction;
+pub(crate) mod fingerprint;
+pub(crate) mod store;

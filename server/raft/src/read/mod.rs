@@ -1,0 +1,5 @@
+//! TODO
+
+pub(crate) mod barrier;
+pub(crate) mod follower_fast_path;
+pub(crate) mod read_index;

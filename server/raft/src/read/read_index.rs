@@ -1,0 +1,153 @@
+//! ReadIndex rounds of one replica: it asks itself when it leads, else the leader over the link.
+//!
+//! A round is over when the leader or the term changes: what it would still say is of no use.
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::{ReadPolicy, ServerState};
+use unum_common::fault_injection::{Bug, planted};
+use unum_proto::model::ReplicaId;
+
+use super::barrier::{RoundError, RoundSource};
+use super::follower_fast_path;
+use crate::cancel_safe;
+use crate::log::codec;
+use crate::log::store::{LoggedTerms, StoredVote};
+use crate::membership::listed;
+use crate::recovery::vote_guard::VoteGuard;
+use crate::state_machine::Raft;
+use crate::transport::{PeerClient, To};
+use crate::types::{Metrics, ReadIndex, TypeConfig};
+
+/// Who leads, and where.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leader {
+    /// The replica.
+    pub replica: ReplicaId,
+    /// Where the others reach it.
+    pub addr: String,
+}
+
+impl Leader {
+    /// For who asks it.
+    pub fn to(&self) -> To<'_> {
+        To { replica: self.replica, addr: &self.addr }
+    }
+}
+
+/// Where the leader is, from one replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Route {
+    /// This replica leads.
+    Here,
+    /// Another one does.
+    To(Leader),
+    /// No leader is known.
+    Nowhere,
+}
+
+/// Who leads, as far as that replica knows.
+pub fn leader(metrics: &Metrics) -> Option<Leader> {
+    let replica = metrics.current_leader?;
+    let node = metrics.membership_config.membership().get_node(&replica)?;
+    Some(Leader { replica, addr: node.addr.clone() })
+}
+
+/// Why the leader could not confirm a read index.
+pub fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> String {
+    match error {
+        RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum)) => {
+            format!("only {} responded", listed(&quorum.got))
+        }
+        RaftError::APIError(LinearizableReadError::ForwardToLeader(_)) => {
+            "the replica is no longer the leader".to_owned()
+        }
+        RaftError::Fatal(fatal) => fatal.to_string(),
+    }
+}
+
+/// Rounds of one replica.
+pub struct Rounds {
+    /// For when this replica leads.
+    pub raft: Raft,
+    /// For when another one does.
+    pub peer_client: PeerClient,
+    /// What this replica vouches for when it asks.
+    pub stored_vote: StoredVote,
+    /// Its log, which has to go with the leader's.
+    pub logged_terms: LoggedTerms,
+    /// Whether its word counts.
+    pub standing: VoteGuard,
+}
+
+impl RoundSource for Rounds {
+    async fn round(&mut self, id: u64) -> Result<u64, RoundError> {
+        let mut metrics = self.raft.metrics();
+        let before = view(&metrics.borrow_and_update());
+        let changed = async {
+            while metrics.changed().await.is_ok() {
+                let now = view(&metrics.borrow_and_update());
+                if now != before {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            result = self.ask(id, &before) => result,
+            () = changed => Err("the leader or the term changed during the round".into()),
+        }
+    }
+}
+
+impl Rounds {
+    async fn ask(&self, id: u64, view: &View) -> Result<u64, RoundError> {
+        match &view.leader {
+            None => Err(format!("no leader is known in term {}", view.term)),
+            Some(_) if view.leads && planted(Bug::TrustOwnLead) => {
+                Ok(self.raft.metrics().borrow_watched().last_applied.map_or(0, |applied| applied.index))
+            }
+            Some(_) if view.leads => {
+                let linearizer = cancel_safe::call(&self.raft, |raft| async move {
+                    raft.get_read_linearizer(ReadPolicy::ReadIndex).await
+                });
+                let linearizer = linearizer.await.map_err(|e| unconfirmed(&e))?;
+                Ok(linearizer.read_log_id().index())
+            }
+            Some(leader) => {
+                let replica = leader.replica;
+                let term = self.standing.vouches(follower_fast_path::own_term(&self.stored_vote));
+                let committed_before = self.raft.metrics().borrow_watched().local_committed;
+                let read = self.peer_client.read_index(leader.to(), id, term).await;
+                let (ReadIndex { index, term }, fingerprint) =
+                    read.map_err(|error| format!("leader {replica}: {error}"))?;
+                // A leader that has another entry where this replica has applied one leads another history: the group went on without what this
+                // one had.
+                let committed = self.raft.metrics().borrow_watched().local_committed;
+                let entry = std::iter::once(codec::log_id(term, index));
+                let is_forked =
+                    committed.and_then(|committed| self.logged_terms.contradicted_by(entry, committed)).is_some()
+                        || fingerprint.is_some_and(|fingerprint| self.logged_terms.is_forked_at(fingerprint))
+                        || committed_before.is_some_and(|committed| committed.index > index);
+                match is_forked {
+                    false => Ok(index),
+                    true => Err(format!(
+                        "the cluster continued without entries that this replica committed: entry {index} differs on \
+                         leader {replica}"
+                    )),
+                }
+            }
+        }
+    }
+}
+
+/// What a round depends on: when it changes, the round is over.
+#[derive(Debug, PartialEq, Eq)]
+struct View {
+    term: u64,
+    leads: bool,
+    leader: Option<Leader>,
+}
+
+fn view(metrics: &Metrics) -> View {
+    View { term: metrics.current_term, leads: metrics.state == ServerState::Leader, leader: leader(metrics) }
+}

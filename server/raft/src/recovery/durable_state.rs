@@ -1,0 +1,76 @@
+//! What a replica has for good, and has said that it has.
+//!
+//! Raft counts on it: on a vote, that it is given once a term, on an entry, that it stays. A directory that was put back to what it was, by a
+//! machine's snapshot or from a copy, has less than its replica said.
+
+use unum_storage::{Error, Store};
+
+use crate::log::codec::{decode_high_water, term};
+use crate::types::LogId;
+
+/// What a replica has on its disk.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DurableState {
+    /// The term of its vote.
+    pub term: u64,
+    /// The term and the index of an entry up to which it has all.
+    pub last: (u64, u64),
+}
+
+impl DurableState {
+    /// What a replica may say of its store: entries that are committed, and synced. Others may have to go again. `committed` is the last one of its
+    /// log of which it knows that, if it runs: the store hears of it only with the next entry.
+    pub fn committed_in(store: &Store, committed: Option<LogId>) -> Result<Self, Error> {
+        let mark = store.high_water().map(|bytes| decode_high_water(&bytes)).transpose()?.unwrap_or_default();
+        let synced = mark.last.map(|(last, _)| last);
+        Ok(Self {
+            term: mark.vote.map_or(0, |vote| vote.leader_id.term),
+            last: mark.committed.max(committed.min(synced)).map_or((0, 0), |last| (term(&last), last.index)),
+        })
+    }
+
+    /// As a record has it.
+    pub fn to_bytes(self) -> Vec<u8> {
+        [self.term, self.last.0, self.last.1].map(u64::to_le_bytes).concat()
+    }
+
+    /// The inverse of [`DurableState::to_bytes`].
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (&[term, last_term, index], []) = bytes.as_chunks::<8>() else { return None };
+        let number = u64::from_le_bytes;
+        Some(Self { term: number(term), last: (number(last_term), number(index)) })
+    }
+
+    /// What either says.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self { term: self.term.max(other.term), last: self.last.max(other.last) }
+    }
+
+    /// Whether whoever has `other` has all of it.
+    pub fn is_in(self, other: Self) -> bool {
+        self.and(other) == other
+    }
+}
+
+impl std::fmt::Display for DurableState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "entry {} of term {}, a vote in term {}", self.last.1, self.last.0, self.term)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_lacks_an_entry_or_a_vote_has_less() {
+        let had = |term, last| DurableState { term, last };
+        let full = had(5, (4, 100));
+        assert!(full.is_in(full) && had(4, (3, 900)).is_in(full));
+        assert!(!full.is_in(had(4, (4, 100))), "it may have voted in term 5");
+        assert!(!full.is_in(had(5, (4, 99))) && !full.is_in(had(5, (3, 900))));
+        assert_eq!(had(5, (3, 1)).and(had(4, (4, 100))), full);
+        assert_eq!(DurableState::from_bytes(&full.to_bytes()), Some(full));
+    }
+}

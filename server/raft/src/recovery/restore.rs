@@ -1,0 +1,61 @@
+//! A store that begins with a state: that of a backup, or of a replica whose group is gone.
+//!
+//! It is as if the replica had been sent that state as a raft snapshot, by a group whose only member it is.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use openraft::BasicNode;
+use openraft::impls::leader_id_std;
+use openraft::storage::RaftLogStorage;
+use unum_catalog::State;
+use unum_proto::model::{NodeKey, ReplicaId};
+use unum_storage::{Batch, Error, Store, Tree, keys};
+
+use crate::log::codec;
+use crate::log::codec::{Wanted, log_id};
+use crate::log::store::LogStore;
+use crate::snapshot::format::{Content, RaftSnapshot};
+use crate::snapshot::store::SavedSnapshot;
+use crate::types::{Membership, SnapshotMeta, StoredMembership, Vote};
+
+/// The term that the state is of. The first leader is elected in a later one.
+const TERM: u64 = 1;
+
+/// Fills a new store of replica `me`, which is at `addr`, with a state. It goes on at `revision`, which is later than any that the group
+/// before can have reached: its clients wait for no older one, and no epoch that it gave comes again.
+///
+/// # Errors
+/// When it cannot be written.
+pub async fn seed(
+    me: ReplicaId,
+    addr: String,
+    store: Store,
+    mut state: State,
+    revision: u64,
+    scratch: &Path,
+) -> Result<(), Error> {
+    let failed = |error: std::io::Error| Error::Io(error.to_string());
+    state.skip(revision);
+    let wanted = Wanted::of(&state, &NodeKey::of_replica(me));
+    let last = log_id(TERM, revision);
+    let nodes = BTreeMap::from([(me, BasicNode { addr })]);
+    let membership = Membership::new(vec![BTreeSet::from([me])], nodes)
+        .map_err(|e| Error::Refused(format!("invalid membership: {e}")))?;
+    let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) };
+    let directory = scratch.to_owned();
+    let content = tokio::task::spawn_blocking(move || Content::of(&state, &directory)).await;
+    let content = Arc::new(content.map_err(std::io::Error::other).flatten().map_err(failed)?);
+
+    let mut log = LogStore::open(store.clone())?;
+    let saved = SavedSnapshot::open(store.clone(), scratch)?;
+    saved.keep(RaftSnapshot { meta, content }).await?;
+    log.purge(last).await.map_err(failed)?;
+    let mut batch = Batch::default();
+    batch.put(keys::WANTED.to_vec(), codec::encode_wanted(&wanted));
+    store.write(Tree::Catalog, batch).await?;
+    // Its sync takes along all that was written before.
+    let vote = Vote { leader_id: leader_id_std::LeaderId { term: TERM, voted_for: me }, committed: false };
+    log.save_vote(&vote).await.map_err(failed)
+}

@@ -1,0 +1,238 @@
+//! What a replica that came back may take part in.
+//!
+//! What the others remember of it, and it lacks, counts as if it were there: it votes for nobody who lacks it, too, and in no term in which it may
+//! have voted. Where it lacks nothing, Raft decides.
+//!
+//! What they remember is a moment old. Whose directory was copied may have had all entries that they have themselves.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use openraft::raft::VoteRequest;
+use unum_proto::model::ReplicaId;
+
+use crate::recovery::durable_state::DurableState;
+use crate::transport::error::InboundError;
+use crate::transport::validate::TERM_STEP_MAX;
+use crate::types::{TypeConfig, Vote};
+
+/// Where so many say what it had, one of them may lie, and the highest word does not count.
+const WITNESSES: usize = 3;
+
+/// The part that a replica takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    /// None: it does not know yet what the others remember.
+    None,
+    /// It follows, and has no vote.
+    Follows,
+    /// All of it.
+    Votes,
+}
+
+/// The part that one replica takes. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct VoteGuard {
+    me: ReplicaId,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug)]
+struct State {
+    part: Part,
+    /// It has no vote, whatever part it takes besides.
+    is_out: bool,
+    /// Somebody put its directory there: it may be of any time.
+    is_copied: bool,
+    /// What each of the others remembers of this replica, and the last entry that it has itself.
+    said: BTreeMap<ReplicaId, (DurableState, (u64, u64))>,
+}
+
+impl State {
+    fn part(&self) -> Part {
+        if self.is_out { self.part.min(Part::Follows) } else { self.part }
+    }
+
+    fn had(&self) -> DurableState {
+        // Not their terms: all may have been copied, and whoever has the most entries has to be able to lead.
+        let last = self.most(|(had, last)| if self.is_copied { had.last.max(*last) } else { had.last });
+        DurableState { term: self.most(|(had, _)| had.term), last }
+    }
+
+    /// The highest of what they say, but for one that may lie. What this replica helped to commit as many others have as say so here.
+    fn most<T: Ord + Default + Copy>(&self, of: impl Fn(&(DurableState, (u64, u64))) -> T) -> T {
+        let mut all: Vec<T> = self.said.values().map(of).collect();
+        all.sort_unstable_by(|a, b| b.cmp(a));
+        all.get(usize::from(all.len() >= WITNESSES)).copied().unwrap_or_default()
+    }
+}
+
+impl VoteGuard {
+    /// Of replica `me`, which has just started.
+    pub fn new(me: ReplicaId, part: Part) -> Self {
+        let state = State { part, is_out: false, is_copied: false, said: BTreeMap::new() };
+        Self { me, state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// The part that it takes.
+    pub fn part(&self) -> Part {
+        self.state().part()
+    }
+
+    /// The group went on without what it has: it has no vote any more.
+    pub fn keep_out(&self) {
+        self.state().is_out = true;
+    }
+
+    /// Its directory was copied to where it is.
+    pub fn is_copied(&self) {
+        self.state().is_copied = true;
+    }
+
+    /// It takes that part from now on.
+    pub fn take(&self, part: Part) {
+        self.state().part = part;
+    }
+
+    /// A member, whose last entry is `last`, remembers that this replica, which has `own`, had that.
+    pub fn remembered(&self, by: ReplicaId, had: DurableState, last: (u64, u64), own: DurableState) {
+        if had.term <= own.term.saturating_add(TERM_STEP_MAX) {
+            self.state().said.insert(by, (had, last));
+        }
+    }
+
+    /// It has all that it had.
+    pub fn is_whole(&self) {
+        self.state().said.clear();
+    }
+
+    /// What a replica that has `own` lacks of what it had.
+    pub fn lacks(&self, own: DurableState) -> Option<DurableState> {
+        Some(self.state().had()).filter(|had| !had.is_in(own))
+    }
+
+    /// Whether a replica that has `own` takes what a leader of that term says; else the vote that it gave to another one.
+    pub fn follows(&self, term: u64, own: DurableState) -> Result<Result<(), Vote>, InboundError> {
+        if self.part() == Part::None {
+            return Err(InboundError::Returning("it is requesting its last known log position from its peers".into()));
+        }
+        Ok(match self.lacks(own) {
+            Some(had) if own.term < had.term && term < had.term => Err(Vote::new(had.term, self.me)),
+            _ => Ok(()),
+        })
+    }
+
+    /// Whether Raft decides about a candidate; else the vote that stands against it.
+    pub fn votes(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+        own: DurableState,
+    ) -> Result<Result<(), Vote>, InboundError> {
+        if self.part() < Part::Votes {
+            return Err(InboundError::Returning(
+                "it cannot vote until its peers report its last known log position".into(),
+            ));
+        }
+        let Some(had) = self.lacks(own) else { return Ok(Ok(())) };
+        let may_have_voted = own.term < had.term && request.vote.leader_id.term <= had.term;
+        let last = request.last_log_id.map_or((0, 0), |last| (last.leader_id.term, last.index));
+        // Word of what it had is a moment old: what it acknowledged since then is with one of the others.
+        let lacks_it_too = last < had.last.max(self.state().most(|(_, last)| *last));
+        Ok(match may_have_voted || lacks_it_too {
+            true => Err(Vote::new(had.term.max(own.term), self.me)),
+            false => Ok(()),
+        })
+    }
+
+    /// Whether it may lead.
+    pub fn may_stand(&self, own: DurableState) -> bool {
+        self.part() == Part::Votes && self.lacks(own).is_none()
+    }
+
+    /// The term of its stored vote, if its word counts.
+    pub fn vouches(&self, own: Option<u64>) -> Option<u64> {
+        let state = self.state();
+        own.filter(|own| state.part() == Part::Votes && *own >= state.had().term)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Nothing panics while it is held.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::codec::log_id;
+
+    const OWN: DurableState = DurableState { term: 4, last: (4, 50) };
+
+    fn asks(standing: &VoteGuard, term: u64, last: (u64, u64)) -> bool {
+        let request = VoteRequest::new(Vote::new(term, 2.into()), Some(log_id(last.0, last.1)));
+        standing.votes(&request, OWN).is_ok_and(|decided| decided.is_ok())
+    }
+
+    #[test]
+    fn who_has_not_heard_the_others_takes_no_part() {
+        let standing = VoteGuard::new(3.into(), Part::None);
+        assert!(
+            !asks(&standing, 9, (5, 200)) && standing.follows(9, OWN).is_err() && standing.vouches(Some(4)).is_none()
+        );
+        standing.take(Part::Follows);
+        assert!(!asks(&standing, 9, (5, 200)) && standing.follows(1, OWN).is_ok() && !standing.may_stand(OWN));
+        standing.take(Part::Votes);
+        assert!(asks(&standing, 1, (1, 1)) && standing.may_stand(OWN), "Raft decides");
+    }
+
+    #[test]
+    fn what_the_others_remember_counts_as_if_it_were_there() {
+        let standing = VoteGuard::new(3.into(), Part::Votes);
+        standing.remembered(1.into(), DurableState { term: 5, last: (4, 100) }, (4, 90), OWN);
+        assert!(asks(&standing, 6, (4, 100)) && asks(&standing, 6, (5, 7)));
+        assert!(!asks(&standing, 5, (4, 100)), "it may have voted for another one");
+        assert!(!asks(&standing, 6, (4, 99)), "what was acknowledged would be gone");
+        assert_eq!(standing.follows(4, OWN).unwrap(), Err(Vote::new(5, 3.into())));
+        assert!(standing.follows(5, OWN).unwrap().is_ok() && standing.vouches(Some(4)).is_none());
+        assert!(!standing.may_stand(OWN) && standing.may_stand(DurableState { term: 5, last: (5, 1) }));
+        standing.remembered(2.into(), DurableState::default(), (4, 110), OWN);
+        assert!(
+            !asks(&standing, 6, (4, 100)) && asks(&standing, 6, (4, 110)),
+            "it may have had what the other one has"
+        );
+        standing.is_whole();
+        assert!(asks(&standing, 5, (1, 1)) && standing.vouches(Some(4)) == Some(4));
+    }
+
+    #[test]
+    fn whose_directory_was_copied_may_have_had_all_that_the_others_have() {
+        let standing = VoteGuard::new(3.into(), Part::Votes);
+        standing.remembered(1.into(), OWN, (4, 90), OWN);
+        assert!(asks(&standing, 5, (4, 50)) && standing.may_stand(OWN));
+        standing.is_copied();
+        assert!(!asks(&standing, 5, (4, 89)) && asks(&standing, 5, (4, 90)) && !standing.may_stand(OWN));
+        assert!(standing.may_stand(DurableState { term: 4, last: (4, 90) }));
+        standing.is_whole();
+        assert!(asks(&standing, 5, (4, 50)) && standing.may_stand(OWN));
+    }
+
+    #[test]
+    fn who_is_kept_out_has_no_vote_whatever_it_knows() {
+        let standing = VoteGuard::new(3.into(), Part::None);
+        standing.keep_out();
+        standing.take(Part::Votes);
+        assert!(!asks(&standing, 9, (5, 200)) && !standing.may_stand(OWN) && standing.vouches(Some(4)).is_none());
+        assert!(standing.follows(9, OWN).is_ok(), "it hears from where on it is alone");
+    }
+
+    #[test]
+    fn one_that_lies_among_three_keeps_nobody_from_voting() {
+        let standing = VoteGuard::new(3.into(), Part::Votes);
+        for (by, last) in [(1, (4, 50)), (2, (4, 40)), (4, (4, u64::MAX))] {
+            standing.remembered(by.into(), DurableState { term: 4, last }, last, OWN);
+        }
+        assert!(standing.may_stand(OWN));
+        standing.remembered(5.into(), DurableState { term: u64::MAX, last: (0, 0) }, (0, 0), OWN);
+        assert_eq!(standing.vouches(Some(4)), Some(4), "no such term can be");
+    }
+}

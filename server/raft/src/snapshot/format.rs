@@ -1,0 +1,383 @@
+//! A whole state as bytes: for the next start, and for a replica that is too far behind for the log.
+//!
+//! Built from the immutable state, so it holds up nobody. The newest one is in a file without a name, from which it is sent, and in
+//! the store (`saved`). What another replica sends is read whole before Raft hears of it.
+
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use unum_catalog::{Record, RecordKey, State};
+use unum_common::scratch_file::ScratchFile;
+use unum_host::memory;
+use unum_proto::model::FeatureLevel;
+
+use crate::types::{SnapshotMeta, TypeConfig};
+
+/// The first byte of a snapshot. It follows the feature level, so an older binary reports a clear error.
+const fn version_of(level: FeatureLevel) -> u8 {
+    2 + level.get() as u8
+}
+
+/// zstd's level for a whole state: it is written and sent seldom.
+const ZSTD_LEVEL: i32 = 3;
+
+/// A key or a record has fewer bytes: a table of one push, as its values are kept, and the widest schema.
+const PART_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A state takes so much of the memory that this process may use at the most: what is sent as one could be made to be more.
+const MEMORY_SHARE: u64 = 2;
+
+/// The bytes of a state, and which state it is.
+#[derive(Debug, Clone)]
+pub struct RaftSnapshot {
+    /// Log id and membership of the state.
+    pub meta: SnapshotMeta,
+    /// Shared: openraft keeps a copy for as long as it sends it.
+    pub content: Arc<Content>,
+}
+
+/// A state in a file that has no name: it is gone with whoever reads it last.
+#[derive(Debug)]
+pub struct Content {
+    /// Drawn for these bytes: another file may have the same state in other ones.
+    id: u64,
+    file: ScratchFile,
+    bytes: u64,
+    /// What the state takes in memory, as it counts it.
+    state_bytes: u64,
+    level: FeatureLevel,
+    /// What the file has, from when it was read until it is installed.
+    read: Mutex<Option<State>>,
+}
+
+/// What comes before the records: of each its key and its bytes.
+#[derive(Serialize, Deserialize)]
+struct Header {
+    revision: u64,
+    state_hash: u64,
+}
+
+/// Bytes of a state that another replica may send.
+fn bytes_max() -> u64 {
+    memory::limit_bytes() / MEMORY_SHARE
+}
+
+fn invalid(why: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("raft snapshot: {why}"))
+}
+
+impl Content {
+    /// An empty file.
+    pub fn create(dir: &Path) -> io::Result<ScratchFile> {
+        ScratchFile::create(dir).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot create a raft snapshot file in {}: {error}", dir.display()))
+        })
+    }
+
+    /// Writes a state.
+    pub fn of(state: &State, dir: &Path) -> io::Result<Self> {
+        let file = BufWriter::new(Self::create(dir)?);
+        let file = encode(state, file)?.into_inner().map_err(io::IntoInnerError::into_error)?;
+        let (bytes, state_bytes) = (file.bytes()?, state.bytes());
+        Ok(Self { id: rand::random(), bytes, state_bytes, level: state.level(), file, read: Mutex::default() })
+    }
+
+    /// The state that comes from somewhere else, by a file in `dir`.
+    ///
+    /// # Errors
+    /// See [`Content::read`].
+    pub fn state_from(from: &mut impl Read, revision: u64, dir: &Path) -> io::Result<State> {
+        let mut file = Self::create(dir)?;
+        io::copy(from, &mut file)?;
+        Self::read(file, revision, u64::MAX)?.state()
+    }
+
+    /// Reads what another replica wrote.
+    ///
+    /// # Errors
+    /// See [`Content::read`]; and when it would take too much memory.
+    pub fn received(file: ScratchFile, revision: u64) -> io::Result<Self> {
+        Self::read(file, revision, bytes_max())
+    }
+
+    /// Reads every record of what was written: a state at `revision` that has the hash which its writer's had.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::Unsupported`] for what a newer version wrote; another kind when it is not what was written, or has more than
+    /// `bytes_max` bytes.
+    pub fn read(file: ScratchFile, revision: u64, bytes_max: u64) -> io::Result<Self> {
+        let bytes = file.bytes()?;
+        let mut content =
+            Self { id: rand::random(), bytes, state_bytes: 0, level: FeatureLevel::V1, file, read: Mutex::default() };
+        let state = content.decode(bytes_max)?;
+        (content.state_bytes, content.level) = (state.bytes(), state.level());
+        if state.revision != revision {
+            return Err(invalid(format!("the state is at revision {}, expected {revision}", state.revision)));
+        }
+        *content.read.lock().unwrap_or_else(PoisonError::into_inner) = Some(state);
+        Ok(content)
+    }
+
+    /// The state.
+    pub fn state(&self) -> io::Result<State> {
+        let read = self.read.lock().unwrap_or_else(PoisonError::into_inner).take();
+        read.map_or_else(|| self.decode(u64::MAX), Ok)
+    }
+
+    fn decode(&self, bytes_max: u64) -> io::Result<State> {
+        decode(BufReader::new(FromStart { content: self, at: 0 }), bytes_max)
+    }
+
+    /// What tells these bytes from all others.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Bytes of the file.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Bytes of the state, as it counts them.
+    pub fn state_bytes(&self) -> u64 {
+        self.state_bytes
+    }
+
+    /// The feature level of the state.
+    pub fn level(&self) -> FeatureLevel {
+        self.level
+    }
+
+    /// So many of its bytes, or fewer at its end.
+    pub fn read_at(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        let mut read = vec![0; bytes.min(usize::try_from(self.bytes.saturating_sub(at)).unwrap_or(usize::MAX))];
+        self.file.read_exact_at(&mut read, at)?;
+        Ok(read)
+    }
+}
+
+/// Reads a file from its beginning, whoever else does.
+struct FromStart<'a> {
+    content: &'a Content,
+    at: u64,
+}
+
+impl Read for FromStart<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.content.file.read_at(buffer, self.at)?;
+        self.at += read as u64;
+        Ok(read)
+    }
+}
+
+/// Writes a state; gives back where.
+pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
+    to.write_all(&[version_of(state.level())])?;
+    let mut encoder = zstd::stream::write::Encoder::new(to, ZSTD_LEVEL)?;
+    let header = Header { revision: state.revision, state_hash: state.hash() };
+    encoder.write_all(&postcard::to_stdvec(&header).map_err(io::Error::other)?)?;
+    // Each record goes in as one piece: a compressor that is fed byte by byte, or flushed after each, is many times slower.
+    let mut pair = Vec::new();
+    for (key, record) in state.records() {
+        let (key, record) = (key.bytes(), record.bytes(&key));
+        pair.clear();
+        for part in [key, record] {
+            pair = postcard::to_extend(&part.len(), pair).map_err(io::Error::other)?;
+            pair.extend(part);
+        }
+        encoder.write_all(&pair)?;
+    }
+    encoder.finish()
+}
+
+/// Reads what [`encode`] wrote: one record at a time, and no more than so many bytes of them.
+pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
+    let mut version = [0];
+    from.read_exact(&mut version).map_err(|_| invalid("the file is empty"))?;
+    let (oldest, newest) = (version_of(FeatureLevel::V1), version_of(FeatureLevel::NEWEST));
+    if !(oldest..=newest).contains(&version[0]) {
+        let why =
+            format!("a raft snapshot has format version {}, but this unumd supports {oldest} to {newest}", version[0]);
+        return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+    }
+    let plain = zstd::stream::read::Decoder::with_buffer(from)?;
+    let mut plain = Parts { plain: BufReader::new(plain), left: bytes_max, bytes_max };
+    let (revision, state_hash) = (plain.number()?, plain.number()?);
+    let mut failed = None;
+    let records = std::iter::from_fn(|| {
+        plain.record().unwrap_or_else(|error| {
+            failed = Some(error);
+            None
+        })
+    });
+    let restored = State::restore(revision, records);
+    if let Some(error) = failed {
+        return Err(error);
+    }
+    let state = restored.map_err(invalid)?;
+    if state.level() > FeatureLevel::NEWEST || version != [version_of(state.level())] {
+        return Err(invalid(format!("format version {} does not match feature level {}", version[0], state.level())));
+    }
+    match state.hash() == state_hash {
+        true => Ok(state),
+        false => Err(invalid(format!(
+            "the state at revision {revision} has the hash {:016x}, expected {state_hash:016x}",
+            state.hash()
+        ))),
+    }
+}
+
+/// The parts of a stream, as postcard writes numbers and bytes.
+struct Parts<R> {
+    plain: BufReader<R>,
+    left: u64,
+    bytes_max: u64,
+}
+
+impl<R: Read> Parts<R> {
+    fn take(&mut self, bytes: u64) -> io::Result<()> {
+        self.left = self.left.checked_sub(bytes).ok_or_else(|| {
+            invalid(format!("size exceeds {} bytes, the limit derived from this replica's memory", self.bytes_max))
+        })?;
+        Ok(())
+    }
+
+    fn number(&mut self) -> io::Result<u64> {
+        let mut number = 0u64;
+        for shift in (0..64).step_by(7) {
+            let mut byte = [0];
+            self.take(1)?;
+            self.plain.read_exact(&mut byte)?;
+            number |= u64::from(byte[0] & 0x7f) << shift;
+            if byte[0] < 0x80 {
+                return Ok(number);
+            }
+        }
+        Err(invalid("unterminated varint"))
+    }
+
+    fn part(&mut self) -> io::Result<Vec<u8>> {
+        let bytes = self.number()?;
+        if bytes > PART_BYTES_MAX as u64 {
+            return Err(invalid(format!("a record of {bytes} bytes; the limit is {PART_BYTES_MAX}")));
+        }
+        self.take(bytes)?;
+        // As much memory as there are bytes, and not as much as is said.
+        let mut part = Vec::new();
+        (&mut self.plain).take(bytes).read_to_end(&mut part)?;
+        match part.len() as u64 == bytes {
+            true => Ok(part),
+            false => Err(invalid("truncated record")),
+        }
+    }
+
+    /// The next record; none at the end.
+    fn record(&mut self) -> io::Result<Option<(RecordKey, Record)>> {
+        if self.plain.fill_buf()?.is_empty() {
+            return Ok(None);
+        }
+        let (key, record) = (self.part()?, self.part()?);
+        Record::read(&key, &record).map(Some).map_err(invalid)
+    }
+}
+
+/// openraft's shape of a raft snapshot.
+pub type Shipped = openraft::alias::SnapshotOf<TypeConfig, RaftSnapshot>;
+
+impl RaftSnapshot {
+    /// As openraft carries it.
+    pub fn ship(self) -> Shipped {
+        Shipped { meta: self.meta.clone(), snapshot: self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::change::CatalogChange;
+    use unum_catalog::{Command, StampedPush};
+    use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot};
+
+    use super::*;
+
+    fn state() -> State {
+        let schema = TableSchema::of("metrics", &[("value", DataType::Int64, "")]).unwrap();
+        let table = TableSnapshot::new(schema.into(), vec![vec![1i64.into()]], 0);
+        let node = NodeDescription::new(NodeKey::parse("test", "n1").unwrap());
+        let push = StampedPush::new(Push::new(node, 1, 1, vec![table]).unwrap());
+        let mut state = State::default();
+        state.apply(1, Command::Pushes { received_at_us: 0, pushes: vec![push] });
+        let change = CatalogChange::DropTable { table: "t".parse().unwrap(), if_exists: true };
+        state.apply(2, Command::Change { at_us: 0, change_key: "k".into(), change });
+        state
+    }
+
+    const BYTES_MAX: u64 = 1 << 20;
+
+    fn written(state: &State) -> Vec<u8> {
+        encode(state, Vec::new()).unwrap()
+    }
+
+    fn read(bytes: &[u8]) -> io::Result<State> {
+        decode(bytes, BYTES_MAX)
+    }
+
+    #[test]
+    fn a_state_is_what_it_was_before_it_travelled() {
+        let (state, read) = (state(), read(&written(&state())).unwrap());
+        assert_eq!((read.revision, read.hash()), (state.revision, state.hash()));
+        assert!(
+            read.records()
+                .map(|(key, record)| (key, record.to_owned()))
+                .eq(state.records().map(|(key, record)| (key, record.to_owned())))
+        );
+    }
+
+    #[test]
+    fn what_is_not_whole_is_no_state() {
+        let whole = written(&state());
+        for length in 0..whole.len() {
+            assert!(read(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());
+        }
+        // A whole stream that lacks the last record.
+        let plain = zstd::stream::decode_all(&whole[1..]).unwrap();
+        let state = state();
+        let (key, record) = state.records().last().unwrap();
+        let last = key.bytes().len() + record.bytes(&key).len() + 2;
+        let short = zstd::stream::encode_all(&plain[..plain.len() - last], ZSTD_LEVEL).unwrap();
+        let error = read(&[&[version_of(FeatureLevel::V1)][..], &short].concat()).unwrap_err().to_string();
+        assert!(error.contains("has the hash"), "{error}");
+    }
+
+    /// A few bytes can say that they are many.
+    #[test]
+    fn what_would_take_too_much_memory_is_refused_while_it_is_read() {
+        let compressed = |plain: &[u8]| {
+            [&[version_of(FeatureLevel::V1)][..], &zstd::stream::encode_all(plain, ZSTD_LEVEL).unwrap()].concat()
+        };
+        let (number, zeros) = ([0xff, 0xff, 0xff, 0xff, 0x0f], vec![0; 2 * BYTES_MAX as usize]);
+        let record = [&[1, 1][..], &number].concat();
+        for (plain, part) in [
+            (record, "a record of 4294967295 bytes"),
+            ([&[1, 1, 0x80, 0x80, 0xc0, 0x00][..], &zeros].concat(), "exceeds 1048576 bytes"),
+            (vec![0xff; 40], "unterminated varint"),
+        ] {
+            let error = read(&compressed(&plain)).unwrap_err().to_string();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn what_was_received_is_read_once_and_sent_on_as_it_is() {
+        let (dir, state) = (tempfile::tempdir().unwrap(), state());
+        let sent = Content::of(&state, dir.path()).unwrap();
+        let mut file = Content::create(dir.path()).unwrap();
+        file.write_all(&sent.read_at(0, usize::MAX).unwrap()).unwrap();
+        assert!(Content::received(file.try_clone().unwrap(), 7).unwrap_err().to_string().contains("expected 7"));
+        let received = Content::received(file, state.revision).unwrap();
+        assert_eq!((received.state().unwrap().hash(), received.state().unwrap().hash()), (state.hash(), state.hash()));
+        assert_eq!(received.read_at(3, 9).unwrap(), sent.read_at(3, 9).unwrap());
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the files have no names");
+    }
+}

@@ -1,0 +1,118 @@
+//! Raft snapshots on their way: the log after them has to be there when they have arrived, or they were sent for nothing.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How long the log stays after a transfer: it may go on, or the receiver asks for the rest now.
+const KEPT_FOR: Duration = Duration::from_secs(30);
+
+/// One that ends sooner was refused, or so short that what always stays of the log is enough.
+const SHORT: Duration = Duration::from_secs(2);
+
+/// The transfers of one replica. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct LogPins(Arc<Mutex<Transfers>>);
+
+#[derive(Debug, Default)]
+struct Transfers {
+    next: u64,
+    all: BTreeMap<u64, Of>,
+}
+
+#[derive(Debug)]
+struct Of {
+    /// The last entry that is in it.
+    last: u64,
+    began: Instant,
+    ended: Option<Instant>,
+    given_up: CancellationToken,
+}
+
+impl LogPins {
+    /// One begins whose last entry is that, to somebody who is there.
+    pub fn begin(&self, last: u64) -> Transfer {
+        let given_up = CancellationToken::new();
+        let mut transfers = self.lock();
+        transfers.next += 1;
+        let number = transfers.next;
+        transfers.all.insert(number, Of { last, began: Instant::now(), ended: None, given_up: given_up.clone() });
+        Transfer { sending: self.clone(), number, given_up }
+    }
+
+    /// The entry after which the log is needed.
+    pub fn oldest(&self) -> Option<u64> {
+        self.oldest_at(Instant::now())
+    }
+
+    fn oldest_at(&self, now: Instant) -> Option<u64> {
+        let mut transfers = self.lock();
+        transfers.all.retain(|_, of| of.ended.is_none_or(|ended| now.duration_since(ended) < KEPT_FOR));
+        transfers.all.values().map(|of| of.last).min()
+    }
+
+    fn end(&self, number: u64, now: Instant) {
+        let mut transfers = self.lock();
+        match transfers.all.get_mut(&number) {
+            Some(of) if now.duration_since(of.began) >= SHORT => of.ended = Some(now),
+            _ => drop(transfers.all.remove(&number)),
+        }
+    }
+
+    /// Ends all of them: the log after them cannot stay.
+    pub fn give_up(&self) {
+        for of in std::mem::take(&mut self.lock().all).into_values() {
+            of.given_up.cancel();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Transfers> {
+        // Nothing panics while it is held.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One transfer, until it is dropped.
+#[derive(Debug)]
+pub struct Transfer {
+    sending: LogPins,
+    number: u64,
+    given_up: CancellationToken,
+}
+
+impl Transfer {
+    /// Returns when it has become useless.
+    pub async fn given_up(&self) {
+        self.given_up.cancelled().await;
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.sending.end(self.number, Instant::now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_after_the_oldest_stays_for_a_while() {
+        let sending = LogPins::default();
+        let (first, second) = (sending.begin(7), sending.begin(9));
+        assert_eq!(sending.oldest(), Some(7));
+        let ended = Instant::now() + SHORT;
+        sending.end(first.number, ended);
+        assert_eq!(sending.oldest_at(ended), Some(7));
+        assert_eq!(sending.oldest_at(ended + KEPT_FOR), Some(9));
+        drop(sending.begin(3));
+        assert_eq!(sending.oldest(), Some(9), "it was refused");
+        assert!(!second.given_up.is_cancelled());
+        sending.give_up();
+        assert!(second.given_up.is_cancelled() && sending.oldest().is_none());
+    }
+}

@@ -1,0 +1,6 @@
+//! TODO
+
+pub(crate) mod format;
+pub(crate) mod log_pin;
+pub(crate) mod resume;
+pub(crate) mod store;

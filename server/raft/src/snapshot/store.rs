@@ -1,0 +1,206 @@
+//! The raft snapshot that a start begins with, in the store's tree `Catalog`.
+//!
+//! Of the catalog nothing else is on disk: a start applies again what the log has after it. It is written in pieces, between the writes
+//! of the log, into whichever of two slots is not in use; then one record says that this slot is the one. When that is on the medium, the pieces
+//! of the former one go, and Raft may purge the log. So a loss of power leaves one of the two whole, with the log after it.
+
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use unum_catalog::State;
+use unum_common::fault_injection::{Bug, planted};
+use unum_storage::{Batch, Durability, Error, Store, Tree, format, keys};
+
+use super::format::{Content, RaftSnapshot, Shipped};
+use crate::log::codec;
+use crate::log::codec::Saved;
+use crate::types::{SnapshotMeta, TypeConfig};
+
+/// Bytes of a piece. The log waits for one at the most.
+const PIECE_BYTES: usize = 64 * 1024;
+
+/// Where a replica keeps its newest raft snapshot. Clones keep the same one.
+#[derive(Debug, Clone)]
+pub struct SavedSnapshot {
+    store: Store,
+    newest: Arc<Mutex<Option<Newest>>>,
+    /// Held while one is written: one that was built can meet one that another replica sent.
+    writing: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Debug, Clone)]
+struct Newest {
+    slot: u8,
+    snapshot: RaftSnapshot,
+}
+
+impl SavedSnapshot {
+    /// Reads the one that is kept, if there is one, into a file in `scratch`.
+    pub fn open(store: Store, scratch: &Path) -> Result<Self, Error> {
+        let saved = store.get(Tree::Catalog, keys::SAVED)?.map(|bytes| codec::decode_saved(&bytes)).transpose()?;
+        let newest = |saved: Saved| read(&store, &saved, scratch).map(|snapshot| Newest { slot: saved.slot, snapshot });
+        let newest = Arc::new(Mutex::new(saved.map(newest).transpose()?));
+        Ok(Self { store, newest, writing: Arc::default() })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Newest>> {
+        // Nothing panics while it is held.
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The newest one.
+    pub fn newest(&self) -> Option<RaftSnapshot> {
+        self.lock().as_ref().map(|newest| newest.snapshot.clone())
+    }
+
+    /// Whether one is being written.
+    pub fn is_written(&self) -> bool {
+        self.writing.try_lock().is_err()
+    }
+
+    /// Keeps this one, unless there is a newer one; returns when it is on the medium.
+    pub async fn keep(&self, snapshot: RaftSnapshot) -> Result<(), Error> {
+        let _writing = self.writing.lock().await;
+        let slot = match &*self.lock() {
+            Some(newest) if newest.snapshot.meta.last_log_id >= snapshot.meta.last_log_id => return Ok(()),
+            Some(newest) => 1 - newest.slot,
+            None => 0,
+        };
+        if !planted(Bug::PurgeAhead) {
+            self.write(slot, &snapshot).await?;
+        }
+        *self.lock() = Some(Newest { slot, snapshot });
+        Ok(())
+    }
+
+    async fn write(&self, slot: u8, snapshot: &RaftSnapshot) -> Result<(), Error> {
+        format::raise(&self.store, snapshot.content.level()).await?;
+        let bytes = snapshot.content.bytes();
+        let pieces = u32::try_from(bytes.div_ceil(PIECE_BYTES as u64))
+            .map_err(|_| Error::Refused(format!("a raft snapshot of {bytes} bytes is too large")))?;
+        for number in 0..pieces {
+            let piece = snapshot.content.read_at(u64::from(number) * PIECE_BYTES as u64, PIECE_BYTES);
+            let piece = piece.map_err(|e| Error::Io(format!("cannot read back a raft snapshot: {e}")))?;
+            let mut batch = Batch::default();
+            batch.put(keys::saved_piece(slot, number), piece);
+            // Not before the one before is written: what the log has to write goes between.
+            self.store.write_as(Tree::Catalog, batch, Durability::Later).await?;
+        }
+        let mut batch = Batch::default();
+        batch.put(keys::SAVED.to_vec(), codec::encode_saved(&Saved { meta: snapshot.meta.clone(), slot, bytes }));
+        // What goes now makes room, in which sled writes at once: a loss of power must not find that without this.
+        self.store.write_as(Tree::Catalog, batch, Durability::Synced).await?;
+        // A longer one may have been there; and the former one is not needed any more.
+        self.remove(slot, pieces).await?;
+        self.remove(1 - slot, 0).await
+    }
+
+    /// Removes the pieces of a slot from that one on. They go from the end, so that there is no gap if the power does before.
+    async fn remove(&self, slot: u8, from: u32) -> Result<(), Error> {
+        let mut end = from;
+        while self.store.contains(Tree::Catalog, &keys::saved_piece(slot, end))? {
+            end += 1;
+        }
+        for number in (from..end).rev() {
+            let mut batch = Batch::default();
+            batch.remove(keys::saved_piece(slot, number));
+            self.store.write_as(Tree::Catalog, batch, Durability::Later).await?;
+        }
+        Ok(())
+    }
+}
+
+fn read(store: &Store, saved: &Saved, scratch: &Path) -> Result<RaftSnapshot, Error> {
+    let corrupt = |why: String| Error::Corrupt(format!("the raft snapshot at {:?}: {why}", saved.meta.last_log_id));
+    let mut file = Content::create(scratch).map_err(|e| Error::Io(e.to_string()))?;
+    let mut bytes = 0;
+    for number in 0.. {
+        if bytes >= saved.bytes {
+            break;
+        }
+        let piece = store.get(Tree::Catalog, &keys::saved_piece(saved.slot, number))?;
+        let piece = piece.ok_or_else(|| corrupt(format!("chunk {number} is missing")))?;
+        file.write_all(&piece).map_err(|e| Error::Io(format!("cannot write a file in {}: {e}", scratch.display())))?;
+        bytes += piece.len() as u64;
+    }
+    let revision = saved.meta.last_log_id.map_or(0, |log_id| log_id.index);
+    // It was in this replica's memory once.
+    let content = Content::read(file, revision, u64::MAX).map_err(|error| match error.kind() {
+        ErrorKind::Unsupported => Error::Refused(error.to_string()),
+        _ => corrupt(error.to_string()),
+    })?;
+    Ok(RaftSnapshot { meta: saved.meta.clone(), content: Arc::new(content) })
+}
+
+/// Builds a raft snapshot of one state, on a thread that may take its time, and keeps it.
+#[derive(Debug)]
+pub struct Builder {
+    pub(crate) state: State,
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) saved: SavedSnapshot,
+    pub(crate) scratch: PathBuf,
+}
+
+impl openraft::RaftSnapshotBuilder<TypeConfig> for Builder {
+    type SnapshotData = RaftSnapshot;
+
+    async fn build_snapshot(&mut self) -> io::Result<Shipped> {
+        // Readers have newer ones by now: it goes as soon as it is written.
+        let (state, scratch) = (std::mem::take(&mut self.state), self.scratch.clone());
+        let content = tokio::task::spawn_blocking(move || Content::of(&state, &scratch));
+        let content = content.await.map_err(io::Error::other)??;
+        let snapshot = RaftSnapshot { meta: self.meta.clone(), content: Arc::new(content) };
+        // Raft may purge the log up to here as soon as this returns.
+        self.saved.keep(snapshot.clone()).await.map_err(io::Error::other)?;
+        Ok(snapshot.ship())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::State;
+    use unum_storage::MemoryEngine;
+
+    use super::*;
+    use crate::log::codec::log_id;
+    use crate::types::SnapshotMeta;
+
+    fn snapshot(revision: u64, dir: &Path) -> RaftSnapshot {
+        let mut state = State::default();
+        state.skip(revision);
+        let meta = SnapshotMeta { last_log_id: Some(log_id(1, revision)), ..SnapshotMeta::default() };
+        RaftSnapshot { meta, content: Arc::new(Content::of(&state, dir).unwrap()) }
+    }
+
+    #[tokio::test]
+    async fn the_newest_is_found_again_and_one_that_was_not_finished_is_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
+        let open = || SavedSnapshot::open(store.clone(), dir.path());
+        let found =
+            || open().unwrap().newest().map(|found| (found.meta.last_log_id, found.content.state().unwrap().revision));
+        assert_eq!(found(), None);
+        let kept = open().unwrap();
+        for (revision, newest) in [(3, 3), (5, 5), (4, 5), (9, 9)] {
+            kept.keep(snapshot(revision, dir.path())).await.unwrap();
+            assert_eq!(found(), Some((Some(log_id(1, newest)), newest)));
+        }
+        // The next one goes into the other slot; the power went before its end, when it was longer than the one after it.
+        for number in 0..3 {
+            let mut batch = Batch::default();
+            batch.put(keys::saved_piece(1, number), b"some of it".to_vec());
+            store.write_as(Tree::Catalog, batch, Durability::Later).await.unwrap();
+        }
+        assert_eq!(found(), Some((Some(log_id(1, 9)), 9)));
+        kept.keep(snapshot(12, dir.path())).await.unwrap();
+        assert_eq!(found(), Some((Some(log_id(1, 12)), 12)));
+        let pieces = store.scan(Tree::Catalog, &keys::saved_piece(0, 0), &keys::saved_piece(2, 0)).unwrap();
+        assert_eq!(pieces.len(), 1, "of those before nothing is left");
+
+        let mut batch = Batch::default();
+        batch.remove(keys::saved_piece(1, 0));
+        store.write_as(Tree::Catalog, batch, Durability::Later).await.unwrap();
+        assert!(matches!(open(), Err(Error::Corrupt(why)) if why.contains("chunk 0 is missing")));
+    }
+}

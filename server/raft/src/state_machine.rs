@@ -1,0 +1,258 @@
+//! Applies committed entries to the state in memory.
+//!
+//! Readers see the new state before a proposer hears of it. Nothing of it is written: the log has the entries, which are applied again
+//! at start, after the newest raft snapshot (`saved`). Nothing of the log is purged that is not in that one.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures::{Stream, StreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend};
+use unum_catalog::{Outcome, State};
+use unum_proto::model::{NodeKey, ReplicaId};
+use unum_storage::{Batch, Store, Tree, keys};
+#[cfg(feature = "planted-bugs")]
+use {unum_common::fault_injection::Bug, unum_common::fault_injection::planted};
+
+use crate::applied_state::AppliedState;
+use crate::log::codec;
+use crate::log::codec::Wanted;
+use crate::snapshot::format::{RaftSnapshot, Shipped};
+use crate::snapshot::store::{Builder, SavedSnapshot};
+use crate::types::{LogId, Reply, SnapshotMeta, StoredMembership, TypeConfig};
+
+/// The replica's Raft.
+pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
+
+/// openraft's state machine over the catalog.
+#[derive(Debug)]
+pub struct StateMachine {
+    store: Store,
+    /// Whose wanted settings the next start needs before it has applied anything.
+    own_node: NodeKey,
+    /// The revision of which they are written: a start applies older ones again.
+    wanted_at: u64,
+    state: State,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+    newest: Arc<AppliedState>,
+    saved: SavedSnapshot,
+    /// Where the files of raft snapshots are.
+    scratch: PathBuf,
+}
+
+/// Entries that are published together: bounds how long a reader waits for the first of them.
+const ENTRIES_PER_RUN_MAX: usize = 64;
+
+impl StateMachine {
+    /// The state of the raft snapshot that the store of this replica has. Files of raft snapshots are in `scratch`.
+    pub fn open(me: ReplicaId, store: Store, scratch: PathBuf) -> Result<Self, unum_storage::Error> {
+        let saved = SavedSnapshot::open(store.clone(), &scratch)?;
+        let (state, SnapshotMeta { last_log_id: applied, last_membership: membership }) = match saved.newest() {
+            Some(snapshot) => {
+                (snapshot.content.state().map_err(|e| unum_storage::Error::Corrupt(e.to_string()))?, snapshot.meta)
+            }
+            None => Default::default(),
+        };
+        let newest = Arc::new(AppliedState::new(state.clone(), membership.clone()));
+        let own_node = NodeKey::of_replica(me);
+        let wanted_at = read_wanted(&store)?.revision;
+        Ok(Self { store, own_node, wanted_at, state, applied, membership, newest, saved, scratch })
+    }
+
+    /// Where the newest raft snapshot is kept.
+    pub fn saved(&self) -> SavedSnapshot {
+        self.saved.clone()
+    }
+
+    /// The last entry that was applied.
+    pub fn applied(&self) -> Option<LogId> {
+        self.applied
+    }
+
+    /// Where readers find the newest state.
+    pub fn newest(&self) -> Arc<AppliedState> {
+        Arc::clone(&self.newest)
+    }
+
+    /// Says what came of the entry, and whether something else is wanted of some node's configuration.
+    fn apply_payload(
+        &mut self,
+        log_id: LogId,
+        payload: EntryPayload<crate::types::CommandBytes, ReplicaId, openraft::BasicNode>,
+    ) -> io::Result<(Reply, bool)> {
+        self.applied = Some(log_id);
+        match payload {
+            EntryPayload::Blank => self.state.skip(log_id.index),
+            EntryPayload::Membership(membership) => {
+                self.membership = StoredMembership::new(Some(log_id), membership);
+                self.newest.decided(self.membership.clone());
+                self.state.skip(log_id.index);
+            }
+            EntryPayload::Normal(command) => {
+                let applied = self.state.apply_entry(log_id.index, &command.0).map_err(|e| {
+                    io::Error::new(io::ErrorKind::InvalidData, format!("log entry {}: {e}", log_id.index))
+                })?;
+                if let Outcome::Illegal(why) = &applied.outcome {
+                    metrics::counter!("unum_illegal_entries_total").increment(1);
+                    tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
+                }
+                return Ok((Reply(Some(applied.outcome)), applied.wanted_changed));
+            }
+        }
+        Ok(Default::default())
+    }
+
+    /// Writes what is wanted of this replica's own settings: queued when it returns, and before all that is written after.
+    async fn write_wanted(&mut self) -> io::Result<()> {
+        let revision = self.state.revision;
+        if revision <= self.wanted_at {
+            return Ok(());
+        }
+        self.wanted_at = revision;
+        let mut batch = Batch::default();
+        batch.put(keys::WANTED.to_vec(), codec::encode_wanted(&Wanted::of(&self.state, &self.own_node)));
+        self.store.write(Tree::Catalog, batch).await.map_err(io::Error::other)
+    }
+}
+
+/// What was wanted of this replica's own settings when it last ran.
+pub fn wanted_settings(store: &Store) -> Result<Vec<(String, String)>, unum_storage::Error> {
+    read_wanted(store).map(|wanted| wanted.settings)
+}
+
+fn read_wanted(store: &Store) -> Result<Wanted, unum_storage::Error> {
+    let wanted = store.get(Tree::Catalog, keys::WANTED)?;
+    wanted.map_or_else(|| Ok(Wanted::default()), |bytes| codec::decode_wanted(&bytes))
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = RaftSnapshot;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        Ok((self.applied, self.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
+    {
+        let mut runs = entries.ready_chunks(ENTRIES_PER_RUN_MAX);
+        while let Some(run) = runs.next().await {
+            let is_full = run.len() == ENTRIES_PER_RUN_MAX;
+            let mut replies = Vec::with_capacity(run.len());
+            let mut wanted_changed = false;
+            for item in run {
+                let (entry, responder) = item?;
+                let (reply, changes_wanted) = self.apply_payload(entry.log_id, entry.payload)?;
+                wanted_changed |= changes_wanted;
+                replies.extend(responder.map(|responder| (responder, reply)));
+            }
+            self.newest.publish(self.state.clone(), wanted_changed);
+            if wanted_changed {
+                self.write_wanted().await?;
+            }
+            for (responder, reply) in replies {
+                responder.send(reply);
+            }
+            if is_full {
+                // A start applies thousands.
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        Builder {
+            state: self.state.clone(),
+            meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
+            saved: self.saved.clone(),
+            scratch: self.scratch.clone(),
+        }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: RaftSnapshot) -> io::Result<()> {
+        let content = Arc::clone(&snapshot.content);
+        let mut state = tokio::task::spawn_blocking(move || content.state()).await.map_err(io::Error::other)??;
+        state.revision = meta.last_log_id.map_or(0, |log_id| log_id.index);
+        #[cfg(feature = "planted-bugs")]
+        if planted(Bug::Resurrect) {
+            state.keep_rows_of(&self.state);
+        }
+        self.applied = meta.last_log_id;
+        self.membership = meta.last_membership.clone();
+        self.newest.decided(self.membership.clone());
+        self.state = state;
+        // Before what is synced: a start has it with the raft snapshot, or a newer one.
+        self.write_wanted().await?;
+        let installed = RaftSnapshot { meta: meta.clone(), content: snapshot.content };
+        self.saved.keep(installed).await.map_err(io::Error::other)?;
+        metrics::counter!("unum_raft_snapshots_installed_total").increment(1);
+        // What differs is not known: whoever watches looks again.
+        self.newest.publish(self.state.clone(), true);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Shipped>> {
+        Ok(self.saved.newest().map(RaftSnapshot::ship))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::RangeInclusive;
+
+    use futures::stream;
+    use openraft::storage::RaftSnapshotBuilder;
+    use unum_catalog::{Command, StampedPush};
+    use unum_proto::model::{DataType, NodeDescription, Push, TableSchema, TableSnapshot};
+    use unum_storage::MemoryEngine;
+
+    use super::*;
+    use crate::log::codec::log_id;
+    use crate::types::{CommandBytes, Entry};
+
+    /// The same few nodes push again and again.
+    fn entry(index: u64) -> Entry {
+        let columns = [("key", DataType::Text, ""), ("value", DataType::Text, "")];
+        let schema = TableSchema::of("load", &columns).unwrap().into();
+        let rows = vec![vec!["log.level".into(), index.to_string().as_str().into()]];
+        let node = NodeDescription::new(NodeKey::parse("tikv", &format!("tikv_{}", index % 3)).unwrap());
+        let push = Push::new(node, 1, index, vec![TableSnapshot::new(schema, rows, 0)]).unwrap();
+        let command = Command::Pushes { received_at_us: 0, pushes: vec![StampedPush::new(push)] };
+        let command = CommandBytes(command.encode().unwrap().into());
+        Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(command) }
+    }
+
+    fn open(store: &Store) -> StateMachine {
+        StateMachine::open(1.into(), store.clone(), std::env::temp_dir()).unwrap()
+    }
+
+    async fn apply(machine: &mut StateMachine, indexes: RangeInclusive<u64>) {
+        // Each in a run of its own, as they come under light load.
+        for index in indexes {
+            machine.apply(stream::iter([Ok((entry(index), None))])).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_start_goes_on_from_the_newest_raft_snapshot() {
+        let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
+        let mut machine = open(&store);
+        apply(&mut machine, 1..=9).await;
+        assert_eq!(open(&store).applied(), None, "the log has all of it");
+        let snapshot = machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+        assert_eq!(snapshot.meta.last_log_id, Some(log_id(1, 9)));
+        apply(&mut machine, 10..=12).await;
+
+        let mut restarted = open(&store);
+        assert_eq!(restarted.applied(), Some(log_id(1, 9)), "the log may be purged up to here");
+        assert_eq!(restarted.get_current_snapshot().await.unwrap().unwrap().meta, snapshot.meta);
+        apply(&mut restarted, 10..=12).await;
+        assert_eq!(restarted.newest().state().hash(), machine.newest().state().hash());
+    }
+}

@@ -1,0 +1,34 @@
+//! A group of one replica, in memory, for tests.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use unum_common::tunable::Tunable;
+use unum_proto::model::ClusterId;
+use unum_storage::{Identity, MemoryEngine, Store, StoreId};
+
+use crate::group::{Group, Options, Timing};
+use crate::log::compaction::Bounds;
+
+/// Its tasks do not run: nobody publishes, reports or compacts.
+pub async fn group_of_one() -> Group {
+    let bounds = Bounds { snapshot_entries: 100, snapshot_bytes: 1 << 20, kept_entries: 100, kept_bytes: 1 << 20 };
+    let options = Options {
+        founders: BTreeMap::from([(1.into(), "127.0.0.1:1".to_owned())]),
+        timing: Timing {
+            heartbeat_interval: Duration::from_millis(100),
+            election_timeout_min: Duration::from_millis(300),
+            election_timeout_max: Duration::from_millis(600),
+        },
+        compaction: Tunable::new(bounds),
+        scratch: std::env::temp_dir(),
+        advertise: None,
+        copied_to: None,
+        certificates: None,
+        told_of: Vec::new(),
+    };
+    let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
+    let (cluster_id, store_id) = (ClusterId::from_u64(1).unwrap(), StoreId::from_u64(1).unwrap());
+    Group::start(&options, Identity { cluster_id, replica: 1.into(), store_id }, store).await.unwrap().0
+}

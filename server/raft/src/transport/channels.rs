@@ -1,0 +1,217 @@
+//! The connections to other replicas. Made once, kept, reconnected by tonic when they break.
+//!
+//! They are of a replica, and not of an address: one that moves is followed. Where somebody else answers, or nobody, the other addresses are tried
+//! that the replica had, or that the operator named.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tonic::transport::Channel;
+use unum_proto::model::ReplicaId;
+use unum_proto::net::resolver;
+use unum_proto::pki::tls::Certificates;
+use unum_proto::wire::replica_client::ReplicaClient;
+
+use super::REPLICA_MESSAGE_BYTES_MAX;
+use super::dialer::Dialer;
+
+/// Addresses of one replica that are remembered.
+const ADDRESSES_MAX: usize = 4;
+
+/// What a connection is for. Traffic of one kind never waits behind another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Purpose {
+    /// Heartbeats, votes and leader transfers: small and urgent.
+    Heartbeat,
+    /// Log entries.
+    Log,
+    /// Raft snapshots.
+    Snapshot,
+    /// What replicas ask each other besides: ReadIndex, relayed pushes and proposals, progress, KILL.
+    Leader,
+}
+
+impl Purpose {
+    /// How long a connection may be silent to a ping, which waits behind all that is on its way.
+    fn keepalive_timeout(self) -> Duration {
+        match self {
+            Self::Heartbeat | Self::Log | Self::Leader => Duration::from_secs(2),
+            Self::Snapshot => Duration::from_secs(60),
+        }
+    }
+}
+
+/// A replica, and where it is as far as the caller knows.
+#[derive(Debug, Clone, Copy)]
+pub struct To<'a> {
+    /// Which.
+    pub replica: ReplicaId,
+    /// `host:port`
+    pub addr: &'a str,
+}
+
+/// All connections of one replica to the others. Clones share them.
+#[derive(Debug, Clone)]
+pub struct Channels {
+    shared: Arc<Mutex<Shared>>,
+    dialer: Dialer,
+    /// Where all connections run, whoever asks first. A query does, on a runtime that has no sockets and that hostile
+    /// queries may hold up: a connection made there was dead for good.
+    runtime: Handle,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    places: BTreeMap<ReplicaId, Places>,
+    /// Each with the address that it was made for.
+    channels: HashMap<(ReplicaId, Purpose), (String, Channel)>,
+}
+
+/// Where a replica may be.
+#[derive(Debug, Default)]
+struct Places {
+    /// What the group said last.
+    told: Option<String>,
+    /// The one that is tried first stands last.
+    all: Vec<String>,
+}
+
+impl Places {
+    /// The group has the replica there. It says so all the time: only what is new counts, and whether it was.
+    fn told(&mut self, addr: &str) -> bool {
+        if self.told.as_deref() == Some(addr) {
+            return false;
+        }
+        self.told = Some(addr.to_owned());
+        self.all.retain(|known| known != addr);
+        self.all.push(addr.to_owned());
+        let old = self.all.len().saturating_sub(ADDRESSES_MAX);
+        self.all.drain(..old);
+        true
+    }
+
+    /// It may be there: what the group says goes before it.
+    fn hinted(&mut self, addr: &str) {
+        if self.all.iter().all(|known| known != addr) && self.all.len() < ADDRESSES_MAX {
+            self.all.insert(0, addr.to_owned());
+        }
+    }
+
+    /// Somebody else is there.
+    fn is_not_at(&mut self, addr: &str) {
+        if self.all.last().is_some_and(|first| first == addr) {
+            self.all.rotate_right(1);
+        }
+    }
+
+    /// All but one, in the order in which they are tried.
+    fn others(&self, than: &str) -> Vec<String> {
+        self.all.iter().rev().filter(|known| *known != than).cloned().collect()
+    }
+}
+
+impl Channels {
+    /// This replica's certificates, if the cluster uses TLS.
+    pub fn certificates(&self) -> Option<&Certificates> {
+        self.dialer.certificates.as_ref()
+    }
+
+    /// The runtime for connections to peers. Query threads have no I/O driver.
+    pub fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// No connections yet. They will run on that runtime, and both sides will show who they are if there are certificates.
+    pub fn on(runtime: Handle, certificates: Option<Certificates>) -> Self {
+        Self { shared: Arc::default(), dialer: Dialer { certificates }, runtime }
+    }
+
+    /// A client on the connection for that purpose, and where it goes. Does not wait for the connection.
+    pub fn client(
+        &self,
+        to: To<'_>,
+        purpose: Purpose,
+    ) -> Result<(ReplicaClient<Channel>, String), tonic::transport::Error> {
+        let (channel, addr) = self.channel(to, purpose)?;
+        let client = ReplicaClient::new(channel)
+            .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
+        Ok((client, addr))
+    }
+
+    /// The connection for that purpose, and where it goes. Does not wait for it.
+    pub fn channel(&self, to: To<'_>, purpose: Purpose) -> Result<(Channel, String), tonic::transport::Error> {
+        let mut shared = self.shared();
+        let Shared { places, channels } = &mut *shared;
+        let places = places.entry(to.replica).or_default();
+        places.hinted(to.addr);
+        let addr = places.all.last().map_or(to.addr, String::as_str);
+        if let Some((_, channel)) = channels.get(&(to.replica, purpose)).filter(|(made_for, _)| made_for == addr) {
+            return Ok((channel.clone(), addr.to_owned()));
+        }
+        let _on_our_runtime = self.runtime.enter();
+        let (known, replica) = (self.clone(), to.replica);
+        let elsewhere =
+            move |addr: &str| known.shared().places.get(&replica).map_or_else(Vec::new, |places| places.others(addr));
+        let channel = self.dialer.channel((Some(replica), addr), purpose.keepalive_timeout(), elsewhere)?;
+        let addr = addr.to_owned();
+        channels.insert((to.replica, purpose), (addr.clone(), channel.clone()));
+        Ok((channel, addr))
+    }
+
+    /// A new connection to whichever replica is at that address.
+    pub fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
+        let _on_our_runtime = self.runtime.enter();
+        self.dialer.channel((None, addr), Purpose::Leader.keepalive_timeout(), |_| Vec::new())
+    }
+
+    /// The group has a replica at that address.
+    pub fn told(&self, member: To<'_>) {
+        if self.shared().places.entry(member.replica).or_default().told(member.addr) {
+            // Followers speak to each other when there is no leader: too late to find out where they are.
+            self.runtime.spawn(resolver::learn(member.addr.to_owned()));
+        }
+    }
+
+    /// A replica may be at that address, as an operator says.
+    pub fn hinted(&self, member: To<'_>) {
+        self.shared().places.entry(member.replica).or_default().hinted(member.addr);
+    }
+
+    /// Somebody else answered there for it.
+    pub fn is_not_at(&self, replica: ReplicaId, addr: &str) {
+        self.shared().places.entry(replica).or_default().is_not_at(addr);
+    }
+
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        // Every critical section leaves the fields consistent, also when it panics.
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_moved_is_looked_for_where_it_was_last() {
+        let mut places = Places::default();
+        places.hinted("new:1");
+        places.told("a:1");
+        places.hinted("b:1");
+        assert_eq!(places.all, ["b:1", "new:1", "a:1"]);
+        assert_eq!(places.others("a:1"), ["new:1", "b:1"]);
+        // Another one has its address by now, and the group goes on saying the old one.
+        places.is_not_at("a:1");
+        places.told("a:1");
+        assert_eq!(places.all, ["a:1", "b:1", "new:1"]);
+        places.is_not_at("a:1");
+        assert_eq!(places.all.last().map(String::as_str), Some("new:1"), "that was told of another connection");
+        for addr in ["c:1", "d:1", "e:1"] {
+            places.told(addr);
+        }
+        assert_eq!(places.all, ["new:1", "c:1", "d:1", "e:1"]);
+    }
+}

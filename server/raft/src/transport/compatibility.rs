@@ -1,0 +1,73 @@
+//! Verifies that Raft messages have the bytes that the releases send, in both directions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::entry::RaftEntry;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{BasicNode, EntryPayload};
+use unum_common::fixtures::{hex, released};
+use unum_proto::model::ReplicaId;
+
+use super::codec::{self, Message};
+use crate::log::codec::log_id;
+use crate::types::{CommandBytes, Entry, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+
+fn line<T: Message>(name: &str, message: T) -> String {
+    let bytes = codec::encode(&message);
+    assert_eq!(codec::encode(&codec::decode::<T>(&bytes).unwrap()), bytes, "{name}");
+    format!("{name}\t{}\n", hex(&bytes))
+}
+
+#[test]
+fn raft_messages_keep_their_released_bytes() {
+    type Appended = AppendEntriesResponse<TypeConfig>;
+    type Transferred = TransferLeaderResponse<TypeConfig>;
+    let (vote, candidate) = (Vote::new_committed(300, 2.into()), Vote::new(301, 3.into()));
+    let (early, late) = (Some(log_id(7, 70_000)), Some(log_id(8, 70_001)));
+    let voters = [[1, 2, 3], [2, 3, 4]].map(|ids| BTreeSet::from(ids.map(ReplicaId::from)));
+    let nodes: BTreeMap<_, _> =
+        (1..=5).map(|id| (ReplicaId::from(id), BasicNode::new(format!("r{id}:7402")))).collect();
+    let membership = Membership::new(voters.into(), nodes).unwrap();
+    let entries = vec![
+        Entry::new(log_id(9, 70_002), EntryPayload::Blank),
+        Entry::new(log_id(9, 70_003), EntryPayload::Normal(CommandBytes(vec![1, 0, 200].into()))),
+        Entry::new(log_id(300, 70_004), EntryPayload::Membership(membership.clone())),
+    ];
+    let append = |prev_log_id, entries, leader_commit| AppendEntriesRequest::<TypeConfig> {
+        vote,
+        prev_log_id,
+        entries,
+        leader_commit,
+    };
+    let candidacy = |last_log_id, leadership_transfer| VoteRequest::<TypeConfig> {
+        vote: candidate,
+        last_log_id,
+        leadership_transfer,
+    };
+    let snapshot = SnapshotMeta { last_log_id: late, last_membership: StoredMembership::new(early, membership) };
+    let current = [
+        line("append", append(late, entries, early)),
+        line("heartbeat", append(None, Vec::new(), None)),
+        line("appended", Appended::Success),
+        line("appended partly", Appended::PartialSuccess(late)),
+        line("conflict", Appended::Conflict),
+        line("higher vote", Appended::HigherVote(candidate)),
+        line("vote", candidacy(None, false)),
+        line("vote after transfer", candidacy(late, true)),
+        line("vote granted", VoteResponse::<TypeConfig>::new(candidate, None, true)),
+        line("vote denied", VoteResponse::<TypeConfig>::new(vote, late, false)),
+        line("snapshot", (vote, snapshot)),
+        line("snapshot installed", SnapshotResponse::<TypeConfig>::new(vote)),
+        line("transfer", TransferLeaderRequest::<TypeConfig>::new(vote, 3.into(), late)),
+        line("transferred", Transferred::Ok(())),
+        line("vote changed", Transferred::Err(TransferLeaderError::VoteChanged { expected: vote, actual: candidate })),
+        line("log not flushed", Transferred::Err(TransferLeaderError::LogNotFlushed { expected: late, actual: early })),
+    ]
+    .concat();
+    for (path, recorded) in released("peer-messages", || current.clone()) {
+        assert_eq!(current, recorded, "{}", path.display());
+    }
+}

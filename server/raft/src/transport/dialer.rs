@@ -1,0 +1,41 @@
+//! How a replica makes connections to others: timeouts and keepalive. What it asks as a client, to join and to publish
+//! itself, goes through the SDK, which has a dialer of its own.
+
+use std::time::Duration;
+
+use tonic::transport::{Channel, Endpoint};
+use unum_proto::model::ReplicaId;
+use unum_proto::net::connector;
+use unum_proto::net::connector::Secured;
+use unum_proto::pki::tls::Certificates;
+
+/// A dead address must not hold up an election.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Makes connections.
+#[derive(Debug, Clone)]
+pub struct Dialer {
+    /// Both sides show who they are, if there are any.
+    pub certificates: Option<Certificates>,
+}
+
+impl Dialer {
+    /// A connection to that replica, or to whichever there is, at `host:port` that is made when it is first used, and made again when it breaks. It runs on the
+    /// runtime that this is called on. It ends when a ping is not answered for `keepalive_timeout`. Where nobody is reached, `elsewhere` says where to try next.
+    pub fn channel(
+        &self,
+        (to, addr): (Option<ReplicaId>, &str),
+        keepalive_timeout: Duration,
+        elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
+    ) -> Result<Channel, tonic::transport::Error> {
+        let endpoint = Endpoint::from_shared(format!("http://{addr}"))?
+            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+            .keep_alive_timeout(keepalive_timeout)
+            .keep_alive_while_idle(true);
+        let secured = self.certificates.clone().map(|certificates| Secured { certificates, to });
+        Ok(connector::connect_lazy_or(&endpoint, CONNECT_TIMEOUT, secured, elsewhere))
+    }
+}

@@ -1,0 +1,363 @@
+//! The receiving side of what replicas say to each other. `frontend` hands it the wire's messages.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use tokio::sync::Semaphore;
+use unum_proto::model::{ClusterId, ReplicaId};
+use unum_proto::wire::{OwnsReply, OwnsRequest, RaftMessage};
+use unum_storage::StoreId;
+
+use super::channels::To;
+use super::codec::{self, Message};
+use super::error::InboundError;
+use super::leader_check::Transfers;
+use super::peer_client::PeerClient;
+use super::roster::Roster;
+use super::store_ids::Peers;
+use super::validate::InvalidMessage;
+use super::{leader_check, validate};
+use crate::cancel_safe;
+use crate::log::codec::log_id;
+use crate::log::fingerprint::Fingerprint;
+use crate::log::store::{LoggedTerms, StoredVote};
+use crate::membership::eviction::{Stop, StopReason};
+use crate::recovery::durable_state::DurableState;
+use crate::recovery::vote_guard::VoteGuard;
+use crate::snapshot::resume::PartialSnapshot;
+use crate::state_machine::Raft;
+use crate::types::{LogId, ReadIndex, TypeConfig, Vote};
+
+/// How long a member may take to say that a data directory is its own: when a group starts, one speaks before it serves.
+const MEET_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a leader waits that sends what contradicts this replica.
+const CONTRADICTED_PAUSE: Duration = Duration::from_millis(200);
+
+/// Hands messages to Raft, those that can be true and come from a member.
+#[derive(Clone)]
+pub struct Inbound {
+    pub(super) raft: Raft,
+    pub(super) known: Known,
+    /// One raft snapshot at a time: each takes a file, and the memory of a state.
+    pub(super) receiving: Arc<Semaphore>,
+    pub(super) partial: PartialSnapshot,
+    /// When the leader spoke last.
+    heard: Arc<Mutex<Option<Instant>>>,
+}
+
+impl std::fmt::Debug for Inbound {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Inbound").field("me", &self.known.me).finish_non_exhaustive()
+    }
+}
+
+/// What messages are held against, besides Raft itself.
+#[derive(Clone)]
+pub(crate) struct Known {
+    pub cluster_id: ClusterId,
+    /// This replica.
+    pub me: ReplicaId,
+    /// Members.
+    pub roster: Roster,
+    /// Data directories of members.
+    pub peers: Peers,
+    /// Whom leaders let lead in their place.
+    pub transfers: Transfers,
+    /// The others.
+    pub peer_client: PeerClient,
+    /// What this replica has promised.
+    pub stored_vote: StoredVote,
+    /// Its log.
+    pub logged_terms: LoggedTerms,
+    /// Whether this replica takes part.
+    pub standing: VoteGuard,
+    /// Where raft snapshots are written while they are received.
+    pub scratch: PathBuf,
+}
+
+impl Inbound {
+    pub(crate) fn new(raft: Raft, known: Known) -> Self {
+        let receiving = Arc::new(Semaphore::new(1));
+        Self { raft, known, receiving, partial: PartialSnapshot::default(), heard: Arc::default() }
+    }
+
+    /// Whether the leader has spoken within that time.
+    pub(crate) fn hears_leader(&self, within: Duration) -> bool {
+        // Nothing panics while it is held.
+        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        heard.is_some_and(|at| at.elapsed() < within)
+    }
+
+    /// Refuses what comes from another cluster.
+    pub fn check_cluster(&self, cluster_id: u64) -> Result<(), InboundError> {
+        if cluster_id == self.known.cluster_id.get() {
+            return Ok(());
+        }
+        if self.known.peers.predecessor().is_some_and(|predecessor| predecessor.get() == cluster_id) {
+            let reason = StopReason::Superseded(self.known.cluster_id.to_string());
+            return Err(InboundError::Superseded(Stop { replica: 0.into(), reason }));
+        }
+        Err(InboundError::Misdirected(format!(
+            "a message for cluster {cluster_id:016x} reached replica {} of cluster {}; check the peer addresses and \
+             whether the cluster was bootstrapped again",
+            self.known.me, self.known.cluster_id,
+        )))
+    }
+
+    /// Refuses what is meant for another replica.
+    pub fn check_me(&self, to: ReplicaId) -> Result<(), InboundError> {
+        match self.known.me {
+            me if me == to => Ok(()),
+            me => Err(InboundError::Misdirected(format!(
+                "a message for replica {to} reached replica {me}; check the peer addresses"
+            ))),
+        }
+    }
+
+    /// Reads a message of Raft, if its sender is a member and means this very replica.
+    pub(super) async fn open<T: Message>(&self, message: &RaftMessage) -> Result<(ReplicaId, T), InboundError> {
+        self.check_cluster(message.cluster_id)?;
+        self.check_me(message.to.into())?;
+        let from = ReplicaId::from(message.from);
+        // A leader that was removed leads until its removal is committed.
+        let is_known = from != self.known.me && (self.known.roster.votes(from).is_some() || self.follows(from));
+        let Some(from_store) = StoreId::from_u64(message.from_store).filter(|_| is_known) else {
+            self.known.roster.meet_stranger();
+            return Err(InboundError::Stranger(from));
+        };
+        self.known.peers.check_addressee(StoreId::from_u64(message.to_store))?;
+        self.meet(from, from_store).await?;
+        Ok((from, codec::decode(&message.body)?))
+    }
+
+    /// The term of its vote; none where it is on its way in and has no log that it could have been in.
+    pub(super) fn known_term(&self) -> Option<u64> {
+        self.known
+            .stored_vote
+            .vote()
+            .map(|vote| vote.leader_id.term)
+            .filter(|_| !self.known.roster.members().is_empty())
+    }
+
+    /// Whether that replica leads, as this one has taken down.
+    fn follows(&self, leader: ReplicaId) -> bool {
+        self.known.stored_vote.vote().is_some_and(|vote| vote.committed && vote.leader_id.voted_for == leader)
+    }
+
+    /// Takes note of a member's data directory. One that is new here is asked for at the member's own address: the first who says
+    /// one is believed for good.
+    pub async fn meet(&self, member: ReplicaId, store: StoreId) -> Result<(), InboundError> {
+        let Known { peers, roster, peer_client, .. } = &self.known;
+        if peers.store_of(member).is_none() {
+            let addr = roster.addr(member).ok_or(InboundError::Stranger(member))?;
+            match peer_client.owns(To { replica: member, addr: &addr }, store, MEET_TIMEOUT).await {
+                Ok(true) => {}
+                Ok(false) => return Err(InvalidMessage(format!("replica {member} has another data directory")).into()),
+                Err(error) => return Err(InboundError::Unconfirmed(member, error.to_string())),
+            }
+        }
+        peers.admit(member, store).await
+    }
+
+    /// Whether a data directory is this replica's.
+    pub fn owns(&self, request: OwnsRequest) -> Result<OwnsReply, InboundError> {
+        self.check_cluster(request.cluster_id)?;
+        let peers = &self.known.peers;
+        let (owns, process) = (peers.own_store().get() == request.store, peers.process());
+        if owns && ![0, process].contains(&request.process) {
+            peers.saw_duplicate(self.known.me);
+        }
+        Ok(OwnsReply { owns, process })
+    }
+
+    /// What this replica has on its disk.
+    pub(crate) fn has(&self) -> DurableState {
+        DurableState { term: self.promised().0, last: self.known.logged_terms.last() }
+    }
+
+    /// Whether a replica that has that has another entry where one is committed here.
+    pub(crate) fn contradicts(&self, had: DurableState) -> bool {
+        let Some(committed) = self.last_committed().filter(|_| had != DurableState::default()) else { return false };
+        let last = log_id(had.last.0, had.last.1);
+        // What is committed later is of no older term.
+        (last.index > committed.index && last < committed)
+            || self.known.logged_terms.contradicted_by(std::iter::once(last), committed).is_some()
+    }
+
+    /// The fingerprint that this replica includes in its progress reports.
+    pub(crate) fn reported_fingerprint(&self, had: DurableState) -> Option<Fingerprint> {
+        let log = &self.known.logged_terms;
+        let disputed = self.known.peers.first_difference().and_then(|index| log.fingerprint_at(index));
+        disputed.or_else(|| log.fingerprint(log_id(had.last.0, had.last.1)))
+    }
+
+    /// Whether a reported entry belongs to another history than this replica's log. `had` is the reporter's: a
+    /// different term matters only if both replicas have committed that index.
+    pub(crate) fn disputes(&self, reported: Fingerprint, had: DurableState) -> bool {
+        let log = &self.known.logged_terms;
+        let contradicted = |committed| log.contradicted_by(std::iter::once(reported.id), committed);
+        log.is_forked_at(reported)
+            || (reported.id.index <= had.last.1 && self.last_committed().and_then(contradicted).is_some())
+    }
+
+    /// The fingerprint of the entry at a read index.
+    pub fn fingerprint(&self, read: ReadIndex) -> Option<Fingerprint> {
+        self.known.logged_terms.fingerprint(log_id(read.term, read.index))
+    }
+
+    /// Whom it voted for last, or follows, and in which term.
+    pub fn promised(&self) -> (u64, ReplicaId) {
+        self.known.stored_vote.vote().map_or((0, 0.into()), |vote| (vote.leader_id.term, vote.leader_id.voted_for))
+    }
+
+    /// Holds the claim to lead against what this replica knows, and others do.
+    pub(super) async fn check_leader(&self, from: ReplicaId, vote: &Vote) -> Result<(), InboundError> {
+        // This replica follows it, or has voted for it. What is older Raft refuses itself.
+        if vote.leader_id.term <= self.promised().0 {
+            return Ok(());
+        }
+        let Known { roster, me, peer_client, .. } = &self.known;
+        if roster.votes(from) != Some(true) && !self.follows(from) {
+            roster.meet_stranger();
+            return Err(InvalidMessage(format!("replica {from} claims leadership but is not a known voter")).into());
+        }
+        let addr = roster.addr(from).ok_or(InboundError::Stranger(from))?;
+        let votes_here = roster.votes(*me) == Some(true);
+        match leader_check::is_elected(
+            vote,
+            To { replica: from, addr: &addr },
+            roster.others([*me, from]),
+            votes_here,
+            peer_client,
+        )
+        .await
+        {
+            true => Ok(()),
+            false => {
+                let term = vote.leader_id.term;
+                Err(InvalidMessage(format!(
+                    "replica {from} claims leadership in term {term}, but no other replica confirms it"
+                ))
+                .into())
+            }
+        }
+    }
+
+    /// The last entry of the log that is known to be committed.
+    pub(crate) fn committed_in_log(&self) -> Option<LogId> {
+        self.known.logged_terms.committed()
+    }
+
+    pub(super) fn last_committed(&self) -> Option<LogId> {
+        self.raft.metrics().borrow_watched().local_committed
+    }
+
+    pub(super) fn reply<T: Message, E: std::fmt::Display>(
+        &self,
+        result: Result<T, E>,
+    ) -> Result<RaftMessage, InboundError> {
+        let body = codec::encode(&result.map_err(|e| InboundError::Raft(e.to_string()))?);
+        let (from, from_store) = (self.known.me, self.known.peers.own_store().get());
+        Ok(RaftMessage {
+            cluster_id: self.known.cluster_id.get(),
+            to: 0,
+            body,
+            from: from.into(),
+            from_store,
+            to_store: 0,
+            fingerprints: Vec::new(),
+        })
+    }
+
+    /// Log entries or a heartbeat.
+    pub async fn append_entries(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
+        let (from, request) = self.open::<AppendEntriesRequest<TypeConfig>>(&message).await?;
+        if let Err(higher) = self.known.standing.follows(request.vote.leader_id.term, self.has())? {
+            return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::HigherVote(higher)));
+        }
+        validate::append(&request, from, self.known_term())?;
+        // A leader of before, whose entries may have been replaced, hears of the new one from Raft.
+        let is_old = request.vote.leader_id.term < self.promised().0;
+        if let Some(committed) = self.last_committed().filter(|_| !is_old) {
+            let ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
+            let log = &self.known.logged_terms;
+            let resent =
+                request.entries.iter().filter(|entry| log.fingerprint(entry.log_id).is_some()).map(Fingerprint::of);
+            let fingerprints = message.fingerprints.iter().map(|sent| Fingerprint::from(*sent)).chain(resent);
+            let forked = fingerprints.filter(|sent| log.is_forked_at(*sent)).map(|sent| sent.id).min();
+            if let Some(wrong) = log.contradicted_by(ids, committed).into_iter().chain(forked).min() {
+                // What only this replica has stays, whatever else such a leader sends. Whether the group went on without it, most of the others
+                // have to say.
+                let is_elected = self.check_leader(from, &request.vote).await.is_ok();
+                let term = request.vote.leader_id.term;
+                if is_elected && (forked.is_some() || term > self.promised().0 || self.follows(from)) {
+                    self.known.peers.differs_from(wrong.index, term).await;
+                    // So the leader looks further back, until it is known from where on the two differ.
+                    if request.prev_log_id == Some(wrong) {
+                        return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::Conflict));
+                    }
+                    // It tries again at once.
+                    tokio::time::sleep(CONTRADICTED_PAUSE).await;
+                }
+                return Err(InvalidMessage(format!("log entry {wrong} conflicts with a committed entry")).into());
+            }
+        }
+        self.check_leader(from, &request.vote).await?;
+        if !is_old {
+            *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.append_entries(request).await }).await)
+    }
+
+    /// A candidate's request.
+    pub async fn vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
+        let mut request = self.open_candidacy(&message).await?;
+        if let Err(given) = self.known.standing.votes(&request, self.has())? {
+            return self.reply(Ok::<_, String>(self.denied(given)));
+        }
+        // It goes before the lease, so that the leader has to have said so.
+        request.leadership_transfer =
+            request.leadership_transfer && self.known.transfers.has_sent(request.vote.leader_id.voted_for).await;
+        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.vote(request).await }).await)
+    }
+
+    /// A candidate that asks before it stands.
+    pub async fn pre_vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
+        let request = self.open_candidacy(&message).await?;
+        if let Err(given) = self.known.standing.votes(&request, self.has())? {
+            return self.reply(Ok::<_, String>(self.denied(given)));
+        }
+        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.pre_vote(request).await }).await)
+    }
+
+    fn denied(&self, given: Vote) -> VoteResponse<TypeConfig> {
+        let (term, index) = self.has().last;
+        VoteResponse::new(given, Some(log_id(term, index)), false)
+    }
+
+    async fn open_candidacy(&self, message: &RaftMessage) -> Result<VoteRequest<TypeConfig>, InboundError> {
+        let (from, request) = self.open(message).await?;
+        validate::candidacy(&request, from, self.known_term())?;
+        Ok(request)
+    }
+
+    /// The leader asks this replica to take over, or to let another do so.
+    pub async fn transfer_leader(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
+        let (from, request) = self.open::<TransferLeaderRequest<TypeConfig>>(&message).await?;
+        validate::transfer(&request, from, self.known_term())?;
+        // Whoever is asked to lead stands whatever its clock says.
+        if *request.to_node_id() == self.known.me && !self.known.standing.may_stand(self.has()) {
+            return Err(InboundError::Returning("it cannot become leader until it has caught up".into()));
+        }
+        if self.known.stored_vote.vote().as_ref() == Some(request.from_leader()) {
+            self.known.transfers.transferred(*request.to_node_id());
+        }
+        self.reply(
+            cancel_safe::call(&self.raft, |raft| async move { raft.handle_transfer_leader(request).await }).await,
+        )
+    }
+}

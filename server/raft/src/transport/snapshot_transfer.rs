@@ -1,0 +1,141 @@
+//! TODO
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use unum_common::scratch_file::ScratchFile;
+use unum_proto::model::ReplicaId;
+use unum_proto::wire::{RaftMessage, SnapshotPart, SnapshotPiece};
+
+use super::codec::{self};
+use super::error::InboundError;
+use super::inbound::Inbound;
+use super::validate;
+use super::validate::InvalidMessage;
+use crate::cancel_safe;
+use crate::snapshot::format::{Content, RaftSnapshot};
+use crate::snapshot::resume::Source;
+use crate::state_machine::Raft;
+use crate::types::{SnapshotMeta, Vote};
+
+/// Bytes of a raft snapshot that another replica may send: ten times the largest catalog that was measured.
+const SNAPSHOT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
+
+/// Between two pieces of one.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Inbound {
+    /// A whole state, in pieces: what it is first, then its bytes.
+    pub async fn install_snapshot<E: std::fmt::Display>(
+        &self,
+        pieces: impl Stream<Item = Result<SnapshotPiece, E>>,
+    ) -> Result<RaftMessage, InboundError> {
+        let mut pieces = std::pin::pin!(pieces);
+        let head = next(&mut pieces).await?.and_then(|piece| piece.message.zip(piece.part));
+        let (head, part) = head.ok_or_else(|| InboundError::Snapshot("the first chunk has no header".into()))?;
+        let (from, (vote, meta)) = self.open::<(Vote, SnapshotMeta)>(&head).await?;
+        validate::snapshot(&vote, &meta, from, self.known_term(), self.last_committed())?;
+        let promised = |vote| InboundError::Returning(format!("it previously cast the vote {vote}"));
+        self.known.standing.follows(vote.leader_id.term, self.has())?.map_err(promised)?;
+        self.check_state_of(&vote)?;
+        self.check_leader(from, &vote).await?;
+        let _one_at_a_time = self.receiving.try_acquire().map_err(|_| busy())?;
+        let file = self.receive(&mut pieces, Source { from, content: part.content }, &part).await?;
+        let revision = meta.last_log_id.map_or(0, |last| last.index);
+        let read = tokio::task::spawn_blocking(move || Content::received(file, revision)).await;
+        self.partial.clear();
+        let content = read.map_err(io::Error::other).flatten().map_err(|e| InboundError::Snapshot(e.to_string()))?;
+        // It was long on its way.
+        self.check_state_of(&vote)?;
+        let snapshot = RaftSnapshot { meta, content: Arc::new(content) }.ship();
+        let install = |raft: Raft| async move { raft.install_full_snapshot(vote, snapshot).await };
+        self.reply(cancel_safe::call(&self.raft, install).await)
+    }
+
+    /// Refuses the state of a leader that has other entries where some are committed here: only this replica may have them.
+    fn check_state_of(&self, vote: &Vote) -> Result<(), InboundError> {
+        match self.known.peers.is_contradicted_in(vote.leader_id.term) {
+            true => Err(InvalidMessage("the snapshot lacks entries that this replica committed".into()).into()),
+            false => Ok(()),
+        }
+    }
+
+    /// How much is here of a raft snapshot whose transfer broke off.
+    ///
+    /// # Errors
+    /// While one still comes: its sender may not know yet that it is over.
+    pub fn received(&self, from: ReplicaId, content: u64) -> Result<u64, InboundError> {
+        match self.receiving.available_permits() {
+            0 => Err(busy()),
+            _ => Ok(self.partial.bytes_of(Source { from, content })),
+        }
+    }
+
+    /// Writes the bytes of a raft snapshot into a file, after those that are there. What came stays if it breaks off.
+    async fn receive<E: std::fmt::Display>(
+        &self,
+        pieces: &mut (impl Stream<Item = Result<SnapshotPiece, E>> + Unpin),
+        source: Source,
+        part: &SnapshotPart,
+    ) -> Result<ScratchFile, InboundError> {
+        let failed = |error: io::Error| InboundError::Snapshot(error.to_string());
+        if part.bytes > SNAPSHOT_BYTES_MAX {
+            return Err(InboundError::Snapshot(format!("size exceeds {SNAPSHOT_BYTES_MAX} bytes")));
+        }
+        let file = match self.partial.resume(source, part.from).map_err(failed)? {
+            Some(file) => file,
+            None if part.from == 0 => {
+                let scratch = self.known.scratch.clone();
+                let file = tokio::task::spawn_blocking(move || Content::create(&scratch)).await;
+                let file = file.map_err(io::Error::other).flatten().map_err(failed)?;
+                self.partial.begin(source, &file).map_err(failed)?;
+                file
+            }
+            None => {
+                return Err(InboundError::Snapshot(format!(
+                    "cannot resume at byte {}: no partial transfer exists",
+                    part.from
+                )));
+            }
+        };
+        self.partial.forget_later();
+        let (file, mut bytes) = (Arc::new(file), part.from);
+        while let Some(piece) = next(pieces).await? {
+            if piece.message.is_some() {
+                return Err(InboundError::Snapshot("duplicate header".into()));
+            }
+            if crc32fast::hash(&piece.data) != piece.crc32 {
+                return Err(InboundError::Snapshot(format!("the chunk at byte {bytes} is damaged")));
+            }
+            let (at, to) = (bytes, Arc::clone(&file));
+            bytes += piece.data.len() as u64;
+            if bytes > part.bytes {
+                return Err(InboundError::Snapshot(format!("size exceeds the declared {} bytes", part.bytes)));
+            }
+            // By its place: one that is still being written when the transfer breaks off does no harm to the next.
+            let written = tokio::task::spawn_blocking(move || to.write_all_at(&piece.data, at)).await;
+            written.map_err(io::Error::other).flatten().map_err(failed)?;
+            self.partial.has(bytes);
+        }
+        match bytes == part.bytes {
+            true => file.try_clone().map_err(failed),
+            false => Err(InboundError::Snapshot(format!("the transfer ended at byte {bytes} of {}", part.bytes))),
+        }
+    }
+}
+
+fn busy() -> InboundError {
+    InboundError::Snapshot("another transfer is in progress".into())
+}
+
+/// The next piece of a raft snapshot, if it comes in time.
+async fn next<E: std::fmt::Display>(
+    pieces: &mut (impl Stream<Item = Result<SnapshotPiece, E>> + Unpin),
+) -> Result<Option<SnapshotPiece>, InboundError> {
+    match tokio::time::timeout(PIECE_TIMEOUT, pieces.next()).await {
+        Ok(piece) => piece.transpose().map_err(|e| codec::CodecError::Malformed(e.to_string()).into()),
+        Err(_) => Err(InboundError::Snapshot(format!("no chunk received for {} s", PIECE_TIMEOUT.as_secs()))),
+    }
+}

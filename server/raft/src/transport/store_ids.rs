@@ -1,0 +1,395 @@
+//! Which data directory each replica has: what keeps a wiped replica from coming back as itself.
+//!
+//! A replica that lost its directory has lost its votes and its log. Under its old id it could help to elect a leader
+//! that lacks what was acknowledged. So every message names the sender's directory, and the receiver's as the sender
+//! knows it. Each replica keeps, on disk, the first directory that it heard of for each id; a message that names
+//! another one is refused, and the replica that is refused by its peers for this ends itself: by most of them, for one alone may
+//! be wrong, or lie.
+//!
+//! It keeps, too, what each said that it has on its disk: one whose directory is put back to what it was hears so when it comes back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+use unum_proto::model::{ClusterId, ReplicaId};
+use unum_storage::{Batch, Durability, Error, Store, StoreId, Tree, keys};
+
+use super::error::InboundError;
+use crate::health::progress::Progress;
+use crate::membership::eviction::{Stop, StopReason};
+use crate::recovery::durable_state::DurableState;
+
+/// How long it counts that a member says this replica must not go on: it says so again every few seconds.
+const WORD_COUNTS: Duration = Duration::from_secs(15);
+
+/// How long the others are asked after somebody said so.
+const DOUBT_LASTS: Duration = Duration::from_secs(5);
+
+/// How long the alarm about a clone stays after it was last seen.
+const DUPLICATE_ALARM_LASTS: Duration = Duration::from_secs(600);
+
+/// What members say of this replica, each its last word, and when.
+type Words = BTreeMap<ReplicaId, (Stop, Instant)>;
+
+/// What one replica knows of the others. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Peers {
+    me: ReplicaId,
+    own_store: StoreId,
+    store: Store,
+    known: Arc<Mutex<BTreeMap<ReplicaId, StoreId>>>,
+    had: Arc<Mutex<BTreeMap<ReplicaId, DurableState>>>,
+    /// The first entry that is committed here and that a leader had another one for; `u64::MAX` while there was none.
+    differs_from: Arc<AtomicU64>,
+    /// The last term whose leader had one.
+    contradicted_in: Arc<AtomicU64>,
+    /// Most of the others say that the group went on without what is committed here.
+    is_left_behind: Arc<AtomicBool>,
+    /// Those that were refused, so that each is told of once.
+    refused: Arc<Mutex<BTreeSet<(ReplicaId, StoreId)>>>,
+    stop: Arc<watch::Sender<Option<Stop>>>,
+    words: Arc<watch::Sender<Words>>,
+    /// When somebody last said that this replica must not go on.
+    doubted: Arc<Mutex<Option<Instant>>>,
+    /// Distinguishes this process from one that runs on a copy of its directory. Never 0.
+    process: u64,
+    /// The replica of which a clone was last seen, and when.
+    duplicate: Arc<Mutex<Option<(ReplicaId, Instant)>>>,
+    /// The cluster that this replica was recovered from.
+    predecessor: Option<ClusterId>,
+    /// The cluster that replaced this one, as of startup.
+    successor: Option<String>,
+}
+
+impl Peers {
+    /// What the store of replica `me` remembers.
+    pub fn open(me: ReplicaId, own_store: StoreId, store: Store) -> Result<Self, Error> {
+        let mut known = BTreeMap::new();
+        for (key, value) in store.scan(Tree::Meta, keys::PEER_PREFIX, &keys::prefix_end(keys::PEER_PREFIX))? {
+            let store_id = value.try_into().map(u64::from_le_bytes).ok().and_then(StoreId::from_u64);
+            let (Some(replica), Some(store_id)) = (keys::parse_peer(&key), store_id) else {
+                return Err(Error::Corrupt(format!("cannot decode record {}", key.escape_ascii())));
+            };
+            known.insert(replica, store_id);
+        }
+        let mut had = BTreeMap::new();
+        for (key, value) in store.scan(Tree::Meta, keys::HAD_PREFIX, &keys::prefix_end(keys::HAD_PREFIX))? {
+            let (Some(replica), Some(value)) = (keys::parse_had(&key), DurableState::from_bytes(&value)) else {
+                return Err(Error::Corrupt(format!("cannot decode record {}", key.escape_ascii())));
+            };
+            had.insert(replica, value);
+        }
+        let contradicted_from = match store.get(Tree::Meta, keys::CONTRADICTED)? {
+            None => None,
+            Some(index) => match index.try_into() {
+                Ok(index) => Some(u64::from_le_bytes(index)),
+                Err(_) => {
+                    return Err(Error::Corrupt(
+                        "cannot decode the log index at which this replica was left behind".into(),
+                    ));
+                }
+            },
+        };
+        let cluster_id = |bytes: Vec<u8>| {
+            let id = bytes.try_into().ok().map(u64::from_le_bytes).and_then(ClusterId::from_u64);
+            id.ok_or_else(|| Error::Corrupt("cannot decode the id of the recovered cluster".into()))
+        };
+        Ok(Self {
+            process: rand::random::<u64>() | 1,
+            duplicate: Arc::default(),
+            predecessor: store.get(Tree::Meta, keys::PREDECESSOR)?.map(cluster_id).transpose()?,
+            successor: store.get(Tree::Meta, keys::SUCCESSOR)?.map(|id| String::from_utf8_lossy(&id).into_owned()),
+            me,
+            own_store,
+            store,
+            known: Arc::new(Mutex::new(known)),
+            had: Arc::new(Mutex::new(had)),
+            differs_from: Arc::new(contradicted_from.unwrap_or(u64::MAX).into()),
+            contradicted_in: Arc::default(),
+            is_left_behind: Arc::new(contradicted_from.is_some().into()),
+            refused: Arc::default(),
+            stop: Arc::default(),
+            words: Arc::default(),
+            doubted: Arc::default(),
+        })
+    }
+
+    /// The random id of this process.
+    pub fn process(&self) -> u64 {
+        self.process
+    }
+
+    /// Records that two processes run as `replica`.
+    pub fn saw_duplicate(&self, replica: ReplicaId) {
+        *self.duplicate.lock().unwrap_or_else(PoisonError::into_inner) = Some((replica, Instant::now()));
+    }
+
+    /// The replica of which a clone was seen recently.
+    pub fn duplicate(&self) -> Option<ReplicaId> {
+        let (replica, seen) = (*self.duplicate.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (seen.elapsed() < DUPLICATE_ALARM_LASTS).then_some(replica)
+    }
+
+    /// The cluster that this replica was recovered from.
+    pub fn predecessor(&self) -> Option<ClusterId> {
+        self.predecessor
+    }
+
+    /// The cluster that had replaced this one before this start.
+    pub fn successor(&self) -> Option<&str> {
+        self.successor.as_deref()
+    }
+
+    /// This replica's directory.
+    pub fn own_store(&self) -> StoreId {
+        self.own_store
+    }
+
+    /// The directory that a replica is known by.
+    pub fn store_of(&self, replica: ReplicaId) -> Option<StoreId> {
+        self.known().get(&replica).copied()
+    }
+
+    /// Whether the replica was ever heard of.
+    pub fn knows(&self, replica: ReplicaId) -> bool {
+        self.known().contains_key(&replica)
+    }
+
+    /// Takes note of a replica's directory, or refuses it if another one is known.
+    pub async fn admit(&self, replica: ReplicaId, store_id: StoreId) -> Result<(), InboundError> {
+        match self.store_of(replica) {
+            None => {}
+            Some(known) if known == store_id => return Ok(()),
+            Some(_) => {
+                if self.refused().insert((replica, store_id)) {
+                    tracing::warn!(
+                        replica = u64::from(replica),
+                        "rejected a wiped replica: its data directory has changed"
+                    );
+                }
+                return Err(InboundError::Wiped(wiped(replica)));
+            }
+        }
+        let mut batch = Batch::default();
+        batch.put(keys::peer(replica), store_id.get().to_le_bytes().to_vec());
+        // Before it is relied on: a restart must not forget it.
+        let written = self.store.write_as(Tree::Meta, batch, Durability::Synced).await;
+        written.map_err(|e| InboundError::Raft(e.to_string()))?;
+        self.known().entry(replica).or_insert(store_id);
+        Ok(())
+    }
+
+    /// The leader of that term has another entry at this index, where one is committed here. The others are asked whether the group went on
+    /// without it.
+    pub async fn differs_from(&self, index: u64, term: u64) {
+        self.contradicted_in.store(term, Ordering::Release);
+        self.forked_at(index).await;
+    }
+
+    /// The first index at which another replica's log is known to differ from this one's.
+    pub fn first_difference(&self) -> Option<u64> {
+        Some(self.differs_from.load(Ordering::Acquire)).filter(|index| *index != u64::MAX)
+    }
+
+    /// Another replica has a different history at this index. The other members decide which of the two is left behind.
+    pub async fn forked_at(&self, index: u64) {
+        let is_news = self.differs_from.fetch_min(index, Ordering::AcqRel) > index;
+        match self.is_left_behind.load(Ordering::Acquire) {
+            true if is_news => self.keep_contradicted().await,
+            true => {}
+            false => self.doubt(),
+        }
+    }
+
+    /// Most of the others say that the group went on without what is committed here: this replica keeps what it has, for good.
+    async fn left_behind(&self) {
+        if self.is_left_behind.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        tracing::error!(
+            "the cluster continued without entries that this replica committed: the replica is excluded and its data \
+             directory is preserved"
+        );
+        self.keep_contradicted().await;
+    }
+
+    async fn keep_contradicted(&self) {
+        let mut batch = Batch::default();
+        let from = self.differs_from.load(Ordering::Acquire);
+        batch.put(keys::CONTRADICTED.to_vec(), from.to_le_bytes().to_vec());
+        if let Err(error) = self.store.write_as(Tree::Meta, batch, Durability::Synced).await {
+            tracing::error!(%error, "cannot persist the left-behind state; it will be lost on restart");
+        }
+    }
+
+    /// Whether the leader of that term has other entries where some are committed here, or the group went on without them.
+    pub fn is_contradicted_in(&self, term: u64) -> bool {
+        self.contradicted_from().is_some() || self.contradicted_in.load(Ordering::Acquire) == term
+    }
+
+    /// From which entry on that was so, if it ever was.
+    pub fn contradicted_from(&self) -> Option<u64> {
+        self.is_left_behind.load(Ordering::Acquire).then(|| self.differs_from.load(Ordering::Acquire))
+    }
+
+    /// What a replica had, as far as it or the leader said.
+    pub fn had(&self, replica: ReplicaId) -> DurableState {
+        self.all_had().get(&replica).copied().unwrap_or_default()
+    }
+
+    /// Keeps what members say that they have; nothing is forgotten when one says less.
+    pub async fn remember(&self, members: &[Progress]) {
+        let mut batch = Batch::default();
+        {
+            let mut all_had = self.all_had();
+            for Progress { replica, had, .. } in members.iter().filter(|member| member.replica != self.me) {
+                let known = all_had.entry(*replica).or_default();
+                if !had.is_in(*known) {
+                    *known = known.and(*had);
+                    batch.put(keys::had(*replica), known.to_bytes());
+                }
+            }
+        }
+        // The next sync takes it along: it is a second old in any case.
+        if !batch.is_empty()
+            && let Err(error) = self.store.write(Tree::Meta, batch).await
+        {
+            tracing::debug!(%error, "cannot persist peer log positions");
+        }
+    }
+
+    /// Every data directory that is known, this replica's own included.
+    pub fn all(&self) -> Vec<(ReplicaId, StoreId)> {
+        let mut all = self.known().clone();
+        all.insert(self.me, self.own_store);
+        all.into_iter().collect()
+    }
+
+    /// Whether a message is meant for this very directory; a sender that knows none means any. The others are asked whether this
+    /// replica was wiped: who sends a message may say anything.
+    pub fn check_addressee(&self, to_store: Option<StoreId>) -> Result<(), InboundError> {
+        if to_store.is_none_or(|to_store| to_store == self.own_store) {
+            return Ok(());
+        }
+        self.doubt();
+        Err(InboundError::Wiped(wiped(self.me)))
+    }
+
+    /// Somebody says that this replica must not go on. Those count who say so when they are asked.
+    pub fn doubt(&self) {
+        *self.doubted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// This replica must not go on: it knows so itself.
+    pub fn stop(&self, why: Stop) {
+        self.stop.send_if_modified(|stop| {
+            let first = stop.is_none();
+            stop.get_or_insert(why);
+            first
+        });
+    }
+
+    /// A member says, asked at its own address, that this replica must not go on.
+    pub fn told(&self, by: ReplicaId, why: Stop) {
+        // No majority can confirm this: only the recovered replica knows.
+        if matches!(why.reason, StopReason::Superseded(_)) {
+            return self.stop(Stop { replica: self.me, ..why });
+        }
+        // Who has nothing was not left behind with it.
+        let has_nothing = || DurableState::committed_in(&self.store, None).is_ok_and(|had| had.last == (0, 0));
+        let is_no_news = why.reason == StopReason::LeftBehind && (self.contradicted_from().is_some() || has_nothing());
+        if why.replica != self.me || is_no_news {
+            return;
+        }
+        let word = (why, Instant::now());
+        let is_new = self.words.borrow().get(&by).is_none_or(|(before, _)| !before.reason.is_like(&word.0.reason));
+        if is_new {
+            tracing::warn!(by = u64::from(by), why = %word.0, "a peer reports that this replica must stop");
+        }
+        self.words.send_modify(|words| {
+            words.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);
+            words.insert(by, word);
+        });
+    }
+
+    /// Whether `peer` recently reported that this replica was removed.
+    pub(crate) fn reports_removal(&self, peer: ReplicaId) -> bool {
+        let reports = self.words.borrow();
+        reports.get(&peer).is_some_and(|(stop, at)| stop.reason == StopReason::Removed && at.elapsed() < WORD_COUNTS)
+    }
+
+    /// Whether any peer recently reported that this replica must stop.
+    pub fn is_doubted(&self) -> bool {
+        let doubted = *self.doubted.lock().unwrap_or_else(PoisonError::into_inner);
+        let told = self.words.borrow().values().map(|(_, at)| *at).max();
+        doubted.max(told).is_some_and(|at| at.elapsed() < DOUBT_LASTS)
+    }
+
+    /// Ends this replica when so many of the other members as `needed` says say that it must not go on, for one reason; where the group went on
+    /// without it, `keep_out` is called. Returns never.
+    pub async fn heed(
+        &self,
+        others: impl Fn(&StopReason) -> BTreeSet<ReplicaId>,
+        needed: impl Fn(usize) -> usize,
+        keep_out: impl Fn(),
+    ) {
+        let mut words = self.words.subscribe();
+        while words.changed().await.is_ok() {
+            let mut said = words.borrow_and_update().clone();
+            said.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);
+            let is_confirmed = |stop: &&Stop| {
+                let others = others(&stop.reason);
+                let agree =
+                    others.iter().filter_map(|id| said.get(id)).filter(|(other, _)| other.reason.is_like(&stop.reason));
+                agree.count() >= needed(others.len())
+            };
+            if let Some(stop) = said.values().map(|(stop, _)| stop).find(is_confirmed) {
+                match stop.reason {
+                    StopReason::LeftBehind => {
+                        keep_out();
+                        self.left_behind().await;
+                    }
+                    _ => self.stop(stop.clone()),
+                }
+            }
+        }
+    }
+
+    /// Returns when this replica must not go on, with why.
+    pub async fn stopped(&self) -> Stop {
+        let mut stop = self.stop.subscribe();
+        let stop = stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone());
+        // The sender lives as long as this does.
+        let Some(stop) = stop else { return std::future::pending().await };
+        if let StopReason::Superseded(successor) = &stop.reason {
+            // The successor may be unreachable at the next start.
+            let mut batch = Batch::default();
+            batch.put(keys::SUCCESSOR.to_vec(), successor.clone().into_bytes());
+            if let Err(error) = self.store.write_as(Tree::Meta, batch, Durability::Synced).await {
+                tracing::error!(%error, "cannot record that the cluster was superseded");
+            }
+        }
+        stop
+    }
+
+    fn all_had(&self) -> std::sync::MutexGuard<'_, BTreeMap<ReplicaId, DurableState>> {
+        self.had.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn refused(&self) -> std::sync::MutexGuard<'_, BTreeSet<(ReplicaId, StoreId)>> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn known(&self) -> std::sync::MutexGuard<'_, BTreeMap<ReplicaId, StoreId>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The group knows that replica by another data directory.
+pub fn wiped(replica: ReplicaId) -> Stop {
+    Stop { replica, reason: StopReason::Wiped }
+}

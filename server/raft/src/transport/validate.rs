@@ -1,0 +1,241 @@
+//! What a message of Raft may say, whoever sends it.
+//!
+//! openraft takes for granted that replicas speak the truth: a term is stored for good, and what contradicts it ends the
+//! process. So what comes from outside is held here against what can be true at all, before Raft sees it.
+
+use openraft::EntryPayload;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use unum_catalog::Command;
+use unum_proto::model::ReplicaId;
+use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
+
+use crate::types::{Entry, LogId, Membership, SnapshotMeta, TypeConfig, Vote};
+
+/// Terms count elections: at one a millisecond this many take nine thousand years.
+pub const TERM_MAX: u64 = 1 << 48;
+
+/// How far a term may be ahead of the one that is known: a replica that was away for as many elections joins anew.
+pub const TERM_STEP_MAX: u64 = 1 << 20;
+
+/// Log entries, as terms.
+const INDEX_MAX: u64 = 1 << 48;
+
+/// Why a message cannot be true.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidMessage(pub String);
+
+type Checked = Result<(), InvalidMessage>;
+
+fn untrue(what: String) -> Checked {
+    Err(InvalidMessage(what))
+}
+
+/// Whether a vote can be one that follows the term `known`; a replica that knows none yet takes any.
+pub fn vote(vote: &Vote, known: Option<u64>) -> Checked {
+    let term = vote.leader_id.term;
+    let most = known.map_or(TERM_MAX, |known| known.saturating_add(TERM_STEP_MAX)).min(TERM_MAX - 1);
+    if term > most {
+        return untrue(format!("term {term} exceeds the highest possible term {most}"));
+    }
+    Ok(())
+}
+
+/// Whether a leader says so of itself.
+fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
+    if !of.committed || of.leader_id.voted_for != from {
+        return untrue(format!("replica {from} sent a leader-only message with the vote {of}"));
+    }
+    vote(of, known)
+}
+
+/// Whether a log can have an entry with that id in that term.
+fn log_id(id: Option<&LogId>, term: u64) -> Checked {
+    match id {
+        Some(id) if id.index >= INDEX_MAX || id.leader_id.term > term => {
+            untrue(format!("log entry {} of term {} is impossible in term {term}", id.index, id.leader_id.term))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Log entries or a heartbeat.
+pub fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+    leads(&request.vote, from, known)?;
+    let term = request.vote.leader_id.term;
+    log_id(request.leader_commit.as_ref(), term)?;
+    log_id(request.prev_log_id.as_ref(), term)?;
+    let mut before = request.prev_log_id;
+    for entry in &request.entries {
+        let id = entry.log_id;
+        log_id(Some(&id), term)?;
+        let follows = id.index == before.map_or(0, |before| before.index + 1);
+        if !follows || before.is_some_and(|before| before.leader_id.term > id.leader_id.term) {
+            return untrue(format!("log entry {id} does not follow {before:?}"));
+        }
+        payload(entry)?;
+        before = Some(id);
+    }
+    Ok(())
+}
+
+fn payload(entry: &Entry) -> Checked {
+    match &entry.payload {
+        EntryPayload::Blank => Ok(()),
+        // What its content says is decided when it is applied, the same everywhere. What this version cannot read at all
+        // stays out of the log: it would be there at every start.
+        EntryPayload::Normal(command) => Command::is_readable(&command.0)
+            .map_err(|error| InvalidMessage(format!("log entry {}: {error}", entry.log_id.index))),
+        EntryPayload::Membership(members) => membership(members),
+    }
+}
+
+/// Whether a group can be like that.
+fn membership(of: &Membership) -> Checked {
+    let configs = of.get_joint_config();
+    let has_node = |id: &ReplicaId| of.get_node(id).is_some();
+    if !(1..=2).contains(&configs.len())
+        || configs.iter().any(|voters| voters.is_empty() || !voters.iter().all(has_node))
+    {
+        return untrue(format!("the membership has no voters, or a voter without an address: {of}"));
+    }
+    if of.nodes().count() > MEMBERS_MAX {
+        return untrue(format!("the membership has {} replicas; the limit is {MEMBERS_MAX}", of.nodes().count()));
+    }
+    match of.nodes().find(|(_, node)| node.addr.len() > ADDRESS_BYTES_MAX) {
+        Some((id, node)) => untrue(format!(
+            "replica {id} has an address of {} bytes; the limit is {ADDRESS_BYTES_MAX}",
+            node.addr.len()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// A candidate asks for a vote, or whether it would get one.
+pub fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+    let of = &request.vote;
+    if of.committed || of.leader_id.voted_for != from {
+        return untrue(format!("replica {from} requested the vote {of}, which is not for itself"));
+    }
+    vote(of, known)?;
+    log_id(request.last_log_id.as_ref(), of.leader_id.term)
+}
+
+/// A leader lets another one lead.
+pub fn transfer(request: &TransferLeaderRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+    leads(request.from_leader(), from, known)?;
+    log_id(request.last_log_id(), request.from_leader().leader_id.term)
+}
+
+/// A raft snapshot follows, and the last entry that was committed here is this one.
+pub fn snapshot(
+    of: &Vote,
+    meta: &SnapshotMeta,
+    from: ReplicaId,
+    known: Option<u64>,
+    committed: Option<LogId>,
+) -> Checked {
+    leads(of, from, known)?;
+    let Some(last) = meta.last_log_id else { return untrue("the raft snapshot has no last log entry".into()) };
+    log_id(Some(&last), of.leader_id.term)?;
+    log_id(meta.last_membership.log_id().as_ref(), last.leader_id.term)?;
+    membership(meta.last_membership.membership())?;
+    if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
+        return untrue(format!("a raft snapshot up to {last} contradicts the committed entry {committed:?}"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use openraft::{BasicNode, EntryPayload};
+
+    use super::*;
+    use crate::log::codec::log_id as id;
+    use crate::types::{CommandBytes, StoredMembership};
+
+    const LEADER: u64 = 2;
+
+    fn request(term: u64, prev: Option<(u64, u64)>, entries: &[(u64, u64)]) -> AppendEntriesRequest<TypeConfig> {
+        let entry = |(term, index): &(u64, u64)| Entry { log_id: id(*term, *index), payload: EntryPayload::Blank };
+        AppendEntriesRequest {
+            vote: Vote::new_committed(term, LEADER.into()),
+            prev_log_id: prev.map(|(term, index)| id(term, index)),
+            entries: entries.iter().map(entry).collect(),
+            leader_commit: None,
+        }
+    }
+
+    fn why(checked: Checked) -> String {
+        checked.expect_err("it cannot be true").to_string()
+    }
+
+    #[test]
+    fn a_term_is_near_the_known_one_and_names_its_sender() {
+        let check = |request: &AppendEntriesRequest<TypeConfig>, from: u64| append(request, from.into(), Some(7));
+        assert_eq!(check(&request(8, None, &[]), LEADER), Ok(()));
+        assert!(why(check(&request(8, None, &[]), 3)).contains("replica 3 sent a leader-only message"));
+        for term in [u64::MAX, TERM_MAX, 8 + TERM_STEP_MAX] {
+            assert!(why(check(&request(term, None, &[]), LEADER)).contains(&format!("term {term} exceeds ")));
+        }
+        let newcomer = append(&request(8 + TERM_STEP_MAX, None, &[]), LEADER.into(), None);
+        assert_eq!(newcomer, Ok(()), "who knows no term takes any that can be");
+        let mut candidate = request(8, None, &[]);
+        candidate.vote.committed = false;
+        assert!(why(check(&candidate, LEADER)).contains("leader-only message"));
+    }
+
+    #[test]
+    fn entries_follow_each_other() {
+        let check = |prev, entries: &[(u64, u64)]| append(&request(5, prev, entries), LEADER.into(), Some(5));
+        assert_eq!(check(None, &[(0, 0), (1, 1), (1, 2)]), Ok(()));
+        assert_eq!(check(Some((3, 9)), &[(3, 10), (5, 11)]), Ok(()));
+        for (prev, entries) in [
+            (None, &[(1, 1)][..]),
+            (Some((3, 9)), &[(3, 11)]),
+            (Some((3, 9)), &[(2, 10)]),
+            (Some((3, 9)), &[(3, 10), (3, 10)]),
+            (Some((6, 9)), &[]),
+            (Some((3, u64::MAX)), &[]),
+            (Some((3, 9)), &[(6, 10)]),
+        ] {
+            assert!(check(prev, entries).is_err(), "{prev:?} {entries:?}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_read_stays_out_of_the_log() {
+        let with = |payload| {
+            let mut request = request(5, None, &[(1, 0)]);
+            request.entries[0].payload = payload;
+            append(&request, LEADER.into(), Some(5))
+        };
+        let newer = CommandBytes(vec![200, 0, 1].into());
+        assert!(why(with(EntryPayload::Normal(newer))).contains("format version 200"));
+        let nodes = |addr: &str| BTreeMap::from([(ReplicaId::from(1), BasicNode { addr: addr.into() })]);
+        let of = |addr: &str| Membership::new(vec![BTreeSet::from([ReplicaId::from(1)])], nodes(addr)).expect("legal");
+        assert_eq!(with(EntryPayload::Membership(of("a:1"))), Ok(()));
+        assert!(why(with(EntryPayload::Membership(of(&"a".repeat(300))))).contains("an address of 300 bytes"));
+        assert!(why(with(EntryPayload::Membership(Membership::default()))).contains("has no voters"));
+    }
+
+    #[test]
+    fn a_raft_snapshot_does_not_contradict_what_is_committed() {
+        let nodes = BTreeMap::from([(ReplicaId::from(1), BasicNode { addr: "a:1".into() })]);
+        let members = Membership::new(vec![BTreeSet::from([ReplicaId::from(1)])], nodes).expect("legal");
+        let meta = |last| SnapshotMeta {
+            last_log_id: last,
+            last_membership: StoredMembership::new(Some(id(0, 0)), members.clone()),
+        };
+        let check = |last, committed| {
+            snapshot(&Vote::new_committed(5, LEADER.into()), &meta(last), LEADER.into(), Some(5), committed)
+        };
+        assert_eq!(check(Some(id(4, 9)), Some(id(3, 8))), Ok(()));
+        assert_eq!(check(Some(id(3, 7)), Some(id(3, 8))), Ok(()), "an old one is passed over");
+        assert!(why(check(Some(id(4, 8)), Some(id(3, 8)))).contains("contradicts"));
+        assert!(why(check(Some(id(6, 9)), None)).contains("of term 6 is impossible in term 5"));
+        assert!(why(check(None, None)).contains("no last log entry"));
+    }
+}

@@ -1,0 +1,128 @@
+//! What can be wrong with a statement, by what its author does next.
+
+use datafusion::error::DataFusionError;
+use sqlparser::parser::ParserError;
+use unum_catalog::rbac::Denied;
+
+use crate::error_messages;
+use crate::error_messages::OUT_OF_RANGE;
+use crate::exec::memory::SHARED_EXHAUSTED;
+
+/// Why a statement has no answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The statement is wrong: correct it.
+    #[error("{0}")]
+    Invalid(String),
+    /// The same, where clients of MySQL know the mistake by a number.
+    #[error("{1}")]
+    Wrong(Mistake, String),
+    /// It is no SQL that is known here.
+    #[error("{0}")]
+    Syntax(String),
+    /// There is none.
+    #[error("the statement is empty")]
+    Empty,
+    /// It names something that is not there.
+    #[error("{1}")]
+    Unknown(Named, String),
+    /// It is not a read.
+    #[error("{0}")]
+    ReadsOnly(String),
+    /// Whoever asks may not have it.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The answer, or the way to it, is larger than this replica allows.
+    #[error("{0}")]
+    TooLarge(String),
+    /// A bug here, not in the statement.
+    #[error("internal error: {0}")]
+    Internal(String),
+}
+
+/// What can be wrong with a statement that parses, and names what there is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mistake {
+    /// A name stands for columns of several tables.
+    Ambiguous,
+    /// A column is neither grouped by nor aggregated.
+    Ungrouped,
+    /// DISTINCT rows are ordered by what is not in them.
+    Undistinct,
+    /// A result that its type has not.
+    OutOfRange,
+    /// A variable is SET to what it does not take.
+    Value,
+    /// A time zone that there is not.
+    TimeZone,
+    /// A variable is SET that is only read.
+    ReadOnly,
+}
+
+/// What a statement names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Named {
+    /// A schema.
+    Schema,
+    /// A table.
+    Table,
+    /// A column.
+    Column,
+    /// A function.
+    Function,
+    /// A variable of the server.
+    Variable,
+}
+
+impl std::fmt::Display for Named {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Schema => "schema",
+            Self::Table => "table",
+            Self::Column => "column",
+            Self::Function => "function",
+            Self::Variable => "variable",
+        })
+    }
+}
+
+impl From<ParserError> for Error {
+    fn from(error: ParserError) -> Self {
+        let what = match error {
+            ParserError::TokenizerError(what) | ParserError::ParserError(what) => what,
+            ParserError::RecursionLimitExceeded => "the statement is nested too deeply".to_owned(),
+        };
+        Self::Syntax(format!("syntax error: {what}"))
+    }
+}
+
+impl From<DataFusionError> for Error {
+    fn from(error: DataFusionError) -> Self {
+        let root = error.find_root();
+        let message = root.strip_backtrace();
+        match root {
+            DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => Self::TooLarge(format!(
+                "{what}; retry later, use another replica, or raise sql.queries_memory_bytes_max"
+            )),
+            DataFusionError::ResourcesExhausted(_) => {
+                Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {message}"))
+            }
+            DataFusionError::Internal(_) | DataFusionError::IoError(_) => {
+                tracing::error!(error = %error.strip_backtrace(), "query failed with an internal error");
+                Self::Internal(error_messages::first_sentence(&message).to_owned())
+            }
+            _ => match error_messages::in_sql(&message) {
+                Some(message) if message.contains(OUT_OF_RANGE) => Self::Wrong(Mistake::OutOfRange, message),
+                Some(message) => Self::Invalid(message),
+                None => {
+                    tracing::warn!(error = %error.strip_backtrace(), "failed to plan statement");
+                    Self::Invalid(
+                        "the statement uses an unsupported construct; split it into derived tables or WITH \
+                         clauses (see docs/SQL.md)"
+                            .into(),
+                    )
+                }
+            },
+        }
+    }
+}

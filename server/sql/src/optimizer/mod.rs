@@ -1,0 +1,4 @@
+//! TODO
+
+pub mod cooperative_joins;
+pub(crate) mod workarounds;

@@ -1,0 +1,54 @@
+//! Statements with parameters by their text: who asks the same again with other values is not read word by word.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use lru::LruCache;
+use unum_proto::model::Value;
+
+use crate::syntax::{Fingerprint, Template};
+
+/// Texts that are remembered. The one that was not used for longest is forgotten.
+const TEXTS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
+
+/// The texts that a replica knows.
+#[derive(Debug)]
+pub struct TextCache(Mutex<LruCache<String, Arc<Template>>>);
+
+impl Default for TextCache {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(TEXTS_MAX)))
+    }
+}
+
+/// Under what a text is known: its place, and what kinds of values are bound; none if it has no parameters, or others than texts and
+/// whole numbers.
+pub fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String> {
+    let mut key = String::with_capacity(place.len() + parameters.len() + sql.len() + 2);
+    key.push_str(place);
+    key.push('\u{1}');
+    for value in parameters {
+        key.push(Template::letter(value)?);
+    }
+    key.push('\u{1}');
+    key.push_str(sql);
+    (!parameters.is_empty()).then_some(key)
+}
+
+impl TextCache {
+    /// The fingerprint of a text with these values, if it is known.
+    pub fn get(&self, key: &str, parameters: &[Value]) -> Option<Fingerprint> {
+        let template = Arc::clone(self.lock().get(key)?);
+        template.fingerprint(parameters)
+    }
+
+    /// Remembers a text.
+    pub fn put(&self, key: String, template: Template) {
+        self.lock().put(key, Arc::new(template));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, LruCache<String, Arc<Template>>> {
+        // Nothing panics while it is held, and what it guards is whole between two calls.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

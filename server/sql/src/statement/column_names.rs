@@ -1,0 +1,221 @@
+//! The names of a result's columns: as the author of the statement typed them.
+//!
+//! What is planned has other names: in lower case, and after rewriting.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use sqlparser::ast::{
+    Expr, JoinConstraint, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement, TableAlias,
+    TableFactor, TableWithJoins, Value, WildcardAdditionalOptions,
+};
+
+use crate::error_messages::closing;
+use crate::mysql::expr;
+use crate::syntax::complexity::COLUMNS_MAX;
+use crate::syntax::dialect::INTERVAL;
+
+/// Characters of a name that nobody gave: as many as MySQL shows of an expression.
+const TYPED_CHARS_MAX: usize = 256;
+
+/// Names by position, from the front and from the back: how many columns a `*` between them is, is known later.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ColumnNames {
+    front: Vec<String>,
+    /// From the last column on.
+    back: Vec<String>,
+}
+
+/// The columns of a query, one after the other. None stands for the columns of a table, however many they are.
+type Known = Vec<Option<String>>;
+
+/// Those of common table expressions, by their names in lower case.
+type Common = HashMap<String, Rc<Known>>;
+
+impl ColumnNames {
+    /// These names, for all columns.
+    pub fn all(names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { front: names.into_iter().map(Into::into).collect(), back: Vec::new() }
+    }
+
+    /// The names that a statement gives its columns, whose items were typed as `texts`: none of them if that is not known.
+    pub fn of(statement: &Statement, texts: &[&str]) -> Self {
+        let Statement::Query(query) = statement else { return Self::default() };
+        let known = of_query(query, &Common::new(), texts);
+        let back = known.iter().rev().map_while(Clone::clone).collect();
+        Self { front: known.into_iter().map_while(|name| name).collect(), back }
+    }
+
+    /// The name of column `position` of `count`, if the statement says one.
+    pub fn get(&self, position: usize, count: usize) -> Option<&str> {
+        let from_back = || self.back.get(count - 1 - position);
+        self.front.get(position).or_else(from_back).map(String::as_str)
+    }
+}
+
+fn of_query(query: &Query, around: &Common, texts: &[&str]) -> Known {
+    let mut common = around.clone();
+    for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
+        let columns = renamed(of_query(&cte.query, &common, &[]), Some(&cte.alias));
+        common.insert(cte.alias.name.value.to_lowercase(), Rc::new(columns));
+    }
+    let mut body = query.body.as_ref();
+    loop {
+        match body {
+            SetExpr::Select(select) => return of_select(select, &common, texts),
+            // A union has the names of its first part.
+            SetExpr::SetOperation { left, .. } => body = left,
+            // The texts are of a SELECT that is in no parentheses.
+            SetExpr::Query(query) => return of_query(query, &common, &[]),
+            _ => return vec![None],
+        }
+    }
+}
+
+fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
+    let mut texts = texts.iter().copied().map(Some).filter(|_| texts.len() == select.projection.len());
+    let is_all = |item: &SelectItem| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..));
+    // Once for all items: what is read in FROM may read others as often.
+    let tables = if select.projection.iter().any(is_all) { of_tables(select, common) } else { Vec::new() };
+    let mut known = Known::new();
+    for item in &select.projection {
+        let text = texts.next().flatten();
+        match item {
+            SelectItem::ExprWithAlias { alias, .. } => known.push(Some(alias.value.clone())),
+            SelectItem::UnnamedExpr(expr) => known.push(Some(heading(expr, text))),
+            SelectItem::Wildcard(all) if *all == WildcardAdditionalOptions::default() => {
+                known.extend(tables.iter().flat_map(|(_, columns)| columns.iter().cloned()));
+            }
+            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
+                let wanted = name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
+                let of = tables.iter().find(|(name, _)| name.is_some() && *name == wanted);
+                known.extend(of.map_or_else(|| vec![None], |(_, columns)| columns.clone()));
+            }
+            _ => known.push(None),
+        }
+        // What reads itself again and again has more than there may be.
+        if known.len() > COLUMNS_MAX {
+            return vec![None];
+        }
+    }
+    known
+}
+
+/// What each table that is read is called, in lower case, and its columns.
+fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, Known)> {
+    let joins = || select.from.iter().flat_map(|table| &table.joins);
+    // What USING joins comes once, and first.
+    if joins().any(|join| {
+        let mut operator = join.join_operator.clone();
+        matches!(expr::constraint(&mut operator), Some(JoinConstraint::Using(_) | JoinConstraint::Natural))
+    }) {
+        return vec![(None, vec![None])];
+    }
+    let of = |factor: &TableFactor| match factor {
+        TableFactor::Derived { subquery, alias, .. } => {
+            let name = alias.as_ref().map(|alias| alias.name.value.to_lowercase());
+            (name, renamed(of_query(subquery, common, &[]), alias.as_ref()))
+        }
+        TableFactor::Table { name, alias, .. } => {
+            let own = name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
+            let known = own.as_ref().filter(|_| name.0.len() == 1).and_then(|own| common.get(own));
+            let known = known.map_or_else(|| vec![None], |known| known.as_ref().clone());
+            (alias.as_ref().map(|alias| alias.name.value.to_lowercase()).or(own), renamed(known, alias.as_ref()))
+        }
+        _ => (None, vec![None]),
+    };
+    let factors = |table: &TableWithJoins| {
+        std::iter::once(&table.relation)
+            .chain(table.joins.iter().map(|join| &join.relation))
+            .map(of)
+            .collect::<Vec<_>>()
+    };
+    select.from.iter().flat_map(factors).collect()
+}
+
+/// The columns of what is called so: `AS t (a, b)`.
+fn renamed(columns: Known, alias: Option<&TableAlias>) -> Known {
+    match alias {
+        Some(alias) if !alias.columns.is_empty() => {
+            alias.columns.iter().map(|column| Some(column.name.value.clone())).collect()
+        }
+        _ => columns,
+    }
+}
+
+/// What an item without a name of its own is called: a column as it is, a text by what is in it, all else as it was typed.
+fn heading(expr: &Expr, text: Option<&str>) -> String {
+    let typed = || text.map_or_else(|| as_typed(&expr.to_string()), str::to_owned);
+    let name = match expr {
+        Expr::Identifier(name) if !name.value.starts_with("@@") => name.value.clone(),
+        Expr::CompoundIdentifier(parts) if !parts[0].value.starts_with("@@") => {
+            parts.last().map(|part| part.value.clone()).unwrap_or_default()
+        }
+        Expr::Value(value) => match &value.value {
+            Value::SingleQuotedString(text) | Value::DoubleQuotedString(text) => text.clone(),
+            _ => typed(),
+        },
+        _ => typed(),
+    };
+    match name.char_indices().nth(TYPED_CHARS_MAX) {
+        Some((end, _)) => name[..end].to_owned(),
+        None => name,
+    }
+}
+
+/// The text of an expression with its intervals as they are typed: in a tree they are calls.
+pub fn as_typed(text: &str) -> String {
+    let start = format!("{INTERVAL}(");
+    let mut left = text;
+    let mut typed = String::with_capacity(text.len());
+    while let Some(at) = left.find(&start) {
+        let inner = &left[at + start.len()..];
+        let Some(end) = closing(inner, '\'') else { break };
+        let Some((count, unit)) = inner[..end].rsplit_once(", '") else { break };
+        typed.push_str(&left[..at]);
+        typed.push_str(&format!("INTERVAL {} {}", as_typed(count), unit.trim_end_matches('\'')));
+        left = &inner[end + 1..];
+    }
+    typed.push_str(left);
+    typed.replace("interval_of(", "INTERVAL(").replace("char_text(", "CHAR(")
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlparser::parser::Parser;
+
+    use super::*;
+    use crate::syntax::dialect::Dialected;
+
+    #[test]
+    fn what_reads_itself_again_and_again_is_named_in_no_time() {
+        let items = vec!["a.*"; 60].join(", ");
+        let nested = (0..6).fold("SELECT * FROM t".to_owned(), |sql, _| format!("SELECT {items} FROM ({sql}) a"));
+        let statement = Parser::parse_sql(&Dialected, &nested).expect("legal SQL").remove(0);
+        assert_eq!(ColumnNames::of(&statement, &[]), ColumnNames::default());
+    }
+
+    #[test]
+    fn columns_are_called_as_they_were_typed() {
+        for (sql, count, expected) in [
+            ("SELECT Id, n.CPU, COUNT(*) AS `N 1`, 1+1", 4, vec![Some("Id"), Some("CPU"), Some("N 1"), Some("1 + 1")]),
+            ("SELECT 1 AS a, t.*, 2 AS b FROM t", 4, vec![Some("a"), None, None, Some("b")]),
+            ("SELECT * FROM (SELECT id AS `A b`, 1+1 FROM t) AS d", 2, vec![Some("A b"), Some("1 + 1")]),
+            ("WITH c AS (SELECT 1 AS Ab) SELECT t.*, c.*, c.* FROM c, t", 4, vec![None, None, Some("Ab"), Some("Ab")]),
+            ("WITH c (X) AS (SELECT 1) SELECT * FROM c, (SELECT Y FROM t) AS d", 2, vec![Some("X"), Some("Y")]),
+            (
+                "SELECT @@global.time_zone, 'it''s', @@version",
+                3,
+                vec![Some("@@global.time_zone"), Some("it's"), Some("@@version")],
+            ),
+            ("SELECT A FROM t UNION SELECT b FROM t", 1, vec![Some("A")]),
+            ("SELECT * FROM t", 2, vec![None, None]),
+            ("SELECT a + INTERVAL (1) DAY", 1, vec![Some("a + INTERVAL (1) DAY")]),
+        ] {
+            let statement = Parser::parse_sql(&Dialected, sql).expect("legal SQL").remove(0);
+            let typed = ColumnNames::of(&statement, &[]);
+            let names: Vec<_> = (0..count).map(|position| typed.get(position, count)).collect();
+            assert_eq!(names, expected, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! `DESCRIBE t`: the columns of a table, or those whose names are LIKE something. Where a statement stands behind it, it is EXPLAIN.
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use super::select::Select;
+use super::show;
+use crate::Error;
+use crate::syntax::cursor::Cursor;
+use crate::variables::Context;
+
+/// What stands before a statement that is to be explained.
+const EXPLAINED: [Keyword; 10] = [
+    Keyword::ANALYZE,
+    Keyword::DELETE,
+    Keyword::EXTENDED,
+    Keyword::FORMAT,
+    Keyword::INSERT,
+    Keyword::REPLACE,
+    Keyword::SELECT,
+    Keyword::UPDATE,
+    Keyword::VERBOSE,
+    Keyword::WITH,
+];
+
+/// The SELECT that it stands for, from behind its head of so many words; none if a statement is to be explained.
+pub(super) fn parse(tokens: Vec<TokenWithSpan>, words: usize, context: &Context<'_>) -> Result<Option<Select>, Error> {
+    let mut statement = Cursor::new(tokens);
+    statement.skip(words);
+    match &statement.peek().token {
+        Token::Word(word) if word.quote_style.is_none() && EXPLAINED.contains(&word.keyword) => return Ok(None),
+        Token::LParen => return Ok(None),
+        _ => {}
+    }
+    let table = statement.name()?;
+    let pattern = match &statement.peek().token {
+        Token::Word(column) => Some(column.value.clone()),
+        Token::SingleQuotedString(pattern) | Token::DoubleQuotedString(pattern) => Some(pattern.clone()),
+        _ => None,
+    };
+    statement.skip(pattern.iter().len());
+    statement.end("end of statement or a column")?;
+    show::columns(table, pattern.as_deref(), context).map(Some)
+}

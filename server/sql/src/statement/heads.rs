@@ -1,0 +1,230 @@
+//! The heads of statements: a row for each that there is.
+//!
+//! The parser goes by this table, and so do the error for a SHOW that is not known, `information_schema.keywords`, from which
+//! the prompt completes, and the table of statements in docs/SQL.md.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_catalog::change::CatalogChange;
+use unum_catalog::rbac::AccountChange;
+
+use super::configure::Verb;
+use super::show::{self, Show};
+use super::{account, alter_table, drop_node, drop_table, reset_config, revoke_certificates};
+use crate::Error;
+use crate::syntax::cursor::Cursor;
+use crate::variables::Context;
+
+/// How a statement begins, and what it is then.
+#[derive(Debug)]
+pub struct Head {
+    /// Its first words; other spellings follow the usual one.
+    pub words: &'static [&'static str],
+    /// How it is written. A head without is a variant of the one before.
+    pub usage: &'static str,
+    /// What is to be said of it.
+    pub about: &'static str,
+    /// Whose grammar the rest is.
+    pub(super) grammar: Grammar,
+}
+
+/// Whose grammar a statement is of.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Grammar {
+    /// SQL's: sqlparser knows it.
+    Sql,
+    /// A table, or a SELECT, which sqlparser knows.
+    Describe,
+    /// `SHOW words [FROM x] [LIKE | WHERE]`.
+    Show(&'static Show),
+    /// What changes the configuration of nodes.
+    Configure(Verb),
+    /// What changes something else that is replicated: the grammar behind the head.
+    Change(ChangeGrammar),
+    /// What changes users and roles.
+    Account(AccountGrammar),
+    /// The variables of the session.
+    Set,
+    /// How a transaction is to be, if there were any.
+    Transaction,
+    /// Which roles the session makes use of.
+    Role,
+    /// What changes the group.
+    Administer(AdministerGrammar),
+}
+
+type AdministerGrammar = fn(&mut Cursor<'_>) -> Result<unum_proto::model::Change, Error>;
+type AccountGrammar = fn(&mut Cursor<'_>, &Context<'_>) -> Result<AccountChange, Error>;
+type ChangeGrammar = fn(&mut Cursor<'_>, &Context<'_>) -> Result<CatalogChange, Error>;
+
+const fn sql(words: &'static [&'static str], usage: &'static str, about: &'static str) -> Head {
+    Head { words, usage, about, grammar: Grammar::Sql }
+}
+
+const fn show(words: &'static [&'static str], usage: &'static str, about: &'static str, show: &'static Show) -> Head {
+    Head { words, usage, about, grammar: Grammar::Show(show) }
+}
+
+const fn configure(words: &'static [&'static str], usage: &'static str, about: &'static str, verb: Verb) -> Head {
+    Head { words, usage, about, grammar: Grammar::Configure(verb) }
+}
+
+const fn change(
+    words: &'static [&'static str],
+    usage: &'static str,
+    about: &'static str,
+    parse: ChangeGrammar,
+) -> Head {
+    Head { words, usage, about, grammar: Grammar::Change(parse) }
+}
+
+const fn access(
+    words: &'static [&'static str],
+    usage: &'static str,
+    about: &'static str,
+    parse: AccountGrammar,
+) -> Head {
+    Head { words, usage, about, grammar: Grammar::Account(parse) }
+}
+
+/// All of them.
+#[rustfmt::skip]
+pub static HEADS: &[Head] = &[
+    sql(&["SELECT", "WITH"], "SELECT …", "Runs a query. Supports joins, subqueries, CTEs (including recursive ones), window functions, `UNION`, `GROUP BY … WITH ROLLUP`, aliases in `HAVING`, `LIMIT a, b` and `FROM dual`."),
+    Head { words: &["EXPLAIN"], usage: "EXPLAIN [ANALYZE] SELECT …", about: "Shows the DataFusion query plan. `ANALYZE` also runs the query and reports metrics.", grammar: Grammar::Describe },
+    Head { words: &["DESC", "DESCRIBE"], usage: "DESC t [column]", about: "Lists the columns of a table. `column` is a `LIKE` pattern.", grammar: Grammar::Describe },
+    show(&["SHOW DATABASES", "SHOW SCHEMAS"], "SHOW DATABASES", "Lists schemas.", &show::DATABASES),
+    show(&["SHOW TABLES"], "SHOW [FULL] TABLES [FROM s]", "Lists the tables in a schema.", &show::TABLES),
+    show(&["SHOW FULL TABLES"], "", "", &show::FULL_TABLES),
+    show(&["SHOW TABLE STATUS"], "SHOW TABLE STATUS [FROM s]", "Shows the row count and size of each table in a schema.", &show::TABLE_STATUS),
+    show(&["SHOW COLUMNS", "SHOW FIELDS"], "SHOW [FULL] COLUMNS FROM t", "Lists the columns of a table.", &show::COLUMNS),
+    show(&["SHOW FULL COLUMNS", "SHOW FULL FIELDS"], "", "", &show::FULL_COLUMNS),
+    show(&["SHOW CREATE TABLE", "SHOW CREATE VIEW"], "SHOW CREATE TABLE t", "Shows a table definition as a `CREATE TABLE` statement.", &show::CREATE_TABLE),
+    show(&["SHOW VARIABLES", "SHOW SESSION VARIABLES", "SHOW GLOBAL VARIABLES"], "SHOW VARIABLES", "Lists session variables.", &show::VARIABLES),
+    show(&["SHOW STATUS", "SHOW SESSION STATUS", "SHOW GLOBAL STATUS"], "SHOW STATUS", "Shows the status counters of the serving replica.", &show::STATUS),
+    show(&["SHOW WARNINGS", "SHOW ERRORS"], "SHOW WARNINGS", "Shows the warnings from the previous statement.", &show::WARNINGS),
+    show(&["SHOW PROCESSLIST"], "SHOW [FULL] PROCESSLIST", "Lists the queries running on the serving replica.", &show::PROCESSLIST),
+    show(&["SHOW FULL PROCESSLIST"], "", "", &show::FULL_PROCESSLIST),
+    show(&["SHOW INDEX", "SHOW INDEXES", "SHOW KEYS"], "SHOW INDEX FROM t", "Returns no rows: tables have no indexes.", &show::INDEX),
+    show(&["SHOW CHARSET", "SHOW CHARACTER SET"], "SHOW CHARSET, SHOW COLLATION", "Lists the supported character set and collation.", &show::CHARACTER_SETS),
+    show(&["SHOW COLLATION"], "", "", &show::COLLATIONS),
+    show(&["SHOW ENGINES", "SHOW STORAGE ENGINES"], "SHOW ENGINES", "Lists the storage engine.", &show::ENGINES),
+    show(&["SHOW TRIGGERS"], "SHOW TRIGGERS, SHOW EVENTS, SHOW PROCEDURE STATUS, SHOW FUNCTION STATUS, SHOW PLUGINS", "Returns no rows. Accepted for MySQL compatibility, as are `SHOW REPLICA STATUS`, `SHOW SLAVE STATUS` and `SHOW MASTER STATUS`.", &show::TRIGGERS),
+    show(&["SHOW EVENTS"], "", "", &show::EVENTS),
+    show(&["SHOW PROCEDURE STATUS", "SHOW FUNCTION STATUS", "SHOW PACKAGE STATUS", "SHOW PACKAGE BODY STATUS"], "", "", &show::ROUTINES),
+    show(&["SHOW PLUGINS"], "", "", &show::PLUGINS),
+    show(&["SHOW OPEN TABLES"], "", "", &show::OPEN_TABLES),
+    show(&["SHOW REPLICA STATUS"], "", "", &show::REPLICA_STATUS),
+    show(&["SHOW SLAVE STATUS", "SHOW ALL SLAVES STATUS"], "", "", &show::SLAVE_STATUS),
+    show(&["SHOW MASTER STATUS", "SHOW BINARY LOG STATUS"], "", "", &show::LOG_STATUS),
+    show(&["SHOW CREATE DATABASE", "SHOW CREATE SCHEMA"], "SHOW CREATE DATABASE s", "Shows a schema definition as a `CREATE DATABASE` statement.", &show::CREATE_DATABASE),
+    show(&["SHOW CONFIG"], "SHOW CONFIG", "Shows the configuration of all nodes in TiDB's format. `LIKE` matches the setting name.", &show::CONFIG),
+    sql(&["USE"], "USE s", "Sets the default schema. The Unum client preserves it across failover."),
+    Head { words: &["SET"], usage: "SET name = value, SET @name = value, SET NAMES …", about: "Sets session or user variables. The Unum client preserves them across failover. To change server settings, use `SET CONFIG` instead of `SET GLOBAL`.", grammar: Grammar::Set },
+    Head { words: &["START TRANSACTION"], usage: "", about: "", grammar: Grammar::Transaction },
+    sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Returns a warning: transactions are not supported."),
+    sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),
+    configure(&["SET CONFIG"], "SET CONFIG …", "Changes node configuration. See [Fleet configuration](FLEET-CONFIG.md).", Verb::Set),
+    configure(&["UPDATE"], "UPDATE cluster_config …", "Changes every setting that matches the `WHERE` condition.", Verb::Update),
+    configure(&["RESUME CHANGE"], "RESUME CHANGE id", "Rolls out a canary change to the remaining nodes.", Verb::Resume),
+    configure(&["CANCEL CHANGE"], "CANCEL CHANGE id", "Cancels a change that is in progress.", Verb::Cancel),
+    configure(&["ROLLBACK CHANGE"], "ROLLBACK CHANGE id", "Restores the values that a change replaced.", Verb::Rollback),
+    change(&["DROP TABLE"], "DROP TABLE [IF EXISTS] cluster_t [CHANGE KEY 'text']", "Drops a pushed table for all nodes. A later push creates it again.", drop_table::parse),
+    change(&["ALTER TABLE"], "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type [CHANGE KEY 'text']", "Drops a pushed column, or changes its type if every value converts without loss.", alter_table::parse),
+    change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. Restart its agent to add the node again.", drop_node::node),
+    change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
+    Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },
+    access(&["CREATE USER"], "CREATE USER [IF NOT EXISTS] u [IDENTIFIED BY 'password']", "Creates a user with no privileges. See [Security](SECURITY.md).", account::create_user),
+    access(&["ALTER USER"], "ALTER USER u IDENTIFIED BY 'password'", "Changes a password. Specify `CURRENT_USER` to change your own.", account::alter_user),
+    access(&["DROP USER"], "DROP USER [IF EXISTS] u", "Drops a user.", account::drop_user),
+    access(&["CREATE ROLE"], "CREATE ROLE [IF NOT EXISTS] r", "Creates a role: a named set of privileges.", account::create_role),
+    access(&["DROP ROLE"], "DROP ROLE [IF EXISTS] r", "Drops a role. Its members lose the role's privileges.", account::drop_role),
+    access(&["GRANT"], "GRANT privilege TO u", "Grants a role or a privilege listed by `SHOW PRIVILEGES`, such as `SELECT ON cluster_t`, `SELECT (a, b) ON cluster_t` or `CONFIG ON TYPE tikv`.", account::grant),
+    access(&["REVOKE"], "REVOKE privilege FROM u", "Revokes a role or a privilege.", account::revoke),
+    change(&["REVOKE CERTIFICATES"], "REVOKE CERTIFICATES OF 'identity' [FORCE]", "Revokes all certificates issued so far to `replica/ID`, `node/TYPE/ID` or `user/NAME`, and closes their connections. `FORCE` skips the quorum check for a replica.", revoke_certificates::parse),
+    change(&["REVOKE TOKENS"], "REVOKE TOKENS", "Revokes all enrollment tokens created by `unum token create`.", revoke_certificates::tokens),
+    Head { words: &["SET ROLE"], usage: "SET ROLE ALL \\| NONE \\| r", about: "Selects the active roles of the session. All granted roles are active by default.", grammar: Grammar::Role },
+    show(&["SHOW GRANTS"], "SHOW GRANTS [FOR u]", "Lists the privileges and roles granted to a user or role.", &show::GRANTS),
+    show(&["SHOW PRIVILEGES"], "SHOW PRIVILEGES", "Lists the privileges that can be granted.", &show::PRIVILEGES),
+    sql(&["KILL", "KILL QUERY"], "KILL QUERY id, KILL id", "Cancels a query on any replica. Find the ID in `cluster_processlist` or `SHOW PROCESSLIST`."),
+];
+
+/// Words of SQL that stand inside of statements, without functions.
+#[rustfmt::skip]
+const CLAUSES: &[&str] = &[
+    "ALL", "ANALYZE", "AND", "AS", "ASC", "BETWEEN", "BY", "CANARY", "CASE", "CAST", "CROSS", "CURRENT_TIMESTAMP", "DISTINCT", "DIV",
+    "DRY", "ELSE", "END", "ENFORCE", "EXCEPT", "EXISTS", "FALSE", "FROM", "GROUP", "HAVING", "IF", "IN", "INNER", "INTERSECT", "INTERVAL",
+    "IS", "JOIN", "KEY", "LEFT", "LIKE", "LIMIT", "NOT", "NULL", "OFFSET", "ON", "OR", "ORDER", "OUTER", "OVER", "PARTITION", "RECURSIVE",
+    "REGEXP", "REVISION", "RIGHT", "ROLLUP", "RUN", "THEN", "TRUE", "UNION", "USING", "VALUES", "WAIT", "WHEN", "WHERE", "XOR",
+];
+
+/// Every word that may be typed, besides names and functions, in order.
+pub fn keywords() -> Vec<&'static str> {
+    let heads = HEADS.iter().flat_map(|head| head.words).flat_map(|words| words.split(' '));
+    let mut all: Vec<&str> = heads.chain(CLAUSES.iter().copied()).collect();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// The longest head that a statement begins with, and of how many words it is.
+pub(super) fn find(tokens: &[TokenWithSpan]) -> Option<(&'static Head, usize)> {
+    const WORDS_MAX: usize = 4;
+    let first: Vec<String> = tokens
+        .iter()
+        .filter_map(|token| match &token.token {
+            Token::Whitespace(_) => None,
+            Token::Word(word) if word.quote_style.is_none() => Some(word.value.to_uppercase()),
+            _ => Some(String::new()),
+        })
+        .take(WORDS_MAX)
+        .collect();
+    let begins =
+        |spelling: &&&str| spelling.split(' ').enumerate().all(|(at, word)| first.get(at).is_some_and(|w| w == word));
+    let spelled = HEADS.iter().flat_map(|head| head.words.iter().filter(begins).map(move |spelling| (head, spelling)));
+    spelled.map(|(head, spelling)| (head, spelling.split(' ').count())).max_by_key(|(_, words)| *words)
+}
+
+/// What SHOW takes, for who typed something else.
+pub(super) fn shows() -> String {
+    let is_show = |head: &&Head| matches!(head.grammar, Grammar::Show(_)) && !head.usage.is_empty();
+    let usages = HEADS.iter().filter(is_show).flat_map(|head| head.usage.split(", "));
+    let usages: Vec<&str> = usages.map(|usage| usage.trim_start_matches("SHOW ")).collect();
+    match usages.split_last() {
+        Some((last, others)) => format!("{} or {last}", others.join(", ")),
+        None => String::new(),
+    }
+}
+
+/// The table of statements of docs/SQL.md.
+pub fn documentation() -> String {
+    let mut table = "| Statement | Description |\n|---|---|\n".to_owned();
+    for head in HEADS.iter().filter(|head| !head.usage.is_empty()) {
+        let usages: Vec<String> = head.usage.split(", ").map(|usage| format!("`{usage}`")).collect();
+        table.push_str(&format!("| {} | {} |\n", usages.join(", "), head.about));
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlparser::tokenizer::Tokenizer;
+
+    use super::*;
+    use crate::syntax::dialect::Dialected;
+
+    #[test]
+    fn the_longest_head_counts_whatever_the_grammar_skips() {
+        for (sql, expected) in [
+            ("select 1", Some("SELECT …")),
+            ("-- why\nSET /* x */ CONFIG tikv a = 1", Some("SET CONFIG …")),
+            ("SET x = 1", Some("SET name = value, SET @name = value, SET NAMES …")),
+            ("show full tables", Some("")),
+            ("SHOW `TABLES`", None),
+            ("INSERT INTO t VALUES (1)", None),
+            ("", None),
+        ] {
+            let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
+            assert_eq!(find(&tokens).map(|(head, _)| head.usage), expected, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! What a statement is: one match shows all that there are.
+//!
+//! The statement is parsed twice when it quotes names: once as it was typed, for the names of the result's columns, and
+//! once in lower case, for the plan.
+
+mod account;
+mod alter_table;
+mod change_key;
+mod column_names;
+pub mod configure;
+mod describe;
+mod drop_node;
+mod drop_table;
+pub mod heads;
+mod reset_config;
+mod revoke_certificates;
+mod select;
+mod set;
+mod show;
+mod text;
+
+use std::sync::Arc;
+
+use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Expr, KillType, LimitClause, Statement as Ast, Value};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_catalog::change::CatalogChange;
+use unum_proto::model::{Change, QueryId, SqlSession};
+
+pub use self::column_names::ColumnNames;
+pub use self::configure::Configure;
+use self::heads::{Grammar, Head};
+pub use self::select::{KeptUnder, ResultKind, Select};
+pub use self::set::{NewSession, with_values};
+pub use self::text::StatementText;
+use crate::Error;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::{Fingerprint, Tokens, complexity};
+use crate::variables::{Context, IN_TRANSACTION};
+
+/// What a statement asks for.
+#[derive(Debug)]
+pub enum Statement {
+    /// Rows.
+    Select(Box<Select>),
+    /// Something else than rows.
+    Command(Command),
+}
+
+/// What a statement does that is not answered by a plan.
+#[derive(Debug)]
+pub enum Command {
+    /// The session changes to this.
+    SetSession(Box<NewSession>),
+    /// Nothing, as there is nothing to be done.
+    Nothing {
+        /// What is to be said of it.
+        why: Option<&'static str>,
+        /// What clients take the session for from now on.
+        session: Option<Box<SqlSession>>,
+    },
+    /// A running query is to end, wherever it runs.
+    Kill {
+        /// Its id in `processlist`.
+        id: QueryId,
+        /// If it is the id of a connection, that is to end, too.
+        connection: bool,
+    },
+    /// The configuration of nodes is to change.
+    Configure(Box<Configure>),
+    /// Something else that is replicated is to change.
+    Change {
+        /// How.
+        change: CatalogChange,
+        /// What was typed to tell a repetition from another change.
+        change_key: Option<String>,
+        /// Whether to revoke certificates even if the cluster loses quorum.
+        force: bool,
+    },
+    /// The group is to change.
+    Administer(Change),
+}
+
+/// Parses one statement of a session. Its plan is kept under its fingerprint, if it asks for nothing but what is written in it.
+pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Context<'_>) -> Result<Statement, Error> {
+    let mut statement = parse_any(tokens, context)?;
+    if let Statement::Select(select) = &mut statement
+        && matches!(select.statement, Ast::Query(_))
+        && select.kind == ResultKind::NodeRows
+        && !context.was_asked()
+    {
+        select.kept_under = fingerprint.map(|fingerprint| KeptUnder { fingerprint, digest: Arc::new(tokens.digest()) });
+    }
+    Ok(statement)
+}
+
+fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
+    match heads::find(tokens.all()) {
+        Some((Head { grammar: Grammar::Show(show), .. }, words)) => {
+            let select = show::parse(show, tokens.in_lower_case(), words, context)?;
+            complexity::check_reads(&select.statement)?;
+            return Ok(boxed(select));
+        }
+        Some((Head { grammar: Grammar::Describe, .. }, words)) => {
+            if let Some(select) = describe::parse(tokens.in_lower_case(), words, context)? {
+                return Ok(boxed(select));
+            }
+        }
+        Some((Head { grammar: Grammar::Configure(verb), .. }, words)) => {
+            if let Some(configure) = configure::parse(*verb, tokens.all(), words, context)? {
+                return Ok(Statement::Command(Command::Configure(Box::new(configure))));
+            }
+        }
+        Some((Head { grammar: Grammar::Change(parse), .. }, words)) => {
+            return change(tokens.in_lower_case(), words, |statement| parse(statement, context));
+        }
+        Some((Head { grammar: Grammar::Account(parse), .. }, words)) => {
+            // Names of users are as they are typed.
+            let parse = |statement: &mut Cursor<'_>| parse(statement, context).map(CatalogChange::Account);
+            return change(tokens.all().to_vec(), words, parse);
+        }
+        Some((Head { grammar: Grammar::Role, .. }, words)) => {
+            let mut statement = Cursor::new(tokens.all().to_vec());
+            statement.skip(words);
+            let session = account::set_role(&mut statement, context)?;
+            statement.end("end of statement or another role")?;
+            return Ok(set_session(session));
+        }
+        Some((Head { grammar: Grammar::Set, .. }, _)) => {
+            let session = set::parse(tokens.in_lower_case(), context)?;
+            return Ok(Statement::Command(Command::SetSession(Box::new(session))));
+        }
+        Some((Head { grammar: Grammar::Transaction, .. }, words)) => {
+            let mut statement = Cursor::new(tokens.all().to_vec());
+            statement.skip(words);
+            // sqlparser knows no snapshots.
+            let characteristics = ["WITH", "CONSISTENT", "SNAPSHOT", "READ", "ONLY", "WRITE"];
+            while characteristics.iter().any(|word| statement.take(word)) || statement.take_token(&Token::Comma) {}
+            statement.end("end of statement, WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE")?;
+            return Ok(transaction(Some(true), context));
+        }
+        Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
+            let mut statement = Cursor::new(tokens.in_lower_case());
+            statement.skip(words);
+            let change = parse(&mut statement)?;
+            statement.end("end of statement")?;
+            return Ok(Statement::Command(Command::Administer(change)));
+        }
+        Some((Head { grammar: Grammar::Sql, .. }, _)) | None => {}
+    }
+    if tokens.is_comment() {
+        return Ok(Statement::Command(Command::Nothing { why: None, session: None }));
+    }
+    let typed = tokens.tree()?;
+    complexity::check_reads(&typed)?;
+    let column_names = ColumnNames::of(&typed, &tokens.items());
+    classify(tokens.tree_in_lower_case().unwrap_or(Ok(typed))?, column_names, context)
+}
+
+/// What changes something that is replicated, from behind its head of so many words.
+fn change(
+    tokens: Vec<TokenWithSpan>,
+    words: usize,
+    parse: impl FnOnce(&mut Cursor<'_>) -> Result<CatalogChange, Error>,
+) -> Result<Statement, Error> {
+    let mut statement = Cursor::new(tokens);
+    statement.skip(words);
+    let change = parse(&mut statement)?;
+    let force = matches!(change, CatalogChange::RevokeCertificates { .. }) && statement.take("FORCE");
+    let change_key = statement.take("CHANGE").then(|| change_key::parse(&mut statement)).transpose()?;
+    statement.end("end of statement or CHANGE KEY 'text'")?;
+    Ok(Statement::Command(Command::Change { change, change_key, force }))
+}
+
+/// What is to be said of transactions.
+const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision";
+
+/// There are none, but clients go by whether one has begun.
+fn transaction(is_begun: Option<bool>, context: &Context<'_>) -> Statement {
+    let session = is_begun.map(|is_begun| {
+        let mut session = context.session().clone();
+        session.variables.insert(IN_TRANSACTION.to_owned(), u8::from(is_begun).to_string());
+        Box::new(session)
+    });
+    Statement::Command(Command::Nothing { why: Some(NO_TRANSACTIONS), session })
+}
+
+/// What sqlparser has read.
+fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Statement, Error> {
+    if let Ast::Query(query) = &mut statement
+        && let (Some(limit), None, None) = (context.select_limit(), &query.limit_clause, &query.fetch)
+    {
+        let limit = Some(Expr::Value(Value::Number(limit.to_string(), false).into()));
+        query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() });
+    }
+    if let Ast::Explain { format, .. } = &mut statement
+        && let Some(AnalyzeFormatKind::Keyword(asked) | AnalyzeFormatKind::Assignment(asked)) = format.take()
+        && matches!(asked, AnalyzeFormat::JSON | AnalyzeFormat::GRAPHVIZ)
+    {
+        return Err(Error::Invalid(format!("EXPLAIN FORMAT={asked} is not supported; omit FORMAT or use FORMAT=TREE")));
+    }
+    match statement {
+        Ast::Query(_) => Select::new(statement, column_names, context).map(boxed),
+        Ast::Explain { statement: ref explained, .. } => match explained.as_ref() {
+            Ast::Query(_) => Select::new(statement, ColumnNames::default(), context).map(boxed),
+            other => Err(refused(other)),
+        },
+        Ast::StartTransaction { .. } => Ok(transaction(Some(true), context)),
+        Ast::Commit { chain, .. } | Ast::Rollback { chain, savepoint: None } => Ok(transaction(Some(chain), context)),
+        Ast::Rollback { .. }
+        | Ast::Savepoint { .. }
+        | Ast::ReleaseSavepoint { .. }
+        | Ast::LockTables { .. }
+        | Ast::UnlockTables => Ok(transaction(None, context)),
+        Ast::Use(target) => Ok(set_session(set::use_schema(&target, context)?)),
+        Ast::Kill { id, modifier } => {
+            let connection = !matches!(modifier, Some(KillType::Query));
+            Ok(Statement::Command(Command::Kill { id: id.into(), connection }))
+        }
+        Ast::ShowVariable { .. } => {
+            Err(Error::Syntax(format!("{statement} is not supported; SHOW accepts {}", heads::shows())))
+        }
+        other => Err(refused(&other)),
+    }
+}
+
+fn set_session(session: SqlSession) -> Statement {
+    Statement::Command(Command::SetSession(Box::new(NewSession { session, evaluated: None })))
+}
+
+fn boxed(select: Select) -> Statement {
+    Statement::Select(Box::new(select))
+}
+
+fn refused(statement: &Ast) -> Error {
+    let text = statement.to_string();
+    let words: Vec<&str> = text.split_whitespace().take(2).collect();
+    let words = words.join(" ");
+    match statement {
+        Ast::Insert(_)
+        | Ast::Update(_)
+        | Ast::Delete(_)
+        | Ast::Merge(_)
+        | Ast::Truncate(_)
+        | Ast::LoadData { .. }
+        | Ast::Copy { .. } => {
+            Error::ReadsOnly(format!("{words} is not supported; rows change only when nodes push them"))
+        }
+        _ if words.to_uppercase().starts_with("SHOW") => {
+            Error::Syntax(format!("{words} is not supported; SHOW accepts {}", heads::shows()))
+        }
+        _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
+            Error::ReadsOnly(format!(
+                "{words} is not supported; pushes create tables and add columns, and ALTER TABLE drops columns"
+            ))
+        }
+        _ => Error::ReadsOnly(format!("{words} is not supported; see docs/SQL.md for the supported statements")),
+    }
+}
+
+/// Whether a text that is no statement here would change something elsewhere, or was meant to: by how it begins.
+pub fn would_change(sql: &str) -> bool {
+    const CHANGES: [&str; 16] = [
+        "ALTER", "CANCEL", "CREATE", "DELETE", "DROP", "GRANT", "INSERT", "KILL", "LOAD", "RENAME", "REPLACE", "RESET",
+        "RESUME", "REVOKE", "TRUNCATE", "UPDATE",
+    ];
+    let mut words = sql.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_uppercase);
+    let first = words.next().unwrap_or_default();
+    CHANGES.contains(&first.as_str()) || (first == "SET" && words.next().is_some_and(|word| word == "CONFIG"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::Limits;
+
+    #[test]
+    fn a_condition_behind_show_or_update_reads_no_more_tables_than_a_select() {
+        let session = SqlSession::new(String::new(), BTreeMap::new(), Vec::new()).expect("an empty session");
+        let limits = Limits { memory_bytes: 0, rows: 0, bytes: 0 };
+        let next = |level: usize| format!(", c{} AS (SELECT 1 FROM c{level} a, c{level} b)", level + 1);
+        let doubled = |levels: usize| {
+            let rest: String = (0..levels).map(next).collect();
+            format!("1 IN (WITH c0 AS (SELECT 1 FROM nodes){rest} SELECT * FROM c{levels})")
+        };
+        for head in ["SHOW TABLES", "SHOW CONFIG", "SELECT * FROM nodes"] {
+            let refused = |levels: usize| {
+                let tokens = Tokens::parse(&format!("{head} WHERE {}", doubled(levels))).expect("tokens");
+                let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
+                parse(&tokens, None, &context).err().map(|error| error.to_string())
+            };
+            assert_eq!(refused(3), None, "{head}");
+            assert!(refused(25).is_some_and(|why| why.contains("tables")), "{head}");
+        }
+        let condition = |levels: usize| {
+            let tokens = Tokens::parse(&format!("SELECT 1 WHERE {}", doubled(levels))).expect("tokens");
+            let Ast::Query(query) = tokens.tree().expect("a query") else { panic!("no query") };
+            let select = query.body.as_select().expect("a SELECT").clone();
+            configure::settings_read(select.selection.as_ref()).is_ok()
+        };
+        assert!(condition(3) && !condition(25));
+    }
+}

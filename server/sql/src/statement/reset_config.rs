@@ -1,0 +1,40 @@
+//! `RESET CONFIG ALL | type | 'node' key`: nothing is wanted of a setting any more.
+
+use sqlparser::tokenizer::Token;
+use unum_catalog::change::{CatalogChange, Nodes};
+
+use crate::Error;
+use crate::syntax::cursor::Cursor;
+use crate::variables::Context;
+
+/// What it asks for, from behind its head.
+pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
+    let nodes = match statement.peek().token.clone() {
+        Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Nodes::Named(name),
+        Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => Nodes::All,
+        Token::Word(word) => Nodes::OfType(word.value),
+        _ => return statement.expected("ALL, a node type, or a quoted node ID"),
+    };
+    statement.skip(1);
+    let mut key = String::new();
+    loop {
+        match &statement.peek().token {
+            // What tells a repetition stands behind.
+            Token::Word(word) if !key.is_empty() && !key.ends_with(['.', '-', '/']) => {
+                return match word.value.eq_ignore_ascii_case("change") {
+                    true => Ok(CatalogChange::ForgetSetting { nodes, key }),
+                    false => statement.expected("end of statement or CHANGE KEY 'text'"),
+                };
+            }
+            Token::Word(word) => key.push_str(&word.value),
+            Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => key.push_str(text),
+            Token::Number(number, _) => key.push_str(number),
+            Token::Period => key.push('.'),
+            Token::Minus => key.push('-'),
+            Token::Div => key.push('/'),
+            _ if key.is_empty() => return statement.expected("a config key, such as log.level"),
+            _ => return Ok(CatalogChange::ForgetSetting { nodes, key }),
+        }
+        statement.skip(1);
+    }
+}

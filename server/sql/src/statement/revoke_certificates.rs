@@ -1,0 +1,23 @@
+//! `REVOKE CERTIFICATES OF 'node/tikv/tikv_1'`, `REVOKE TOKENS`.
+
+use unum_catalog::change::CatalogChange;
+
+use crate::Error;
+use crate::syntax::cursor::Cursor;
+use crate::variables::Context;
+
+/// What it asks for, from behind its head.
+pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
+    if !statement.take("OF") {
+        return statement.expected("OF and an identity, such as 'node/tikv/tikv_1'");
+    }
+    let who = statement.text("'replica/ID', 'node/TYPE/ID' or 'user/NAME'")?;
+    let of = who.parse().map_err(|invalid: unum_proto::model::Invalid| Error::Invalid(invalid.to_string()))?;
+    Ok(CatalogChange::RevokeCertificates { of })
+}
+
+/// No token is good any more by which agents get certificates.
+#[expect(clippy::unnecessary_wraps, reason = "as all grammars behind a head")]
+pub(super) fn tokens(_: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
+    Ok(CatalogChange::RevokeTokens)
+}

@@ -1,0 +1,275 @@
+//! USE and SET: the session as they leave it.
+//!
+//! ```sql
+//! SET [SESSION] name = value, @name := value, NAMES utf8mb4 [COLLATE c], …
+//! SET CHARACTER SET utf8mb4 · SET [SESSION] TRANSACTION ISOLATION LEVEL … | READ ONLY | READ WRITE
+//! ```
+//!
+//! A value is a literal, a bare word, DEFAULT, or an expression, which is evaluated as a SELECT would.
+
+use std::ops::ControlFlow;
+
+use arrow::array::RecordBatch;
+use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement as Ast, UnaryOperator, Use, Value, visit_relations};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_proto::model::SqlSession;
+
+use super::column_names::ColumnNames;
+use super::select::Select;
+use crate::syntax::complexity;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::names::{known_schema, last_part, variable_name};
+use crate::values::Column;
+use crate::variables::{Context, READ_ONLY, Setting};
+use crate::{Error, values, variables};
+
+/// Characters that all text is in, as far as it is text.
+const CHARACTERS: [&str; 6] = ["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "default"];
+
+/// What a session becomes.
+#[derive(Debug)]
+pub struct NewSession {
+    /// As far as it is known.
+    pub session: SqlSession,
+    /// Variables whose values are to be evaluated first.
+    pub evaluated: Option<Evaluated>,
+}
+
+/// Variables, and the SELECT that has a column for each.
+#[derive(Debug)]
+pub struct Evaluated {
+    names: Vec<String>,
+    select: Select,
+    /// Somebody wrote a subquery.
+    pub reads_tables: bool,
+}
+
+/// What a SET says.
+struct Assignments<'a, 'b> {
+    context: &'a Context<'b>,
+    session: SqlSession,
+    evaluated: Vec<(String, Expr)>,
+}
+
+/// The session after USE.
+pub fn use_schema(target: &Use, context: &Context<'_>) -> Result<SqlSession, Error> {
+    let name = match target {
+        Use::Object(name) | Use::Database(name) | Use::Schema(name) => last_part(name)?,
+        other => return Err(Error::Invalid(format!("{other} is not supported; the syntax is USE schema_name"))),
+    };
+    Ok(SqlSession { schema: known_schema(name)?, ..context.session().clone() })
+}
+
+/// The session after SET.
+pub(super) fn parse(tokens: Vec<TokenWithSpan>, context: &Context<'_>) -> Result<NewSession, Error> {
+    let mut statement = Cursor::new(tokens);
+    statement.skip(1);
+    let mut set = Assignments { context, session: context.session().clone(), evaluated: Vec::new() };
+    loop {
+        set.take(&mut statement)?;
+        if !statement.take_token(&Token::Comma) {
+            break;
+        }
+    }
+    statement.end("end of statement or another variable")?;
+    set.finish()
+}
+
+impl Assignments<'_, '_> {
+    fn take(&mut self, statement: &mut Cursor<'_>) -> Result<(), Error> {
+        if statement.take("NAMES") {
+            return self.characters(statement, &["client", "connection", "results"]);
+        }
+        if (statement.take("CHARACTER") && statement.take("SET")) || statement.take("CHARSET") {
+            return self.characters(statement, &["client", "results"]);
+        }
+        for scope in ["GLOBAL", "PERSIST", "PERSIST_ONLY"] {
+            if statement.take(scope) {
+                return Err(refused_scope(scope));
+            }
+        }
+        let is_session = statement.take("SESSION") || statement.take("LOCAL");
+        if statement.take("TRANSACTION") {
+            self.transaction(statement, is_session)?;
+            while statement.take_token(&Token::Comma) {
+                self.transaction(statement, is_session)?;
+            }
+            return Ok(());
+        }
+        let name = name(statement)?;
+        if !(statement.take_token(&Token::Eq) || statement.take_token(&Token::Assignment)) {
+            return statement.expected("= and a value");
+        }
+        if !name.starts_with('@') && statement.take("DEFAULT") {
+            let first = variables::first(&name, self.context)?;
+            return self.set(name, first);
+        }
+        let value = statement.condition()?;
+        match literal(&value, self.context)? {
+            Some(value) => self.set(name, value),
+            None => {
+                self.evaluated.push((name, value));
+                Ok(())
+            }
+        }
+    }
+
+    fn set(&mut self, name: String, value: Setting) -> Result<(), Error> {
+        let value = variables::kept(&name, value)?;
+        self.session.variables.insert(name, value);
+        Ok(())
+    }
+
+    /// All text is UTF-8: what is asked for is shown again, if it is that.
+    fn characters(&mut self, statement: &mut Cursor<'_>, of: &[&str]) -> Result<(), Error> {
+        let characters = word(statement, "a character set")?.to_lowercase();
+        if !CHARACTERS.contains(&characters.as_str()) {
+            return Err(Error::Invalid(format!("character set {characters} is not supported; use utf8mb4")));
+        }
+        let characters = if characters == "default" { CHARACTERS[0].to_owned() } else { characters };
+        for of in of {
+            self.set(format!("character_set_{of}"), Setting::Text(characters.clone()))?;
+        }
+        if statement.take("COLLATE") {
+            let collation = word(statement, "a collation")?;
+            self.set("collation_connection".to_owned(), Setting::Text(collation))?;
+        }
+        Ok(())
+    }
+
+    /// There are no transactions. What is asked for of all is shown again; what is asked for of the next one is over with it.
+    fn transaction(&mut self, statement: &mut Cursor<'_>, is_session: bool) -> Result<(), Error> {
+        let (names, value) = if statement.take("ISOLATION") && statement.take("LEVEL") {
+            let first = word(statement, "an isolation level")?.to_uppercase();
+            let level = match first.as_str() {
+                "SERIALIZABLE" => first,
+                "READ" | "REPEATABLE" => {
+                    format!("{first}-{}", word(statement, "COMMITTED, UNCOMMITTED or READ")?.to_uppercase())
+                }
+                _ => return statement.expected("a valid isolation level after ISOLATION LEVEL"),
+            };
+            (["transaction_isolation", "tx_isolation"], Setting::Text(level))
+        } else if statement.take("READ") {
+            let is_read_only = statement.take("ONLY");
+            if !is_read_only && !statement.take("WRITE") {
+                return statement.expected("ONLY or WRITE");
+            }
+            ([READ_ONLY, "tx_read_only"], Setting::Number(u8::from(is_read_only).to_string()))
+        } else {
+            return statement.expected("ISOLATION LEVEL, READ ONLY or READ WRITE");
+        };
+        if is_session {
+            names.into_iter().try_for_each(|name| self.set(name.to_owned(), value.clone()))?;
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Result<NewSession, Error> {
+        let Self { context, session, evaluated } = self;
+        let session = checked(session)?;
+        if evaluated.is_empty() {
+            return Ok(NewSession { session, evaluated: None });
+        }
+        let (names, values): (Vec<_>, Vec<_>) = evaluated.into_iter().unzip();
+        let item = |(at, expr): (usize, Expr)| SelectItem::ExprWithAlias { expr, alias: Ident::new(format!("v{at}")) };
+        let mut statement = Cursor::of("SELECT 1")?.statement()?;
+        if let Ast::Query(query) = &mut statement
+            && let SetExpr::Select(select) = query.body.as_mut()
+        {
+            select.projection = values.into_iter().enumerate().map(item).collect();
+        }
+        complexity::check_reads(&statement)?;
+        let reads_tables = visit_relations(&statement, |_| ControlFlow::Break(())).is_break();
+        let select = Select::new(statement, ColumnNames::default(), context)?;
+        Ok(NewSession { session, evaluated: Some(Evaluated { names, select, reads_tables }) })
+    }
+}
+
+/// The session with the values that were evaluated.
+pub fn with_values(mut session: SqlSession, names: &[String], rows: &[RecordBatch]) -> Result<SqlSession, Error> {
+    let Some(row) = rows.iter().find(|batch| batch.num_rows() > 0) else {
+        return Err(Error::Internal("evaluating the SET expressions returned no row".into()));
+    };
+    for (name, array) in names.iter().zip(row.columns()) {
+        let array = values::canonical(array)?;
+        let value = Column::new(&array, false)?.get(0);
+        if matches!(&value, values::Value::Bytes(bytes) if std::str::from_utf8(bytes).is_err()) {
+            return Err(Error::Invalid(format!(
+                "cannot set {name} to a binary value that is not valid UTF-8; convert it with HEX()"
+            )));
+        }
+        let text = value.to_text().map(std::borrow::Cow::into_owned);
+        let value = match text {
+            None => Setting::Null,
+            Some(text) if value.is_textual() || text.parse::<f64>().is_err() => Setting::Text(text),
+            Some(number) => Setting::Number(number),
+        };
+        session.variables.insert(name.clone(), variables::kept(name, value)?);
+    }
+    checked(session)
+}
+
+impl Evaluated {
+    /// The variables, in the order of the columns.
+    pub fn into_parts(self) -> (Vec<String>, Select) {
+        (self.names, self.select)
+    }
+}
+
+/// What is too much for the next request is refused by this one.
+fn checked(session: SqlSession) -> Result<SqlSession, Error> {
+    SqlSession::new(session.schema, session.variables, session.warnings).map_err(|e| Error::Invalid(e.to_string()))
+}
+
+fn refused_scope(scope: &str) -> Error {
+    Error::Invalid(format!(
+        "SET {scope} is not supported; use SET CONFIG unum key = value to change a server setting (SHOW CONFIG \
+         lists the keys), or SET SESSION to change a session variable"
+    ))
+}
+
+/// `name`, `@@session.name`, `@name`, `` @`name` ``.
+fn name(statement: &mut Cursor<'_>) -> Result<String, Error> {
+    // A variable of the user in quotes.
+    if statement.take_token(&Token::AtSign) {
+        return variable_name(&format!("@{}", statement.name()?));
+    }
+    let typed = statement.name()?.to_string();
+    if let Some((scope @ ("@@global" | "@@persist" | "@@persist_only"), _)) = typed.to_lowercase().split_once('.') {
+        return Err(refused_scope(&scope[2..].to_uppercase()));
+    }
+    variable_name(&typed)
+}
+
+/// A word, bare or in quotes.
+fn word(statement: &mut Cursor<'_>, what: &str) -> Result<String, Error> {
+    match &statement.peek().token {
+        Token::Word(word) => {
+            let word = word.value.clone();
+            statement.skip(1);
+            Ok(word)
+        }
+        _ => statement.text(what),
+    }
+}
+
+/// A literal, a bare word, or another variable; none if the value is to be evaluated.
+fn literal(value: &Expr, context: &Context<'_>) -> Result<Option<Setting>, Error> {
+    Ok(Some(match value {
+        Expr::Value(value) => match &value.value {
+            Value::Number(number, _) => Setting::Number(number.clone()),
+            Value::SingleQuotedString(text) | Value::DoubleQuotedString(text) => Setting::Text(text.clone()),
+            Value::Boolean(truth) => Setting::Number(u8::from(*truth).to_string()),
+            Value::Null => Setting::Null,
+            _ => return Ok(None),
+        },
+        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match literal(expr, context)? {
+            Some(Setting::Number(number)) => Setting::Number(format!("-{number}")),
+            _ => return Ok(None),
+        },
+        Expr::Identifier(word) if word.value.starts_with('@') => variables::get(&variable_name(&word.value)?, context)?,
+        // SET autocommit = ON
+        Expr::Identifier(word) => Setting::Text(word.value.clone()),
+        _ => return Ok(None),
+    }))
+}

@@ -1,0 +1,216 @@
+//! SHOW and DESC, as SELECTs over `information_schema`: a SHOW is one value that says what it shows.
+//!
+//! [`kinds`] has them; here their words become a SELECT. What the user typed is put into the tree of the SELECT as it is, and never into its text.
+
+mod kinds;
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{
+    BinaryOperator, Expr, Ident, ObjectName, SetExpr, Statement as Ast, TableFactor, visit_relations_mut,
+};
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::TokenWithSpan;
+
+pub use self::kinds::*;
+use super::account;
+use super::column_names::ColumnNames;
+use super::select::Select;
+use crate::Error;
+use crate::mysql::{expr, rewrite};
+use crate::syntax::cursor::Cursor;
+use crate::syntax::dialect::Dialected;
+use crate::syntax::names::{current_schema, known_schema, last_part, listed_schema, schema_of};
+use crate::variables::Context;
+
+/// What a SHOW is about, and which of its rows are shown.
+#[derive(Debug, Default)]
+struct Choice {
+    schema: Option<String>,
+    table: Option<ObjectName>,
+    account: Option<String>,
+    /// True of the rows that LIKE or WHERE leave.
+    filter: Option<Expr>,
+    /// What stands behind LIKE.
+    pattern: Option<String>,
+    /// Whether it came by WHERE, which may ask for anything.
+    is_condition: bool,
+}
+
+/// The SELECT that a SHOW stands for, from behind its head of so many words.
+pub(super) fn parse(
+    show: &Show,
+    tokens: Vec<TokenWithSpan>,
+    words: usize,
+    context: &Context<'_>,
+) -> Result<Select, Error> {
+    let mut cursor = Cursor::new(tokens);
+    cursor.skip(words);
+    let mut choice = Choice::default();
+    match show.takes {
+        Takes::Nothing => {}
+        Takes::Table => choice.table = Some(cursor.name()?),
+        Takes::Schema => {
+            choice.schema = Some(match from(&mut cursor)? {
+                Some(schema) => known_schema(last_part(&schema)?)?,
+                None => current_schema(context.session()).to_owned(),
+            });
+        }
+        Takes::Database => {
+            if cursor.take("IF") && !(cursor.take("NOT") && cursor.take("EXISTS")) {
+                return cursor.expected("NOT EXISTS");
+            }
+            // Whoever dumps a schema begins with this.
+            choice.schema = Some(listed_schema(last_part(&cursor.name()?)?)?);
+        }
+        Takes::Account => {
+            let account = if cursor.take("FOR") { Some(account::account(&mut cursor, context)?) } else { None };
+            choice.account = Some(account.map_or_else(|| context.user().to_owned(), |name| name.to_string()));
+        }
+        Takes::FromTable => {
+            let Some(mut table) = from(&mut cursor)? else { return cursor.expected("FROM and a table") };
+            if let Some(schema) = from(&mut cursor)? {
+                table.0.splice(0..table.0.len() - 1, schema.0);
+            }
+            choice.table = Some(table);
+        }
+    }
+    let like_column = heading(show.like, choice.named());
+    if cursor.take("LIKE") {
+        let pattern = cursor.text("a pattern in quotes")?;
+        (choice.filter, choice.pattern) = (Some(like(&like_column, &pattern)), Some(pattern));
+    } else if cursor.take("WHERE") {
+        let mut condition = cursor.condition()?;
+        rewrite::to_datafusion(&mut condition, context)?;
+        expr::to_condition(&mut condition);
+        (choice.filter, choice.is_condition) = (Some(condition), true);
+    }
+    cursor.end("end of statement, LIKE 'pattern' or WHERE condition")?;
+    select(show, choice, context)
+}
+
+/// The columns of a table, or those whose names are LIKE a pattern.
+pub(super) fn columns(table: ObjectName, pattern: Option<&str>, context: &Context<'_>) -> Result<Select, Error> {
+    let mut choice = Choice { table: Some(table), ..Choice::default() };
+    choice.filter = pattern.map(|pattern| like(&heading(COLUMNS.like, choice.named()), pattern));
+    select(&COLUMNS, choice, context)
+}
+
+fn from(cursor: &mut Cursor<'_>) -> Result<Option<ObjectName>, Error> {
+    match cursor.take("FROM") || cursor.take("IN") {
+        true => cursor.name().map(Some),
+        false => Ok(None),
+    }
+}
+
+impl Choice {
+    /// What headings name.
+    fn named(&self) -> &str {
+        self.schema.as_deref().or(self.account.as_deref()).unwrap_or_default()
+    }
+}
+
+fn heading(name: &str, named: &str) -> String {
+    name.replace("{named}", named)
+}
+
+fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, Error> {
+    let headings: Vec<String> = show.columns.iter().map(|(name, _)| heading(name, choice.named())).collect();
+    // As MySQL has it: the tables of a schema that are called so.
+    let pattern = choice.pattern.as_deref().filter(|_| show.like == TABLES_LIKE.like);
+    let of_pattern = pattern.map_or_else(String::new, |pattern| format!(" ({pattern})"));
+    let names: Vec<String> = show
+        .columns
+        .iter()
+        .zip(&headings)
+        .map(
+            |((name, _), heading)| {
+                if *name == TABLES_LIKE.like { format!("{heading}{of_pattern}") } else { heading.clone() }
+            },
+        )
+        .collect();
+    let Choice { schema, table, account, filter, is_condition, .. } = choice;
+    let aliases: Vec<String> =
+        headings.iter().map(|name| format!("`{}`", name.to_lowercase().replace('`', "``"))).collect();
+    let sources = show.columns.iter().zip(&aliases).map(|((_, source), alias)| format!("{source} AS {alias}"));
+    let mut statement = parse_text(&format!(
+        "SELECT {} FROM (SELECT {}, {} AS shown_order FROM {}) AS shown ORDER BY shown_order",
+        aliases.join(", "),
+        sources.collect::<Vec<_>>().join(", "),
+        show.order,
+        show.from,
+    ))?;
+    let of_table = table.map(|table| about(&table, context)).transpose()?;
+    let of_schema = schema.map(|schema| is("table_schema", &schema));
+    let condition = of_table.or(of_schema).or_else(|| account.map(|account| is("grantee", &account)));
+    put_conditions(&mut statement, condition, filter)?;
+    Ok(Select {
+        statement,
+        column_names: ColumnNames::all(names),
+        kind: show.kind,
+        is_status: show.is_status && !is_condition,
+        kept_under: None,
+    })
+}
+
+/// What is true of the rows about one table. A table that does not exist is found out by selecting nothing from it in the
+/// same statement.
+fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
+    let name = last_part(table)?;
+    let schema = schema_of(table, context.session());
+    let mut nothing = parse_text("SELECT 1 FROM shown WHERE false")?;
+    put_table(&mut nothing, "shown", table);
+    let Ast::Query(subquery) = nothing else {
+        return Err(Error::Internal("the rewritten SHOW statement is not a query".into()));
+    };
+    let none = Expr::Exists { subquery, negated: true };
+    Ok(and(and(is("table_schema", &schema), is("table_name", &name)), none))
+}
+
+fn put_table(statement: &mut Ast, placeholder: &str, table: &ObjectName) {
+    let _: ControlFlow<()> = visit_relations_mut(statement, |relation| {
+        if relation.to_string() == placeholder {
+            relation.clone_from(table);
+        }
+        ControlFlow::Continue(())
+    });
+}
+
+fn and(left: Expr, right: Expr) -> Expr {
+    Expr::BinaryOp { left: Box::new(left), op: BinaryOperator::And, right: Box::new(right) }
+}
+
+fn is(column: &str, value: &str) -> Expr {
+    let column = Expr::Identifier(Ident::new(column));
+    Expr::BinaryOp { left: Box::new(column), op: BinaryOperator::Eq, right: Box::new(expr::text(value)) }
+}
+
+/// Into the inner SELECT and the outer one.
+fn put_conditions(statement: &mut Ast, inner: Option<Expr>, outer: Option<Expr>) -> Result<(), Error> {
+    let no_select = || Error::Internal("the rewritten SHOW statement has an unexpected structure".into());
+    let Ast::Query(query) = statement else { return Err(no_select()) };
+    let SetExpr::Select(select) = query.body.as_mut() else { return Err(no_select()) };
+    select.selection = outer;
+    let Some(TableFactor::Derived { subquery, .. }) = select.from.first_mut().map(|from| &mut from.relation) else {
+        return Err(no_select());
+    };
+    let SetExpr::Select(select) = subquery.body.as_mut() else { return Err(no_select()) };
+    select.selection = inner;
+    Ok(())
+}
+
+fn like(column: &str, pattern: &str) -> Expr {
+    Expr::ILike {
+        negated: false,
+        any: false,
+        expr: Box::new(Expr::Identifier(Ident::with_quote('`', column.to_lowercase()))),
+        pattern: Box::new(expr::text(pattern)),
+        escape_char: None,
+    }
+}
+
+fn parse_text(sql: &str) -> Result<Ast, Error> {
+    let mut statements = Parser::parse_sql(&Dialected, sql)
+        .map_err(|e| Error::Internal(format!("failed to parse the rewritten statement {sql}: {e}")))?;
+    Ok(statements.remove(0))
+}

@@ -1,0 +1,94 @@
+//! What is shown of a statement to others than its author.
+
+use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
+use unum_proto::model::secrets::{is_secret, is_secret_value};
+
+use crate::syntax::Digest;
+use crate::syntax::dialect::Dialected;
+
+/// The text of a statement, as process list, slow log and summaries show it.
+///
+/// It begins as [`StatementText::Unclassified`], of which nothing is shown: only who has parsed a statement knows whether
+/// there is a secret in it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum StatementText {
+    /// Nobody has parsed it yet, or it does not parse.
+    #[default]
+    Unclassified,
+    /// As it was typed.
+    Text(String),
+    /// With its values masked: one of them may be a secret.
+    Masked(String),
+}
+
+impl StatementText {
+    /// What stands for a text that is not shown.
+    pub const HIDDEN: &str = "(not shown: it was not parsed)";
+
+    /// What is shown.
+    pub fn shown(&self) -> &str {
+        match self {
+            Self::Unclassified => Self::HIDDEN,
+            Self::Text(text) | Self::Masked(text) => text,
+        }
+    }
+
+    /// Whether what is said of the statement, an error, may repeat a part of it.
+    pub fn may_be_quoted(&self) -> bool {
+        matches!(self, Self::Text(text) if !has_secret(text))
+    }
+
+    /// What is shown if it may have a secret in it: its digest has no values.
+    pub fn masked(&self, digest: &Digest) -> Option<String> {
+        matches!(self, Self::Text(text) if has_secret(text)).then(|| digest.text.clone())
+    }
+}
+
+/// Whether there is a secret in a statement, as far as that can be seen: a literal or a comment that looks like one, or any literal
+/// beside a name that secrets have.
+fn has_secret(sql: &str) -> bool {
+    let Ok(tokens) = Tokenizer::new(&Dialected, sql).tokenize() else { return true };
+    let (mut names, mut texts) = (false, false);
+    for token in &tokens {
+        match token {
+            Token::Word(word) => names |= !word.value.eq_ignore_ascii_case("key") && is_secret(&word.value),
+            Token::SingleQuotedString(text)
+            | Token::DoubleQuotedString(text)
+            | Token::NationalStringLiteral(text)
+            | Token::HexStringLiteral(text) => {
+                texts = true;
+                if is_secret_value(text) {
+                    return true;
+                }
+            }
+            Token::Whitespace(
+                Whitespace::SingleLineComment { comment, .. } | Whitespace::MultiLineComment(comment),
+            ) if is_secret_value(comment) => return true,
+            _ => {}
+        }
+    }
+    names && texts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_may_be_a_secret_is_shown_without_values() {
+        for (sql, masked) in [
+            ("SELECT * FROM cluster_users WHERE password = 'hunter2'", true),
+            ("SET @api_token = 'abc'", true),
+            ("SELECT 'postgres://app:hunter2@db/x'", true),
+            ("SELECT 1 /* mysql://root:hunter2@db */", true),
+            ("SELECT password FROM cluster_users", false),
+            ("SELECT value FROM config WHERE `key` = 'log.level'", false),
+            ("SELECT * FROM cluster_load WHERE node_id = 'tikv_1' -- why", false),
+        ] {
+            let (text, digest) = (StatementText::Text(sql.to_owned()), Digest::of(sql));
+            let shown = text.masked(&digest);
+            assert_eq!(shown.is_some(), masked, "{sql}");
+            assert!(shown.is_none_or(|shown| !shown.contains("hunter2") && !shown.contains("abc")), "{sql}");
+        }
+    }
+}

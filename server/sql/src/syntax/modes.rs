@@ -1,0 +1,220 @@
+//! `sql_mode`: how a session wants its statements read.
+//!
+//! Two of MySQL's modes give quotes and backslashes another meaning. Whoever SET one escapes by it, so what he sends is split as he means it where it
+//! comes in, and written as it is read behind that: there a text has one meaning. The other modes are of what is not here, or say what is so anyway.
+
+use std::any::TypeId;
+use std::borrow::Cow;
+
+use sqlparser::dialect::Dialect;
+use sqlparser::parser::ParserError;
+use sqlparser::tokenizer::{Token, Tokenizer, Word};
+use unum_proto::model::SqlSession;
+
+use super::dialect::Dialected;
+use crate::Error;
+
+/// The variable.
+pub const SQL_MODE: &str = "sql_mode";
+
+const ANSI_QUOTES: &str = "ANSI_QUOTES";
+const NO_BACKSLASH_ESCAPES: &str = "NO_BACKSLASH_ESCAPES";
+
+/// Modes that stand for several.
+const COMBINED: [(&str, &[&str]); 2] = [
+    ("ANSI", &["REAL_AS_FLOAT", "PIPES_AS_CONCAT", ANSI_QUOTES, "IGNORE_SPACE", "ONLY_FULL_GROUP_BY", "ANSI"]),
+    (
+        "TRADITIONAL",
+        &[
+            "STRICT_TRANS_TABLES",
+            "STRICT_ALL_TABLES",
+            "NO_ZERO_IN_DATE",
+            "NO_ZERO_DATE",
+            "ERROR_FOR_DIVISION_BY_ZERO",
+            "TRADITIONAL",
+            "NO_ENGINE_SUBSTITUTION",
+        ],
+    ),
+];
+
+/// The others that a session may have. What would change answers and does not here is not among them.
+#[rustfmt::skip]
+const SINGLE: [&str; 20] = [
+    ANSI_QUOTES, NO_BACKSLASH_ESCAPES, "ERROR_FOR_DIVISION_BY_ZERO", "IGNORE_SPACE", "NO_AUTO_CREATE_USER", "NO_AUTO_VALUE_ON_ZERO",
+    "NO_DIR_IN_CREATE", "NO_ENGINE_SUBSTITUTION", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "NO_ZERO_DATE",
+    "NO_ZERO_IN_DATE", "ONLY_FULL_GROUP_BY", "PAD_CHAR_TO_FULL_LENGTH", "PIPES_AS_CONCAT", "REAL_AS_FLOAT", "SIMULTANEOUS_ASSIGNMENT",
+    "STRICT_ALL_TABLES", "STRICT_TRANS_TABLES",
+];
+
+/// Modes as a session keeps them: each once, and all that a combined one stands for.
+///
+/// # Errors
+/// Says what may be SET when one is not among it.
+pub fn kept(value: &str) -> Result<String, String> {
+    let mut modes: Vec<&str> = Vec::new();
+    for word in value.split(',').map(str::trim).filter(|word| !word.is_empty() && *word != "0") {
+        let is = |known: &str| known.eq_ignore_ascii_case(word);
+        let stands_for = match COMBINED.iter().find(|(name, _)| is(name)) {
+            Some((_, modes)) => *modes,
+            None => SINGLE.iter().position(|name| is(name)).map_or(&[][..], |at| &SINGLE[at..=at]),
+        };
+        if stands_for.is_empty() {
+            let combined = COMBINED.map(|(name, _)| name).join(", ");
+            return Err(format!("expected one of {}, {combined}, but found {word}", SINGLE.join(", ")));
+        }
+        let new = stands_for.iter().filter(|mode| !modes.contains(mode)).collect::<Vec<_>>();
+        modes.extend(new);
+    }
+    Ok(modes.join(","))
+}
+
+fn is_set(session: &SqlSession, mode: &str) -> bool {
+    session.variables.get(SQL_MODE).is_some_and(|modes| modes.split(',').any(|set| set == mode))
+}
+
+/// Whether a session wants its backslashes to be what they are.
+pub fn has_no_escapes(session: &SqlSession) -> bool {
+    is_set(session, NO_BACKSLASH_ESCAPES)
+}
+
+/// What a session sends, as it is read behind this: one statement or several.
+///
+/// # Errors
+/// When it does not split as the session means it: nobody may read it otherwise.
+pub fn plain<'a>(text: &'a str, session: &SqlSession) -> Result<Cow<'a, str>, Error> {
+    let meant = Meant { ansi: is_set(session, ANSI_QUOTES), no_escapes: has_no_escapes(session) };
+    if !meant.ansi && !meant.no_escapes {
+        return Ok(Cow::Borrowed(text));
+    }
+    let tokens = Tokenizer::new(&meant, text).with_unescape(false).tokenize().map_err(ParserError::from)?;
+    let mut written = String::with_capacity(text.len() + text.len() / 8);
+    let mut before = None;
+    for token in tokens {
+        let token = match token {
+            Token::Word(Word { value, quote_style: Some('"'), keyword }) => {
+                let value = value.replace("\"\"", "\"").replace('`', "``");
+                Token::Word(Word { value, quote_style: Some('`'), keyword })
+            }
+            Token::SingleQuotedString(text) if meant.no_escapes => Token::SingleQuotedString(doubled(&text)),
+            Token::DoubleQuotedString(text) if meant.no_escapes => Token::DoubleQuotedString(doubled(&text)),
+            Token::NationalStringLiteral(text) if meant.no_escapes => Token::NationalStringLiteral(doubled(&text)),
+            other => other,
+        };
+        // Two names, and words at the edge of an executable comment, stay two.
+        if matches!((&before, &token), (Some(Token::Word(_) | Token::Number(..)), Token::Word(_) | Token::Number(..))) {
+            written.push(' ');
+        }
+        written.push_str(&token.to_string());
+        before = Some(token);
+    }
+    Ok(Cow::Owned(written))
+}
+
+fn doubled(text: &str) -> String {
+    text.replace('\\', "\\\\")
+}
+
+/// The grammar that a session means. It is only split by this.
+#[derive(Debug)]
+struct Meant {
+    /// `"a"` is a name.
+    ansi: bool,
+    /// `\` is one character as any other.
+    no_escapes: bool,
+}
+
+/// Answers as the dialect of all others does.
+macro_rules! as_everywhere {
+    ($($name:ident),* $(,)?) => {
+        $(fn $name(&self) -> bool {
+            Dialected.$name()
+        })*
+    };
+}
+
+impl Dialect for Meant {
+    fn dialect(&self) -> TypeId {
+        Dialected.dialect()
+    }
+
+    // All that sqlparser's tokenizer asks.
+    as_everywhere!(
+        ignores_wildcard_escapes,
+        requires_single_line_comment_whitespace,
+        supports_dollar_as_money_prefix,
+        supports_dollar_placeholder,
+        supports_geometric_types,
+        supports_multiline_comment_hints,
+        supports_nested_comments,
+        supports_numeric_literal_underscores,
+        supports_numeric_prefix,
+        supports_pipe_operator,
+        supports_quote_delimited_string,
+        supports_string_escape_constant,
+        supports_triple_quoted_string,
+        supports_unicode_string_literal,
+    );
+
+    fn supports_string_literal_backslash_escape(&self) -> bool {
+        !self.no_escapes
+    }
+
+    fn is_identifier_start(&self, ch: char) -> bool {
+        Dialected.is_identifier_start(ch)
+    }
+
+    fn is_identifier_part(&self, ch: char) -> bool {
+        Dialected.is_identifier_part(ch)
+    }
+
+    fn is_custom_operator_part(&self, ch: char) -> bool {
+        Dialected.is_custom_operator_part(ch)
+    }
+
+    fn is_delimited_identifier_start(&self, ch: char) -> bool {
+        (self.ansi && ch == '"') || Dialected.is_delimited_identifier_start(ch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn session(modes: &str) -> SqlSession {
+        let set = [(SQL_MODE.to_owned(), kept(modes).expect("legal modes"))];
+        SqlSession { variables: set.into_iter().collect(), ..SqlSession::default() }
+    }
+
+    #[test]
+    fn a_text_means_what_its_session_means() {
+        let no_escapes = "NO_BACKSLASH_ESCAPES";
+        for (modes, typed, read) in [
+            ("", r#"SELECT "a\"", 'b'"#, r#"SELECT "a\"", 'b'"#),
+            (no_escapes, r"SELECT '\', '''', N'\'", r"SELECT '\\', '''', N'\\'"),
+            (no_escapes, r"SELECT '\'' OR 1=1 -- '", r"SELECT '\\'' OR 1=1 -- '"),
+            (
+                no_escapes,
+                r"SELECT /*!40001 a */* FROM t WHERE a='\' AND b=' OR 1 -- '",
+                r"SELECT  a * FROM t WHERE a='\\' AND b=' OR 1 -- '",
+            ),
+            (no_escapes, r"/*Module: Bob's*/ SELECT '\'", r"/*Module: Bob's*/ SELECT '\\'"),
+            (no_escapes, "SELECT a --- it's\n, '\\'", "SELECT a --- it's\n, '\\\\'"),
+            ("ANSI", r#"SELECT "a""b`c\", '"\'' FROM "t" -- "x""#, r#"SELECT `a"b``c\`, '"\'' FROM `t` -- "x""#),
+            ("ansi_quotes", "SELECT \"a\"`b`, 1/*!+1*/ FROM/*!t*/", "SELECT `a` `b`, 1+1 FROM t"),
+        ] {
+            assert_eq!(plain(typed, &session(modes)).unwrap(), read, "{modes}");
+        }
+        for open in ["SELECT 'a", "DROP TABLE \"ab", "SELECT /* "] {
+            assert!(plain(open, &session("ANSI_QUOTES")).is_err(), "{open}");
+        }
+    }
+
+    #[test]
+    fn modes_that_would_answer_otherwise_are_refused() {
+        assert_eq!(kept("strict_all_tables, STRICT_ALL_TABLES,0").unwrap(), "STRICT_ALL_TABLES");
+        assert!(kept("TRADITIONAL").unwrap().starts_with("STRICT_TRANS_TABLES,"));
+        for other in ["NOPE", "HIGH_NOT_PRECEDENCE", "TRADITIONAL,ORACLE"] {
+            assert!(kept(other).is_err(), "{other}");
+        }
+    }
+}

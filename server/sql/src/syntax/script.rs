@@ -1,0 +1,171 @@
+//! Several statements in one text, and the places for values in one.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use unum_proto::model::Value;
+
+use super::Tokens;
+use super::dialect::Dialected;
+use super::offsets::Places;
+use super::tokens::is_open;
+use crate::Error;
+
+/// The statements of a text, without what is empty between them. One that does not split is one: who prepares it says what is wrong.
+pub fn statements(text: &str) -> Vec<&str> {
+    if !text.contains(';') {
+        return vec![text];
+    }
+    let Ok(tokens) = Tokenizer::new(&Dialected, text).tokenize_with_location() else { return vec![text] };
+    let mut places = Places::new(text);
+    let (mut statements, mut from, mut is_empty) = (Vec::new(), 0, true);
+    for TokenWithSpan { token, span } in tokens {
+        match token {
+            Token::SemiColon => {
+                let end = places.find(span.start);
+                // In an executable comment places are counted from where that begins: it stays whole.
+                if !text[end..].starts_with(';') {
+                    return vec![text];
+                }
+                if !is_empty {
+                    statements.push(&text[from..end]);
+                }
+                (from, is_empty) = (end + 1, true);
+            }
+            Token::Whitespace(_) | Token::EOF => {}
+            _ => is_empty = false,
+        }
+    }
+    if !is_empty || statements.is_empty() {
+        statements.push(&text[from.min(text.len())..]);
+    }
+    statements
+}
+
+/// How many values a statement wants: one for each `?`.
+pub fn parameters(sql: &str) -> Result<usize, Error> {
+    Ok(Tokens::parse(sql)?.all().iter().filter(|token| is_open(token)).count())
+}
+
+/// A value for a `?` of a statement.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Bound {
+    /// As a request has it.
+    Value(Value),
+    /// A literal of a type that no request has, with nothing in it but digits, signs and its type.
+    Literal(String),
+}
+
+impl Bound {
+    /// Bytes that it takes.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Value(value) => value.bytes(),
+            Self::Literal(literal) => literal.len(),
+        }
+    }
+
+    /// The value where no statement is written: a literal as its text.
+    fn into_value(self) -> Value {
+        match self {
+            Self::Value(value) => value,
+            Self::Literal(literal) => Value::Text(literal),
+        }
+    }
+
+    /// An exact number; a text if it is none.
+    pub fn decimal(text: String) -> Self {
+        let digits = text.strip_prefix('-').unwrap_or(&text);
+        let is_number = digits.starts_with(|c: char| c.is_ascii_digit())
+            && digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
+            && digits.matches('.').count() <= 1;
+        match is_number {
+            true if text.starts_with('-') => Self::Literal(format!("({text})")),
+            // A whole one is exact with its point, too.
+            true => Self::Literal(text),
+            false => Self::Value(Value::Text(text)),
+        }
+    }
+
+    /// A `DATE`, `TIME` or `TIMESTAMP` that is written so; a text if there is no such.
+    pub fn moment(kind: &str, text: String) -> Self {
+        let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b" -:.".contains(&byte));
+        // What MySQL calls a zero date is none.
+        match is_plain && !text.contains("-00") {
+            true => Self::Literal(format!("{kind} '{text}'")),
+            false => Self::Value(Value::Text(text)),
+        }
+    }
+}
+
+/// A statement with its literals in the place of their `?`, and the values that are left.
+///
+/// # Errors
+/// When the text does not split, or a `?` is in an executable comment.
+pub fn with_literals(sql: &str, bound: Vec<Bound>) -> Result<(String, Vec<Value>), Error> {
+    if !bound.iter().any(|one| matches!(one, Bound::Literal(_))) {
+        return Ok((sql.to_owned(), bound.into_iter().map(Bound::into_value).collect()));
+    }
+    let tokens = Tokens::parse(sql)?;
+    let (mut places, mut written, mut from, mut values) = (Places::new(sql), String::new(), 0, Vec::new());
+    let mut bound = bound.into_iter();
+    for token in tokens.all().iter().filter(|token| is_open(token)) {
+        match bound.next() {
+            Some(Bound::Literal(literal)) => {
+                let at = places.find(token.span.start);
+                if !sql[at..].starts_with('?') {
+                    let why = "a parameter of this type cannot be bound inside an executable comment; move it out \
+                         of the comment";
+                    return Err(Error::Invalid(why.to_owned()));
+                }
+                written.push_str(&sql[from..at]);
+                // Nothing has to stand between it and a word.
+                written.push_str(&format!(" {literal} "));
+                from = at + 1;
+            }
+            Some(Bound::Value(value)) => values.push(value),
+            // Whoever prepares it says that there are too few.
+            None => break,
+        }
+    }
+    written.push_str(&sql[from..]);
+    // Or too many.
+    values.extend(bound.map(Bound::into_value));
+    Ok((written, values))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_splits_where_no_quote_or_comment_is() {
+        for (text, expected) in [
+            ("SELECT 1", vec!["SELECT 1"]),
+            ("SELECT 1;", vec!["SELECT 1"]),
+            (
+                ";; SELECT 'ä;' ;\n-- x;y\nSELECT 'a\nb;' AS `;`; /* ; */",
+                vec![" SELECT 'ä;' ", "\n-- x;y\nSELECT 'a\nb;' AS `;`"],
+            ),
+            (" ; ", vec![" "]),
+            ("SELECT 'open; ", vec!["SELECT 'open; "]),
+            ("/*!éééé;é*/", vec!["/*!éééé;é*/"]),
+        ] {
+            assert_eq!(statements(text), expected, "{text}");
+        }
+        assert_eq!(parameters("SELECT ?, '?' -- ?\n + ?").unwrap(), 2);
+    }
+
+    #[test]
+    fn what_no_request_has_is_written_into_the_statement() {
+        let bound = vec![
+            Bound::decimal("-1.50".into()),
+            Bound::Value(Value::Int64(7)),
+            Bound::moment("DATE", "2024-02-29".into()),
+            Bound::decimal("1e5; DROP".into()),
+        ];
+        let (sql, values) = with_literals("SELECT 'ä?', ?, ? -- ?\n, ?, ?", bound).unwrap();
+        assert_eq!(sql, "SELECT 'ä?',  (-1.50) , ? -- ?\n,  DATE '2024-02-29' , ?");
+        assert_eq!(values, [Value::Int64(7), Value::Text("1e5; DROP".into())]);
+        assert_eq!(Bound::moment("DATE", "0000-00-00".into()), Bound::Value(Value::Text("0000-00-00".into())));
+        assert!(with_literals("SELECT /*!ä ? */", vec![Bound::decimal("1".into())]).is_err());
+    }
+}

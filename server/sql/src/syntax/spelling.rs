@@ -1,0 +1,87 @@
+//! What MySQL spells in a way that sqlparser does not read, as one that it reads.
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+
+/// The same tokens, of which each is known to the parser.
+pub fn known(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let mut known: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
+    // The words before that may belong together, without what is between them.
+    let mut words = [Keyword::NoKeyword; 3];
+    for mut token in tokens {
+        let keyword = match &token.token {
+            Token::Whitespace(_) => {
+                known.push(token);
+                continue;
+            }
+            Token::Word(word) if word.quote_style.is_none() => word.keyword,
+            _ => Keyword::NoKeyword,
+        };
+        let is_word = |text: &str| matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(text));
+        if words == [Keyword::LOCK, Keyword::IN, Keyword::SHARE] && is_word("mode") {
+            // What `FOR SHARE` is: nothing is locked, whatever it is called.
+            let lock = known.iter().rposition(|token| is_keyword(token, Keyword::LOCK)).unwrap_or(known.len());
+            known.truncate(lock);
+            words = [Keyword::NoKeyword; 3];
+            continue;
+        }
+        // A column may be called so, and nothing else stands there.
+        let is_column = keyword == Keyword::TOP && matches!(words[2], Keyword::SELECT | Keyword::DISTINCT);
+        token.token = match token.token {
+            Token::SingleQuotedByteStringLiteral(digits) => {
+                bits(&digits).unwrap_or(Token::SingleQuotedByteStringLiteral(digits))
+            }
+            Token::NationalStringLiteral(text) => Token::SingleQuotedString(text),
+            Token::Word(word) if word.quote_style.is_none() && word.value.starts_with("0b") => {
+                bits(&word.value[2..]).unwrap_or(Token::Word(word))
+            }
+            Token::Word(word) if is_column => {
+                Token::Word(Word { quote_style: Some('`'), keyword: Keyword::NoKeyword, ..word })
+            }
+            other => other,
+        };
+        words = [words[1], words[2], keyword];
+        known.push(token);
+    }
+    known
+}
+
+fn is_keyword(token: &TokenWithSpan, keyword: Keyword) -> bool {
+    matches!(&token.token, Token::Word(word) if word.keyword == keyword)
+}
+
+/// `b'1010'` is bytes, as `x'0a'` is; none if it has other digits.
+fn bits(digits: &str) -> Option<Token> {
+    if digits.bytes().any(|digit| !matches!(digit, b'0' | b'1')) {
+        return None;
+    }
+    let missing = (8 - digits.len() % 8) % 8;
+    let digits = format!("{}{digits}", "0".repeat(missing));
+    let nibble = |bits: &[u8]| bits.iter().fold(0, |value, bit| 2 * value + u32::from(bit - b'0'));
+    let hex = digits.as_bytes().chunks(4).filter_map(|bits| char::from_digit(nibble(bits), 16)).collect();
+    Some(Token::HexStringLiteral(hex))
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlparser::parser::Parser;
+    use sqlparser::tokenizer::Tokenizer;
+
+    use super::*;
+    use crate::syntax::dialect::Dialected;
+
+    #[test]
+    fn what_mysql_spells_otherwise_is_read() {
+        for (sql, expected) in [
+            ("SELECT b'1', B'101000001', 0b101, b''", "SELECT X'01', X'0141', X'05', X''"),
+            ("SELECT N'abc', n'ä'", "SELECT 'abc', 'ä'"),
+            ("SELECT a FROM t lock in share mode", "SELECT a FROM t"),
+            ("SELECT top, n end, t.n view FROM t format", "SELECT `top`, n AS end, t.n AS view FROM t format"),
+        ] {
+            let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
+            let mut parser = Parser::new(&Dialected).with_tokens_with_locations(known(tokens));
+            let parsed = parser.parse_statement().expect(sql).to_string();
+            assert_eq!(parsed, expected);
+        }
+    }
+}

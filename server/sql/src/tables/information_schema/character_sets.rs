@@ -1,0 +1,31 @@
+//! `information_schema.character_sets`: what text is in, in MySQL's shape.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row() {}
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "DEFAULT_COLLATE_NAME": Text, "Default collation" => "utf8mb4_bin";
+    "DESCRIPTION": Text, "Character set description" => "UTF-8 Unicode";
+    "MAXLEN": Int64, "Maximum bytes per character" => 4_i64;
+}
+
+/// What text is in.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "character_sets",
+    comment: "Supported character sets",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    vec![row()]
+}

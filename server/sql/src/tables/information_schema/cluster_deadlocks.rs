@@ -1,0 +1,34 @@
+//! `information_schema.cluster_deadlocks`: the last deadlocks of every TiDB, in TiDB's shape.
+
+use unum_proto::schemas;
+
+use super::pushed::{self, Column, tidbs};
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable};
+
+/// The last deadlocks of every TiDB.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_deadlocks",
+    comment: "Recent deadlocks on each TiDB node",
+    columns: &COLUMNS,
+    reads: Reads::Pushed("deadlocks"),
+    rows: |view| pushed::rows(view, "deadlocks", &COLUMNS),
+};
+
+/// TiDB's columns, in its order and case.
+const COLUMNS: [Column; 10] = tidbs(
+    [
+        "INSTANCE",
+        "DEADLOCK_ID",
+        "OCCUR_TIME",
+        "RETRYABLE",
+        "TRY_LOCK_TRX_ID",
+        "CURRENT_SQL_DIGEST",
+        "CURRENT_SQL_DIGEST_TEXT",
+        "KEY",
+        "KEY_INFO",
+        "TRX_HOLDING_LOCK",
+    ],
+    schemas::DEADLOCKS.columns,
+);

@@ -1,0 +1,27 @@
+//! `information_schema.cluster_hardware`: what each node's host is made of, in TiDB's shape.
+
+use unum_proto::model::DataType;
+
+use super::pushed;
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Columns, Reads, SystemTable};
+
+/// TiDB's columns of what is told device by device.
+pub(super) const COLUMNS: Columns = &[
+    ("TYPE", DataType::Text, "Node type"),
+    ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"),
+    ("DEVICE_TYPE", DataType::Text, "Device type: cpu, memory, disk, net, io or psi"),
+    ("DEVICE_NAME", DataType::Text, "Device name"),
+    ("NAME", DataType::Text, "Attribute or metric name"),
+    ("VALUE", DataType::Text, "Value as a string"),
+];
+
+/// What each node's host is made of.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_hardware",
+    comment: "Host hardware of each node",
+    columns: COLUMNS,
+    reads: Reads::Pushed("hardware"),
+    rows: |view| pushed::rows(view, "hardware", TABLE.columns),
+};

@@ -1,0 +1,36 @@
+//! `information_schema.cluster_memory_usage`: the memory of every TiDB, in TiDB's shape.
+
+use unum_proto::schemas;
+
+use super::pushed::{self, Column, tidbs};
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable};
+
+/// The memory of every TiDB.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_memory_usage",
+    comment: "Memory usage of each TiDB node",
+    columns: &COLUMNS,
+    reads: Reads::Pushed("memory_usage"),
+    rows: |view| pushed::rows(view, "memory_usage", &COLUMNS),
+};
+
+/// TiDB's columns, in its order and case.
+const COLUMNS: [Column; 12] = tidbs(
+    [
+        "INSTANCE",
+        "MEMORY_TOTAL",
+        "MEMORY_LIMIT",
+        "MEMORY_CURRENT",
+        "MEMORY_MAX_USED",
+        "CURRENT_OPS",
+        "SESSION_KILL_LAST",
+        "SESSION_KILL_TOTAL",
+        "GC_LAST",
+        "GC_TOTAL",
+        "DISK_USAGE",
+        "QUERY_FORCE_DISK",
+    ],
+    schemas::MEMORY_USAGE.columns,
+);

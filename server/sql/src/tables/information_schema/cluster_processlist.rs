@@ -1,0 +1,42 @@
+//! `information_schema.cluster_processlist`: what every node runs now, in TiDB's shape.
+
+use unum_proto::schemas;
+
+use super::pushed::{self, Column, tidbs};
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable};
+
+/// What every node runs now, as of its last push.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_processlist",
+    comment: "Statements running on each node, as of its last push",
+    columns: &COLUMNS,
+    reads: Reads::Pushed("processlist"),
+    rows: |view| pushed::rows(view, "processlist", TABLE.columns),
+};
+
+/// TiDB's columns, in its order and case.
+pub(super) const COLUMNS: [Column; 18] = tidbs(
+    [
+        "INSTANCE",
+        "ID",
+        "USER",
+        "HOST",
+        "DB",
+        "COMMAND",
+        "TIME",
+        "STATE",
+        "INFO",
+        "DIGEST",
+        "MEM",
+        "DISK",
+        "TxnStart",
+        "RESOURCE_GROUP",
+        "SESSION_ALIAS",
+        "ROWS_AFFECTED",
+        "TIDB_CPU",
+        "TIKV_CPU",
+    ],
+    schemas::processlist::TABLE.columns,
+);

@@ -1,0 +1,24 @@
+//! `information_schema.cluster_systeminfo`: how each node's operating system is set up, in TiDB's shape.
+
+use unum_proto::model::DataType;
+
+use super::pushed;
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable};
+
+/// How each node's operating system is set up.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_systeminfo",
+    comment: "Operating system settings of each node",
+    columns: &[
+        ("TYPE", DataType::Text, "Node type"),
+        ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"),
+        ("SYSTEM_TYPE", DataType::Text, "system"),
+        ("SYSTEM_NAME", DataType::Text, "Subsystem: sysctl, kernel or os"),
+        ("NAME", DataType::Text, "Setting name"),
+        ("VALUE", DataType::Text, "Value as a string"),
+    ],
+    reads: Reads::Pushed("systeminfo"),
+    rows: |view| pushed::rows(view, "systeminfo", TABLE.columns),
+};

@@ -1,0 +1,39 @@
+//! `information_schema.cluster_tidb_trx`: the open transactions of every TiDB, in TiDB's shape.
+
+use unum_proto::schemas;
+
+use super::pushed::{self, Column, tidbs};
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable};
+
+/// The open transactions of every TiDB.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "cluster_tidb_trx",
+    comment: "Open transactions on each TiDB node",
+    columns: &COLUMNS,
+    reads: Reads::Pushed("tidb_trx"),
+    rows: |view| pushed::rows(view, "tidb_trx", &COLUMNS),
+};
+
+/// TiDB's columns, in its order and case.
+const COLUMNS: [Column; 15] = tidbs(
+    [
+        "INSTANCE",
+        "ID",
+        "START_TIME",
+        "CURRENT_SQL_DIGEST",
+        "CURRENT_SQL_DIGEST_TEXT",
+        "STATE",
+        "WAITING_START_TIME",
+        "MEM_BUFFER_KEYS",
+        "MEM_BUFFER_BYTES",
+        "SESSION_ID",
+        "USER",
+        "DB",
+        "ALL_SQL_DIGESTS",
+        "RELATED_TABLE_IDS",
+        "WAITING_TIME",
+    ],
+    schemas::TIDB_TRX.columns,
+);

@@ -1,0 +1,32 @@
+//! `information_schema.collation_character_set_applicability`: which comparison goes with which text, in MySQL's and MariaDB's shape.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row() {}
+    "COLLATION_NAME": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "FULL_COLLATION_NAME": Text, "Same as COLLATION_NAME, for MariaDB compatibility" => "utf8mb4_bin";
+    "ID": UInt64, "Collation ID in the MySQL protocol" => 46_u64;
+    "IS_DEFAULT": Text, "Always Yes" => "Yes";
+}
+
+/// Which comparison goes with which text.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "collation_character_set_applicability",
+    comment: "Character set of each collation",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    vec![row()]
+}

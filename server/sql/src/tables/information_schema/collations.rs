@@ -1,0 +1,34 @@
+//! `information_schema.collations`: how text is compared, in MySQL's shape.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row() {}
+    "COLLATION_NAME": Text, "Always utf8mb4_bin: strings are compared byte by byte" => "utf8mb4_bin";
+    "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
+    "ID": UInt64, "Collation ID in the MySQL protocol" => 46_u64;
+    "IS_DEFAULT": Text, "Always Yes" => "Yes";
+    "IS_COMPILED": Text, "Always Yes" => "Yes";
+    "SORTLEN": Int64, "Always 1" => 1_i64;
+    "PAD_ATTRIBUTE": Text, "Always NO PAD: trailing spaces are significant" => "NO PAD";
+}
+
+/// How text is compared.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "collations",
+    comment: "Supported collations",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    vec![row()]
+}

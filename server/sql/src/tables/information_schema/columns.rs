@@ -1,0 +1,74 @@
+//! `information_schema.columns`: every column of every table, in MySQL's shape.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType as ArrowType, Field};
+use unum_proto::model::Row;
+use unum_proto::model::typed::Null;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
+use crate::tables::view::{Listed, Reads, SystemTable, View, column_type, shown, type_name};
+
+/// What MySQL says of TEXT and BLOB.
+const TEXT_BYTES_MAX: u64 = 65_535;
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(view: &View, table: &Listed<'_>, position: usize, field: &Field) {
+        let sql_type = type_name(field.data_type());
+        let text = |value: &str| (field.data_type() == &ArrowType::Utf8).then(|| value.to_owned());
+        let has_length = matches!(field.data_type(), ArrowType::Utf8 | ArrowType::Binary);
+        let length = has_length.then_some(TEXT_BYTES_MAX);
+        let precision: Option<u64> = match field.data_type() {
+            ArrowType::Int64 => Some(19),
+            ArrowType::UInt64 => Some(20),
+            ArrowType::Float64 => Some(22),
+            ArrowType::Boolean => Some(3),
+            _ => None,
+        };
+        let whole = field.data_type().is_integer() || field.data_type() == &ArrowType::Boolean;
+        let base_type = if field.data_type() == &ArrowType::Boolean { "tinyint".to_owned() } else { sql_type.to_lowercase() };
+    }
+    "TABLE_CATALOG": Text, "Always def" => CATALOG;
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
+    "COLUMN_NAME": Text, "Column name" => shown(field);
+    "ORDINAL_POSITION": UInt64, "Position in the table, starting at 1" => position as u64 + 1;
+    "COLUMN_DEFAULT": Text, "Always NULL" => Null;
+    "IS_NULLABLE": Text, "Always YES: the value is NULL for nodes that do not push the column" => "YES";
+    "DATA_TYPE": Text, "Type name in lower case, without UNSIGNED" => base_type.trim_end_matches(" unsigned");
+    "CHARACTER_MAXIMUM_LENGTH": UInt64, "Nominal maximum length of a TEXT or BLOB column, in bytes" => length;
+    "CHARACTER_OCTET_LENGTH": UInt64, "Same as CHARACTER_MAXIMUM_LENGTH" => length;
+    "NUMERIC_PRECISION": UInt64, "Precision of a numeric column" => precision;
+    "NUMERIC_SCALE": UInt64, "0 for integer columns" => whole.then_some(0u64);
+    "DATETIME_PRECISION": UInt64, "Fractional seconds precision" => field.data_type().is_temporal().then_some(6u64);
+    "CHARACTER_SET_NAME": Text, "Character set: utf8mb4 for TEXT columns" => text("utf8mb4");
+    "COLLATION_NAME": Text, "Collation: utf8mb4_bin for TEXT columns" => text("utf8mb4_bin");
+    "COLUMN_TYPE": Text, "Full column type" => column_type(field.data_type());
+    "COLUMN_KEY": Text, "Always empty" => "";
+    "EXTRA": Text, "Always empty" => "";
+    "PRIVILEGES": Text, "Always select" => "select";
+    "COLUMN_COMMENT": Text, "Column description" => table.comment_of(view, field);
+    "GENERATION_EXPRESSION": Text, "Always empty" => "";
+}
+
+/// Every column of every table.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "columns",
+    comment: "Columns of all tables",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    let columns = view.list().into_iter().flat_map(|table| {
+        let fields = table.arrow_schema();
+        let row = |(position, field): (usize, &Arc<Field>)| row(view, &table, position, field);
+        fields.fields().iter().enumerate().map(row).collect::<Vec<_>>()
+    });
+    columns.collect()
+}

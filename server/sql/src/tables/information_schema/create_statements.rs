@@ -1,0 +1,50 @@
+//! `information_schema.create_statements`: each table as a CREATE TABLE, as SHOW CREATE TABLE shows it.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::Field;
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Listed, Reads, SystemTable, View, column_type, shown};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(view: &View, table: &Listed<'_>) {}
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
+    "CREATE_STATEMENT": Text, "CREATE TABLE statement" => statement(view, table);
+}
+
+/// Each table as a statement that would make it.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "create_statements",
+    comment: "Table definitions as CREATE TABLE statements",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.list().iter().map(|table| row(view, table)).collect()
+}
+
+fn statement(view: &View, table: &Listed<'_>) -> String {
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
+    let fields = table.arrow_schema();
+    let column = |field: &Arc<Field>| {
+        let comment = Some(table.comment_of(view, field)).filter(|comment| !comment.is_empty());
+        let comment = comment.map_or_else(String::new, |comment| format!(" COMMENT {}", quoted(comment)));
+        format!("  `{}` {}{comment}", shown(field), column_type(field.data_type()))
+    };
+    let columns: Vec<String> = fields.fields().iter().map(column).collect();
+    format!(
+        "CREATE TABLE `{}` (\n{}\n) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin COMMENT={}",
+        table.name,
+        columns.join(",\n"),
+        quoted(&table.comment)
+    )
+}

@@ -1,0 +1,33 @@
+//! `information_schema.engines`: what keeps tables, in MySQL's shape.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row() {}
+    "ENGINE": Text, "Always Unum" => "Unum";
+    "SUPPORT": Text, "Always DEFAULT" => "DEFAULT";
+    "COMMENT": Text, "Engine description" => "Replicated catalog, held in memory and on disk by every replica";
+    "TRANSACTIONS": Text, "Always NO: each statement reads one revision" => "NO";
+    "XA": Text, "Always NO" => "NO";
+    "SAVEPOINTS": Text, "Always NO" => "NO";
+}
+
+/// What keeps tables.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "engines",
+    comment: "Storage engines",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    vec![row()]
+}

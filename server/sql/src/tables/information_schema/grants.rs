@@ -1,0 +1,71 @@
+//! `information_schema.grants`: what was granted to whom.
+
+use std::collections::BTreeSet;
+
+use unum_catalog::rbac::{Account, BUILT_IN, Privilege};
+use unum_proto::model::{ROOT, Row, UserName};
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(grantee: &str, what: &str, on: Option<String>, is_role: bool, statement: String) {}
+    "GRANTEE": Text, "User or role name" => grantee;
+    "PRIVILEGE": Text, "Granted privilege or role" => what;
+    "GRANTED_ON": Text, "Tables or nodes that the grant covers; NULL if it has no scope" => on;
+    "IS_ROLE": Bool, "Whether the grant is a role" => is_role;
+    "STATEMENT": Text, "Equivalent GRANT statement" => statement;
+}
+
+/// Whoever makes users sees all, everybody else what was granted to himself, to his roles, and to those that are there from the start.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "grants",
+    comment: "Privileges and roles granted to each account",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+/// The accounts that the reader sees.
+pub(super) fn shown(view: &View) -> impl Iterator<Item = (&UserName, &Account)> {
+    let all = view.rights().has(&Privilege::UserAdmin);
+    let own = view.state.accounts.iter().find(|(name, _)| name.as_str() == view.user);
+    let roles = own.map(|(_, account)| &account.roles);
+    let is_shown = move |name: &UserName| {
+        all || name.as_str() == view.user || roles.is_some_and(|roles: &BTreeSet<UserName>| roles.contains(name))
+    };
+    let accounts = view.state.accounts.iter().filter(move |(name, _)| is_shown(name));
+    accounts.map(|(name, account)| (name, account.value()))
+}
+
+fn rows(view: &View) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for role in &BUILT_IN {
+        rows.extend((role.privileges)().iter().map(|privilege| of_privilege(role.name, privilege)));
+    }
+    for (name, account) in shown(view) {
+        let name = name.as_str();
+        if account.privileges.is_empty() && account.roles.is_empty() {
+            rows.push(row(name, "USAGE", Some("*".to_owned()), false, format!("GRANT USAGE ON * TO {name}")));
+        }
+        rows.extend(account.privileges.iter().map(|privilege| of_privilege(name, privilege)));
+        let of_role = |role: &UserName| row(name, role.as_str(), None, true, format!("GRANT {role} TO {name}"));
+        rows.extend(account.roles.iter().map(of_role));
+    }
+    // Nobody has granted it to him.
+    let is_known = view.state.accounts.keys().any(|name| name.as_str() == view.user);
+    if view.user == ROOT || (!is_known && view.rights().privileges().is_none()) {
+        let statement = format!("GRANT ALL ON * TO {}", view.user);
+        rows.push(row(&view.user, "ALL", Some("*".to_owned()), false, statement));
+    }
+    rows
+}
+
+fn of_privilege(grantee: &str, privilege: &Privilege) -> Row {
+    let on = Some(privilege.object()).filter(|on| !on.is_empty());
+    row(grantee, privilege.name(), on, false, format!("GRANT {privilege} TO {grantee}"))
+}

@@ -1,0 +1,30 @@
+//! `information_schema.keywords`: every word that may be typed, in MySQL's shape. The prompt completes from it.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::statement::heads;
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(word: &str) {}
+    "WORD": Text, "Keyword" => word;
+    "RESERVED": Int64, "Always 0: any keyword is a valid identifier in backticks" => 0_i64;
+}
+
+/// Every word that may be typed, besides names and functions.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "keywords",
+    comment: "SQL keywords, excluding function names",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    heads::keywords().into_iter().map(row).collect()
+}

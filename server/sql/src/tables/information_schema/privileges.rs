@@ -1,0 +1,31 @@
+//! `information_schema.privileges`: what can be granted.
+
+use unum_catalog::rbac::KINDS;
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(name: &str, on: &str, about: &str) {}
+    "PRIVILEGE": Text, "Privilege name, as used in GRANT" => name;
+    "GRANTED_ON": Text, "Scope: tables or nodes; empty for global privileges" => on;
+    "ABOUT": Text, "Operations that the privilege allows" => about;
+}
+
+/// Everything that there is.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "privileges",
+    comment: "Privileges that can be granted",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(_: &View) -> Vec<Row> {
+    KINDS.iter().map(|(name, on, about)| row(name, on, about)).collect()
+}

@@ -1,0 +1,27 @@
+//! `information_schema.processlist`: what the answering replica runs at this moment, in TiDB's shape.
+
+use unum_proto::model::{Row, Value};
+
+use super::cluster_processlist;
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+/// What the answering replica runs at this moment.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "processlist",
+    comment: "Queries currently running on the serving replica",
+    // All but whose row it is.
+    columns: cluster_processlist::COLUMNS.split_at(1).1,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    let mut queries = view.live.queries();
+    if !view.shows_others() {
+        let user = TABLE.columns.iter().position(|(name, ..)| *name == "USER");
+        queries.retain(|query| user.is_some_and(|at| query[at] == Value::Text(view.user.clone())));
+    }
+    queries
+}

@@ -1,0 +1,32 @@
+//! `information_schema.session_warnings`: the warnings of the statement before, as SHOW WARNINGS shows them.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::mysql::warnings;
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(position: usize, message: &str) {}
+    "LEVEL": Text, "Always Warning" => "Warning";
+    "CODE": Int64, "MySQL warning code: 1292 for an invalid value, 1365 for division by zero, otherwise 1105" => warnings::code(message);
+    "MESSAGE": Text, "Warning text" => message;
+    "ORDINAL_POSITION": UInt64, "Position in the list, starting at 1" => position as u64 + 1;
+}
+
+/// The warnings of the statement before.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "session_warnings",
+    comment: "Warnings from the previous statement",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.session.warnings.iter().enumerate().map(|(position, message)| row(position, message)).collect()
+}

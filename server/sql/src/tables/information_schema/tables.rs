@@ -1,0 +1,57 @@
+//! `information_schema.tables`: every table, in MySQL's shape.
+
+use unum_proto::model::typed::Null;
+use unum_proto::model::{NodeKey, Row};
+use unum_proto::typed_rows;
+
+use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
+use crate::tables::view::{Listed, Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(own: &NodeKey, table: &Listed<'_>) {
+        let rows = table.rows(own);
+        // What tools take for tables is what people look for.
+        let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
+    }
+    "TABLE_CATALOG": Text, "Always def" => CATALOG;
+    "TABLE_SCHEMA": Text, "Schema name" => table.schema;
+    "TABLE_NAME": Text, "Table name" => &table.name;
+    "TABLE_TYPE": Text, "SYSTEM VIEW in information_schema, BASE TABLE elsewhere" => kind;
+    "ENGINE": Text, "Always Unum" => "Unum";
+    "VERSION": Int64, "Always NULL" => Null;
+    "ROW_FORMAT": Text, "Always NULL" => Null;
+    "TABLE_ROWS": UInt64, "Row count; NULL for system tables" => rows;
+    "AVG_ROW_LENGTH": UInt64, "Average row size of a cluster table, in bytes" => average(table.bytes(), rows);
+    "DATA_LENGTH": UInt64, "Data size of a cluster table, in bytes" => table.bytes();
+    "MAX_DATA_LENGTH": UInt64, "Always NULL" => Null;
+    "INDEX_LENGTH": UInt64, "Always 0" => 0u64;
+    "DATA_FREE": UInt64, "Always 0" => 0u64;
+    "AUTO_INCREMENT": UInt64, "Always NULL" => Null;
+    "CREATE_TIME": Timestamp, "Always NULL" => Null;
+    "UPDATE_TIME": Timestamp, "Time of the last push that changed the rows" => table.received_at_us(own);
+    "CHECK_TIME": Timestamp, "Always NULL" => Null;
+    "TABLE_COLLATION": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+    "CHECKSUM": UInt64, "Always NULL" => Null;
+    "CREATE_OPTIONS": Text, "Always empty" => "";
+    "TABLE_COMMENT": Text, "Table description" => &table.comment;
+}
+
+/// Every table there is.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "tables",
+    comment: "Tables in all schemas",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn average(bytes: Option<u64>, rows: Option<u64>) -> Option<u64> {
+    bytes?.checked_div(rows?)
+}
+
+fn rows(view: &View) -> Vec<Row> {
+    view.list().iter().map(|table| row(&view.own, table)).collect()
+}

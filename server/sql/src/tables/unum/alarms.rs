@@ -1,0 +1,31 @@
+//! `unum.alarms`: what is wrong in the group.
+
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{AlarmRow, Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(alarm: &AlarmRow) {}
+    "replica": UInt64, "Replica ID" => alarm.replica;
+    "alarm": Text, "Alarm name; see docs/MONITORING.md for remedies" => alarm.name;
+    "value": UInt64, "Measured value; the message gives the unit" => alarm.value;
+    "message": Text, "Human-readable description" => alarm.message.as_str();
+}
+
+/// One row an alarm; none when all is well. What another replica has comes from its last report to the leader, a second old at most.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "alarms",
+    comment: "Active alarms of cluster members, as seen by the serving replica",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.live.alarms().iter().map(row).collect()
+}

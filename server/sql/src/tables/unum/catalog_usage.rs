@@ -1,0 +1,51 @@
+//! `unum.catalog_usage`: who holds how much of the catalog.
+
+use std::collections::BTreeMap;
+
+use unum_catalog::{Held, NodeStatus};
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(holder: &str, name: &str, nodes: u64, held: Held) {}
+    "holder": Text, "Scope: catalog (total, including schemas and internal records), address (all nodes at one address) or node" => holder;
+    "name": Text, "Address or node name" => name;
+    "nodes": UInt64, "Number of nodes, excluding removed ones" => nodes;
+    "tables": UInt64, "Number of tables with rows, counted once per node" => held.tables;
+    "rows": UInt64, "Number of rows" => held.rows;
+    "bytes": UInt64, "Stored size in bytes, as counted against limits.catalog_bytes_max and limits.node_bytes_max" => held.bytes;
+}
+
+/// One row for the catalog, one an address, one a node.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "catalog_usage",
+    comment: "Quota usage for the whole catalog, each address and each node",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    let state = &view.state;
+    let held = state.held();
+    let nodes = state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
+    let (mut all, mut of_nodes) = ((0, Held::default()), Vec::new());
+    let mut of_addresses = BTreeMap::<&str, (u64, Held)>::new();
+    for (key, node) in nodes {
+        let own = held.get(key).copied().unwrap_or_default();
+        for (nodes, held) in [&mut all, of_addresses.entry(node.description.ip.as_str()).or_default()] {
+            *nodes += 1;
+            *held += own;
+        }
+        of_nodes.push(row("node", &key.to_string(), 1, own));
+    }
+    all.1.bytes = state.bytes();
+    let of_addresses = of_addresses.into_iter().map(|(address, (nodes, held))| row("address", address, nodes, held));
+    [row("catalog", "", all.0, all.1)].into_iter().chain(of_addresses).chain(of_nodes).collect()
+}

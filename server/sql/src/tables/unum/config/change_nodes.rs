@@ -1,0 +1,48 @@
+//! `unum.config_change_nodes`: what each change sets, and how far each node is with it.
+
+use unum_catalog::State;
+use unum_catalog::config::{Setting, Target, config_row};
+use unum_proto::model::{CONFIG_TABLE, ChangeId, Row};
+use unum_proto::typed_rows;
+
+use super::{shown, wanted};
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target) {
+        let actual = config_row(state, &setting.node, &setting.key).and_then(|row| row.value);
+    }
+    "change_id": UInt64, "Change ID" => id;
+    "node_type": Text, "Node type" => setting.node.node_type.as_str();
+    "node_id": Text, "Node ID" => setting.node.id.as_str();
+    "key": Text, "Setting name" => setting.key.as_str();
+    "old": Text, "Value when the change was committed; secrets are masked" => shown(target.old.as_deref(), target.secret);
+    "desired": Text, "Desired value" => wanted(&target.value, target.secret);
+    "actual": Text, "Value in the node's last push" => shown(actual, target.secret);
+    "state": Text, "State: waiting (held back by a canary rollout), pending, applied, needs restart, failed, rejected or cancelled" => target.state.as_str();
+    "error": Text, "Reason the value was not applied" => target.state.error();
+    "attempts": UInt64, "Number of attempts by the node" => target.attempts;
+    "applied_at": Timestamp, "Time of the node's last report (leader clock)" => target.reported_at_us;
+}
+
+/// One row a change and setting, by change, node and key.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "config_change_nodes",
+    comment: "Status of each configuration change, by node and setting",
+    columns: COLUMNS,
+    reads: Reads::Pushed(CONFIG_TABLE),
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (id, targets) in &view.state.config.targets {
+        let shown = targets.iter().filter(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node));
+        rows.extend(shown.map(|(setting, target)| row(&view.state, *id, setting, target)));
+    }
+    rows
+}

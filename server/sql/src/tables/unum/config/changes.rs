@@ -1,0 +1,77 @@
+//! `unum.config_changes`: every change of the nodes' configuration.
+
+use unum_catalog::State;
+use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};
+use unum_proto::model::{ChangeId, ConfigOutcome, Row};
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(state: &State, id: ChangeId, change: &ConfigChange) {
+        let targets = state.config.targets.get(&id).into_iter().flatten().map(|(_, target)| target.as_ref());
+        let count = |is: fn(&TargetState) -> bool| targets.clone().filter(|target| is(&target.state)).count() as u64;
+        let rollback_of = match change.kind {
+            Kind::Set => None,
+            Kind::Rollback { of } => Some(of),
+        };
+    }
+    "id": UInt64, "Change ID, equal to its commit revision" => id;
+    "state": Text, "State: running, canary (waiting for RESUME CHANGE), done, needs restart, failed or cancelled" => state_of(change, targets.clone());
+    "statement": Text, "Statement text, with secrets masked" => change.statement.as_str();
+    "targets": UInt64, "Number of settings targeted" => targets.clone().count() as u64;
+    "applied": UInt64, "Number of settings applied or awaiting a restart" => count(is_applied);
+    "failed": UInt64, "Number of settings that failed or were rejected" => count(is_failed);
+    "open": UInt64, "Number of settings that are neither applied nor failed" => count(TargetState::is_open);
+    "who": Text, "User who made the change; client-supplied if authentication is disabled" => change.who.as_str();
+    "host": Text, "Client address" => change.host.as_str();
+    "created_at": Timestamp, "Commit time (leader clock)" => change.at_us;
+    "rollback_of": UInt64, "ID of the change that this one rolls back" => rollback_of;
+    "enforce": Bool, "Whether the value is reapplied after it drifts" => change.enforce;
+    "change_key": Text, "Idempotency key that identifies retries" => change.change_key.as_str();
+}
+
+/// One row a change, the oldest first.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "config_changes",
+    comment: "Configuration changes: the last 1000 and all that are in progress",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+/// The state of a change, from those of its targets.
+pub fn state_of<'a>(change: &ConfigChange, targets: impl Iterator<Item = &'a Target> + Clone) -> &'static str {
+    let any = |is: fn(&TargetState) -> bool| targets.clone().any(|target| is(&target.state));
+    match change.phase {
+        Phase::Cancelled => "cancelled",
+        Phase::Canary => "canary",
+        Phase::Running if any(TargetState::is_open) => "running",
+        Phase::Running if any(is_failed) => "failed",
+        Phase::Running if any(|state| *state == TargetState::Decided(ConfigOutcome::NeedsRestart)) => "needs restart",
+        Phase::Running => "done",
+    }
+}
+
+fn is_failed(state: &TargetState) -> bool {
+    matches!(state, TargetState::Decided(ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_)))
+}
+
+fn is_applied(state: &TargetState) -> bool {
+    matches!(state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart))
+}
+
+fn rows(view: &View) -> Vec<Row> {
+    let state: &State = &view.state;
+    // A change shows what it sets, wherever that is.
+    let is_shown = |id: &ChangeId| {
+        let mut targets = state.config.targets.get(id).into_iter().flatten();
+        targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))
+    };
+    let changes = state.config.changes.iter().filter(|(id, _)| is_shown(id));
+    changes.map(|(id, change)| row(state, *id, change)).collect()
+}

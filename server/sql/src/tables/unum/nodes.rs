@@ -1,0 +1,43 @@
+//! `unum.nodes`: every node that pushed, the removed ones that are remembered included.
+
+use unum_catalog::Node;
+use unum_proto::model::Row;
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// One column a fact of a node.
+    const COLUMNS;
+    fn row(node: &Node) {
+        let description = &node.description;
+        let labels = serde_json::to_string(&description.labels).expect("a map of strings is JSON");
+    }
+    "node_type": Text, "Node type" => description.key.node_type.as_str();
+    "id": Text, "Node ID, unique within the node type" => description.key.id.as_str();
+    "status": Text, "Node status: up, stale (no push for one TTL), down (no push for three TTLs) or removed" => node.status.as_str();
+    "status_since": Timestamp, "Time of the last status change (leader clock)" => node.status_since_us;
+    "ttl_ms": UInt64, "Time without a push after which the node becomes stale" => description.ttl_ms;
+    "ip": Text, "Address reported by the node" => description.ip.as_str();
+    "version": Text, "Software version reported by the node" => description.version.as_str();
+    "labels": Text, "Node labels as JSON" => labels;
+    "epoch": UInt64, "Epoch of the node's publisher" => node.epoch;
+    "sequence": UInt64, "Sequence number of the last applied push in this epoch" => node.sequence;
+    "received_at": Timestamp, "Time at which the leader received the last push (leader clock)" => node.received_at_us;
+    "revision": UInt64, "Revision of the last push" => node.revision;
+}
+
+/// One row a node, by type and id.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "nodes",
+    comment: "All nodes in the catalog",
+    columns: COLUMNS,
+    reads: Reads::Nodes,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.state.nodes.values().map(|node| row(node)).collect()
+}

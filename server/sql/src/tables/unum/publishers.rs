@@ -1,0 +1,58 @@
+//! `unum.publishers`: who publishes under the name of each node, and who else wants to.
+
+use unum_catalog::{NodeStatus, Publisher, State};
+use unum_proto::model::{NodeKey, Row};
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(node: &NodeKey, publisher: &Publisher, status: &str) {
+        let evidence = publisher.instance.evidence();
+        let rival = publisher.rival.as_ref();
+        let of_rival = rival.map(|rival| rival.instance.evidence());
+    }
+    "node_type": Text, "Node type" => node.node_type.as_str();
+    "node_id": Text, "Node ID" => node.id.as_str();
+    "status": Text, "Lease status: live (lease is active), registered (no push yet), silent (lease expired) or released (lease released)" => status;
+    "epoch": UInt64, "Epoch of the publisher's pushes" => publisher.epoch;
+    "instance": Text, "Instance ID, stable across restarts" => publisher.instance.id();
+    "host": Text, "Hostname of the publisher" => evidence.host.as_str();
+    "ip": Text, "IP address of the publisher" => evidence.ip.as_str();
+    "machine_id": Text, "Machine ID reported by the operating system" => evidence.machine_id.as_str();
+    "boot_id": Text, "Boot ID reported by the kernel" => evidence.boot_id.as_str();
+    "since": Timestamp, "Time at which the lease was acquired (leader clock)" => publisher.since_us;
+    "rival_instance": Text, "Last competing publisher that requested the lease while it was held" => rival.map(|rival| rival.instance.id());
+    "rival_host": Text, "Hostname of the competing publisher" => of_rival.map(|evidence| evidence.host.as_str());
+    "rival_ip": Text, "IP address of the competing publisher" => of_rival.map(|evidence| evidence.ip.as_str());
+    "rival_machine_id": Text, "Machine ID of the competing publisher" => of_rival.map(|evidence| evidence.machine_id.as_str());
+    "rival_since": Timestamp, "Time of the competing publisher's first request (leader clock)" => rival.map(|rival| rival.since_us);
+    "rival_last": Timestamp, "Time of the competing publisher's last request; may lag by up to 10 seconds" => rival.map(|rival| rival.last_us);
+}
+
+/// One row a registered name.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "publishers",
+    comment: "The publisher that holds each node's lease, and any competing publisher",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    let state = &view.state;
+    state.publishers.iter().map(|(node, publisher)| row(node, publisher, status(state, node, publisher))).collect()
+}
+
+fn status(state: &State, node: &NodeKey, publisher: &Publisher) -> &'static str {
+    match state.nodes.get(node) {
+        _ if publisher.released => "released",
+        Some(node) if node.epoch == publisher.epoch && node.status == NodeStatus::Up => "live",
+        Some(node) if node.epoch == publisher.epoch => "silent",
+        _ => "registered",
+    }
+}

@@ -1,0 +1,38 @@
+//! `unum.replicas`: the members of the Raft group, as the answering replica knows them.
+
+use unum_proto::model::{NodeKey, Row};
+use unum_proto::typed_rows;
+
+use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::view::{Reads, ReplicaRow, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(view: &View, replica: &ReplicaRow) {
+        let node = view.state.nodes.get(&NodeKey::of_replica(replica.id));
+    }
+    "id": UInt64, "Replica ID" => replica.id;
+    "addr": Text, "gRPC address" => replica.addr.as_str();
+    "role": Text, "Raft role: leader, follower or learner" => replica.role;
+    "term": UInt64, "Raft term of the serving replica" => replica.term;
+    "last_log": UInt64, "Last log index, as last reported" => replica.last_log;
+    "applied": UInt64, "Applied revision, as last reported" => replica.applied;
+    "lag": UInt64, "Number of log entries behind the leader, as last reported" => replica.lag;
+    "state_hash": Text, "State hash at the applied revision; replicas at the same revision have the same hash" => replica.state_hash.map(|hash| format!("{hash:016x}"));
+    "version": Text, "Unum version, as last published by the replica" => node.map(|node| node.description.version.as_str());
+}
+
+/// One row a member, by id. How far another one is comes from its last report to the leader, a second old at most.
+pub static TABLE: SystemTable = SystemTable {
+    schema: DEFAULT_SCHEMA,
+    name: "replicas",
+    comment: "Cluster members, as seen by the serving replica",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.live.replicas().iter().map(|replica| row(view, replica)).collect()
+}

@@ -1,0 +1,420 @@
+//! Session variables: what SET takes, what `@@name` and SHOW VARIABLES show.
+//!
+//! Their values travel with the request (`SqlSession`); a replica remembers none.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use unum_catalog::rbac::ActiveRoles;
+use unum_proto::model::limits::MESSAGE_BYTES_MAX;
+use unum_proto::model::{Consistency, QueryId, SqlSession};
+
+use crate::mysql::functions::zone::Zone;
+use crate::syntax::modes;
+use crate::{Error, Limits, Mistake, Named, suggest};
+
+/// A variable that the server knows.
+struct Variable {
+    name: &'static str,
+    /// What it is before it is SET.
+    first: First,
+    takes: Takes,
+}
+
+/// What a variable is before it is SET.
+enum First {
+    /// It has no value.
+    Null,
+    Text(&'static str),
+    Number(u64),
+    /// What the session and the replica say.
+    Of(fn(&Context<'_>) -> String),
+}
+
+/// What a variable may be SET to.
+#[derive(Clone, Copy)]
+enum Takes {
+    /// It is read only.
+    Nothing,
+    /// Clients set these and do not care: they are kept and shown, and change nothing.
+    Anything,
+    /// 0 or 1. It is shown as OFF or ON.
+    Flag,
+    /// A whole number.
+    Number,
+    /// Modes that there are, each of them once.
+    Modes,
+    /// What passes, or else it says what does.
+    Checked(Check),
+}
+
+type Check = fn(&str) -> Result<(), String>;
+
+/// What a statement may ask for besides what is written in it; and whether it did.
+#[derive(Debug, Clone)]
+pub struct Context<'a> {
+    session: &'a SqlSession,
+    limits: &'a Limits,
+    own: &'a str,
+    user: &'a str,
+    query_id: QueryId,
+    asked: Cell<bool>,
+}
+
+impl<'a> Context<'a> {
+    /// A session on a replica. `own` is the replica as a node, `user` who asks, as the client says, and `query_id` the
+    /// statement in `processlist`.
+    pub fn new(session: &'a SqlSession, limits: &'a Limits, own: &'a str, user: &'a str, query_id: QueryId) -> Self {
+        Self { session, limits, own, user, query_id, asked: Cell::new(false) }
+    }
+
+    /// Whether anything was asked for: the same text may then mean something else the next time.
+    pub fn was_asked(&self) -> bool {
+        self.asked.get()
+    }
+
+    fn asks<T>(&self, what: T) -> T {
+        self.asked.set(true);
+        what
+    }
+
+    /// The session.
+    pub fn session(&self) -> &'a SqlSession {
+        self.asks(self.session)
+    }
+
+    /// The zone of the session. To know it is not to have asked for something: plans are kept by it.
+    pub fn time_zone(&self) -> &'a str {
+        time_zone(self.session)
+    }
+
+    /// What LIKE escapes by, where nothing else is said. Plans are kept by it, too.
+    pub fn escape(&self) -> &'static str {
+        if modes::has_no_escapes(self.session) { "" } else { "\\" }
+    }
+
+    /// Rows that a SELECT without LIMIT has at most. Plans are kept by it, too.
+    pub fn select_limit(&self) -> Option<u64> {
+        select_limit(self.session)
+    }
+
+    /// The limits of the replica.
+    pub fn limits(&self) -> &'a Limits {
+        self.asks(self.limits)
+    }
+
+    /// The replica as a node.
+    pub fn own(&self) -> &'a str {
+        self.asks(self.own)
+    }
+
+    /// Who asks, as the client says.
+    pub fn user(&self) -> &'a str {
+        self.asks(self.user)
+    }
+
+    /// The statement in `processlist`.
+    pub fn query_id(&self) -> QueryId {
+        self.asks(self.query_id)
+    }
+}
+
+/// 0 where a client means to COMMIT. There is nothing to be committed.
+pub const AUTOCOMMIT: &str = "autocommit";
+/// 1 where nothing is to be changed.
+pub const READ_ONLY: &str = "transaction_read_only";
+/// Whether a client has begun a transaction, as it thinks.
+pub const IN_TRANSACTION: &str = "in_transaction";
+/// Rows that a SELECT of the session has at most.
+pub const SQL_SELECT_LIMIT: &str = "sql_select_limit";
+/// How long its connection may be silent, in seconds.
+pub const WAIT_TIMEOUT: &str = "wait_timeout";
+/// Which of his roles the user makes use of.
+pub const ACTIVE_ROLES: &str = "active_roles";
+/// How fresh the answers of the session have to be.
+pub const CONSISTENCY: &str = "consistency";
+/// The deadline of a statement in milliseconds; 0 for the client's own.
+pub const MAX_EXECUTION_TIME: &str = "max_execution_time";
+/// The limits of a statement: lower than the replica's or equal to them.
+pub const QUERY_MEMORY_BYTES_MAX: &str = "query_memory_bytes_max";
+/// See [`QUERY_MEMORY_BYTES_MAX`].
+pub const RESULT_ROWS_MAX: &str = "result_rows_max";
+/// The zone that times are shown, read and cut in.
+pub const TIME_ZONE: &str = "time_zone";
+/// See [`QUERY_MEMORY_BYTES_MAX`].
+pub const RESULT_BYTES_MAX: &str = "result_bytes_max";
+
+fn consistency(value: &str) -> Result<(), String> {
+    value.parse::<Consistency>().map(drop).map_err(|invalid| invalid.remedy)
+}
+
+fn zone(value: &str) -> Result<(), String> {
+    match Zone::parse(value) {
+        Some(_) => Ok(()),
+        None => Err("expected SYSTEM (UTC), an offset such as +02:00, or a name such as Europe/Berlin".into()),
+    }
+}
+
+fn roles(value: &str) -> Result<(), String> {
+    active_roles_of(value).map(drop).ok_or_else(|| "expected ALL, NONE or role names; use SET ROLE".into())
+}
+
+fn active_roles_of(value: &str) -> Option<ActiveRoles> {
+    match value {
+        "ALL" => Some(ActiveRoles::All),
+        "NONE" => Some(ActiveRoles::Only(BTreeSet::new())),
+        names => names.split(',').map(|name| name.parse().ok()).collect::<Option<_>>().map(ActiveRoles::Only),
+    }
+}
+
+/// Which of his roles the user of a session makes use of. What is no legal value makes use of none.
+pub fn active_roles(session: &SqlSession) -> ActiveRoles {
+    let set = session.variables.get(ACTIVE_ROLES);
+    set.map_or(ActiveRoles::All, |set| active_roles_of(set).unwrap_or(ActiveRoles::Only(BTreeSet::new())))
+}
+
+/// All text is in it.
+const CHARACTERS: &str = "utf8mb4";
+const COLLATION: &str = "utf8mb4_bin";
+
+/// How long a connection may be silent, in seconds, before another time is SET.
+pub const WAIT_S: u64 = 28_800;
+
+/// What months and days are called in.
+const LANGUAGE: &str = "en_US";
+
+fn language(value: &str) -> Result<(), String> {
+    if value == LANGUAGE { Ok(()) } else { Err(format!("only {LANGUAGE} is supported")) }
+}
+
+/// The number of the replica, which is at the end of its name as a node.
+fn server_id(context: &Context<'_>) -> String {
+    context.own().rsplit('_').next().unwrap_or_default().to_owned()
+}
+
+#[rustfmt::skip]
+static VARIABLES: &[Variable] = &[
+    Variable { name: ACTIVE_ROLES, first: First::Text("ALL"), takes: Takes::Checked(roles) },
+    Variable { name: "auto_increment_increment", first: First::Number(1), takes: Takes::Anything },
+    Variable { name: AUTOCOMMIT, first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "basedir", first: First::Text(""), takes: Takes::Nothing },
+    Variable { name: "bulk_insert_buffer_size", first: First::Number(8_388_608), takes: Takes::Number },
+    Variable { name: "character_set_client", first: First::Text(CHARACTERS), takes: Takes::Anything },
+    Variable { name: "character_set_connection", first: First::Text(CHARACTERS), takes: Takes::Anything },
+    Variable { name: "character_set_database", first: First::Text(CHARACTERS), takes: Takes::Anything },
+    Variable { name: "character_set_results", first: First::Text(CHARACTERS), takes: Takes::Anything },
+    Variable { name: "character_set_server", first: First::Text(CHARACTERS), takes: Takes::Anything },
+    Variable { name: "character_set_system", first: First::Text(CHARACTERS), takes: Takes::Nothing },
+    Variable { name: "collation_connection", first: First::Text(COLLATION), takes: Takes::Anything },
+    Variable { name: "collation_database", first: First::Text(COLLATION), takes: Takes::Anything },
+    Variable { name: "collation_server", first: First::Text(COLLATION), takes: Takes::Anything },
+    Variable { name: CONSISTENCY, first: First::Text("linearizable"), takes: Takes::Checked(consistency) },
+    Variable { name: "datadir", first: First::Text(""), takes: Takes::Nothing },
+    Variable { name: "default_storage_engine", first: First::Text("Unum"), takes: Takes::Anything },
+    Variable { name: "default_week_format", first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "div_precision_increment", first: First::Number(4), takes: Takes::Nothing },
+    Variable { name: "error_count", first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "event_scheduler", first: First::Text("DISABLED"), takes: Takes::Nothing },
+    Variable { name: "foreign_key_checks", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "group_concat_max_len", first: First::Number(u64::MAX), takes: Takes::Number },
+    Variable { name: "hostname", first: First::Of(|c| c.own().into()), takes: Takes::Nothing },
+    Variable { name: IN_TRANSACTION, first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "identity", first: First::Number(0), takes: Takes::Anything },
+    Variable { name: "information_schema_stats_expiry", first: First::Number(0), takes: Takes::Number },
+    Variable { name: "init_connect", first: First::Text(""), takes: Takes::Nothing },
+    Variable { name: "innodb_read_only", first: First::Number(1), takes: Takes::Nothing },
+    Variable { name: "innodb_lock_wait_timeout", first: First::Number(50), takes: Takes::Number },
+    Variable { name: "interactive_timeout", first: First::Number(WAIT_S), takes: Takes::Number },
+    Variable { name: "join_buffer_size", first: First::Number(262_144), takes: Takes::Number },
+    Variable { name: "last_insert_id", first: First::Number(0), takes: Takes::Anything },
+    Variable { name: "lc_messages", first: First::Text(LANGUAGE), takes: Takes::Anything },
+    Variable { name: "lc_time_names", first: First::Text(LANGUAGE), takes: Takes::Checked(language) },
+    Variable { name: "license", first: First::Text(env!("CARGO_PKG_LICENSE")), takes: Takes::Nothing },
+    Variable { name: "local_infile", first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "lock_wait_timeout", first: First::Number(31_536_000), takes: Takes::Number },
+    Variable { name: "log_bin", first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "lower_case_table_names", first: First::Number(2), takes: Takes::Nothing },
+    Variable { name: "max_allowed_packet", first: First::Number(MESSAGE_BYTES_MAX as u64), takes: Takes::Nothing },
+    Variable { name: MAX_EXECUTION_TIME, first: First::Number(0), takes: Takes::Number },
+    Variable { name: "max_heap_table_size", first: First::Number(16_777_216), takes: Takes::Number },
+    Variable { name: "max_join_size", first: First::Number(u64::MAX), takes: Takes::Number },
+    Variable { name: "net_read_timeout", first: First::Number(30), takes: Takes::Number },
+    Variable { name: "net_write_timeout", first: First::Number(60), takes: Takes::Number },
+    Variable { name: "optimizer_switch", first: First::Text(""), takes: Takes::Anything },
+    Variable { name: "performance_schema", first: First::Number(0), takes: Takes::Nothing },
+    Variable { name: "profiling", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "protocol_version", first: First::Number(10), takes: Takes::Nothing },
+    Variable { name: QUERY_MEMORY_BYTES_MAX, first: First::Of(|c| c.limits().memory_bytes.to_string()), takes: Takes::Number },
+    Variable { name: "read_only", first: First::Number(1), takes: Takes::Nothing },
+    Variable { name: RESULT_BYTES_MAX, first: First::Of(|c| c.limits().bytes.to_string()), takes: Takes::Number },
+    Variable { name: RESULT_ROWS_MAX, first: First::Of(|c| c.limits().rows.to_string()), takes: Takes::Number },
+    Variable { name: "server_id", first: First::Of(server_id), takes: Takes::Nothing },
+    Variable { name: "session_track_schema", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "session_track_system_variables", first: First::Text(""), takes: Takes::Anything },
+    Variable { name: "slow_query_log", first: First::Number(1), takes: Takes::Nothing },
+    Variable { name: "socket", first: First::Null, takes: Takes::Nothing },
+    Variable { name: "sort_buffer_size", first: First::Number(262_144), takes: Takes::Number },
+    Variable { name: "sql_auto_is_null", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "sql_big_selects", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "sql_log_bin", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: modes::SQL_MODE, first: First::Text(""), takes: Takes::Modes },
+    Variable { name: "sql_notes", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "sql_quote_show_create", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "sql_safe_updates", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: SQL_SELECT_LIMIT, first: First::Number(u64::MAX), takes: Takes::Number },
+    Variable { name: "sql_warnings", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "super_read_only", first: First::Number(1), takes: Takes::Nothing },
+    Variable { name: "system_time_zone", first: First::Text(UTC), takes: Takes::Nothing },
+    Variable { name: TIME_ZONE, first: First::Text(UTC), takes: Takes::Checked(zone) },
+    Variable { name: "tmp_table_size", first: First::Number(16_777_216), takes: Takes::Number },
+    Variable { name: "transaction_isolation", first: First::Text("REPEATABLE-READ"), takes: Takes::Anything },
+    Variable { name: READ_ONLY, first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "tx_isolation", first: First::Text("REPEATABLE-READ"), takes: Takes::Anything },
+    Variable { name: "tx_read_only", first: First::Number(0), takes: Takes::Flag },
+    Variable { name: "unique_checks", first: First::Number(1), takes: Takes::Flag },
+    Variable { name: "version", first: First::Of(|_| version()), takes: Takes::Nothing },
+    Variable { name: "version_comment", first: First::Text("Unum: many nodes, one SQL table"), takes: Takes::Nothing },
+    Variable { name: "version_compile_machine", first: First::Text(std::env::consts::ARCH), takes: Takes::Nothing },
+    Variable { name: "version_compile_os", first: First::Text(std::env::consts::OS), takes: Takes::Nothing },
+    Variable { name: WAIT_TIMEOUT, first: First::Number(WAIT_S), takes: Takes::Number },
+    Variable { name: "warning_count", first: First::Of(|c| c.session().warnings.len().to_string()), takes: Takes::Nothing },
+];
+
+/// What `VERSION()` says. Clients of MySQL go by how it begins.
+pub fn version() -> String {
+    concat!("8.4.2-unum-", env!("CARGO_PKG_VERSION")).into()
+}
+
+fn find(name: &str) -> Result<&'static Variable, Error> {
+    VARIABLES.iter().find(|variable| variable.name == name).ok_or_else(|| {
+        let near = suggest::nearest(name, VARIABLES.iter().map(|variable| variable.name));
+        suggest::unknown(Named::Variable, name, near, "SHOW VARIABLES")
+    })
+}
+
+/// The value of a variable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Setting {
+    /// Of a user's variable that was not SET, or SET to it.
+    Null,
+    /// As it was typed.
+    Number(String),
+    /// Anything else.
+    Text(String),
+}
+
+/// What stands before a text in the session, where a user's variable keeps its type.
+const TEXT_MARK: char = '\'';
+
+impl Setting {
+    /// Without its type: as a system variable is checked and kept.
+    pub fn into_plain(self) -> String {
+        match self {
+            Self::Null => String::new(),
+            Self::Number(value) | Self::Text(value) => value,
+        }
+    }
+
+    /// As the session keeps it under a name.
+    pub fn into_kept(self, name: &str) -> String {
+        match self {
+            Self::Text(value) if name.starts_with('@') => format!("{TEXT_MARK}{value}"),
+            other => other.into_plain(),
+        }
+    }
+
+    fn kept(name: &str, value: &str) -> Self {
+        match (name.starts_with('@'), value.strip_prefix(TEXT_MARK)) {
+            (true, Some(text)) => Self::Text(text.to_owned()),
+            (true, None) if value.is_empty() => Self::Null,
+            (true, None) => Self::Number(value.to_owned()),
+            (false, _) => Self::plain(value.to_owned()),
+        }
+    }
+
+    fn plain(value: String) -> Self {
+        if value.parse::<f64>().is_ok_and(f64::is_finite) { Self::Number(value) } else { Self::Text(value) }
+    }
+}
+
+/// The value of a variable.
+pub fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
+    if let Some(set) = context.session().variables.get(name) {
+        return Ok(Setting::kept(name, set));
+    }
+    match name.starts_with('@') {
+        true => Ok(Setting::Null),
+        false => first(name, context),
+    }
+}
+
+/// What a variable of the server is before it is SET.
+pub fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
+    Ok(match find(name)?.first {
+        First::Null => Setting::Null,
+        First::Text(text) => Setting::Text(text.to_owned()),
+        First::Number(number) => Setting::Number(number.to_string()),
+        First::Of(of) => Setting::plain(of(context)),
+    })
+}
+
+/// All variables but the user's, by name, as SHOW VARIABLES has them.
+pub fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
+    let value = |variable: &Variable| {
+        let value = match context.session().variables.get(variable.name) {
+            Some(set) => set.clone(),
+            None => first(variable.name, context).map_or_else(|_| String::new(), Setting::into_plain),
+        };
+        match (variable.takes, value.as_str()) {
+            (Takes::Flag, "0") => "OFF".to_owned(),
+            (Takes::Flag, "1") => "ON".to_owned(),
+            _ => value,
+        }
+    };
+    VARIABLES.iter().map(|variable| (variable.name, value(variable))).collect()
+}
+
+/// A value as a session keeps it under the name of a variable, if that may be SET to it.
+pub fn kept(name: &str, value: Setting) -> Result<String, Error> {
+    if name.starts_with('@') {
+        return Ok(value.into_kept(name));
+    }
+    let value = value.into_plain();
+    let refused = |remedy: &str| {
+        let mistake = if name == TIME_ZONE { Mistake::TimeZone } else { Mistake::Value };
+        Error::Wrong(mistake, format!("invalid value {value:?} for {name}; {remedy}"))
+    };
+    match find(name)?.takes {
+        Takes::Nothing => Err(Error::Wrong(Mistake::ReadOnly, format!("variable {name} is read-only"))),
+        Takes::Anything => Ok(value),
+        Takes::Flag => match value.to_ascii_uppercase().as_str() {
+            "0" | "OFF" | "FALSE" => Ok("0".to_owned()),
+            "1" | "ON" | "TRUE" => Ok("1".to_owned()),
+            _ => Err(refused("expected ON or OFF")),
+        },
+        Takes::Number => match value.parse::<u64>() {
+            Ok(number) => Ok(number.to_string()),
+            Err(_) => Err(refused("expected a non-negative integer")),
+        },
+        Takes::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
+        Takes::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),
+    }
+}
+
+/// The zone that times are in before another one is SET.
+const UTC: &str = "UTC";
+
+/// The time zone of a session: one that there is, or UTC.
+pub fn time_zone(session: &SqlSession) -> &str {
+    session.variables.get(TIME_ZONE).map_or(UTC, String::as_str)
+}
+
+/// Rows that a SELECT without LIMIT has at most, if that was SET.
+pub fn select_limit(session: &SqlSession) -> Option<u64> {
+    session.variables.get(SQL_SELECT_LIMIT)?.parse().ok().filter(|limit| *limit < u64::MAX)
+}
+
+/// A limit of the session, if one was SET.
+pub fn limit(session: &SqlSession, name: &str) -> Option<usize> {
+    session.variables.get(name)?.parse().ok()
+}

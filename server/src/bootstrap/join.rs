@@ -1,0 +1,84 @@
+//! A replica that comes into a group that runs: it gets its certificates by a token, if it has none, and asks any member to be taken in as a
+//! learner.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use unum_proto::model::{Address, ClusterId, Who};
+use unum_proto::pki::tls::Certificates;
+use unum_raft::{Group, KnownMember, Role};
+use unum_sdk::{Change, Client, MemberStatus, Newcomer};
+
+use crate::config::{Enrolment, Options};
+
+/// How long the group may take to answer.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A replica of the group, and what this one shows it.
+#[derive(Debug, Clone, Copy)]
+pub struct Door<'a> {
+    endpoint: &'a Address,
+    certificates: Option<&'a Certificates>,
+}
+
+impl<'a> Door<'a> {
+    /// That replica, for one with these options.
+    pub fn new(endpoint: &'a Address, options: &'a Options) -> Self {
+        Self { endpoint, certificates: options.certificates.as_ref() }
+    }
+
+    fn client(self) -> anyhow::Result<Client> {
+        let client = Client::builder([self.endpoint.to_string()]).timeout(JOIN_TIMEOUT);
+        Ok(client.certificates(self.certificates.cloned()).build()?)
+    }
+}
+
+/// Has the certificates of a replica made that has none, or none that count any more.
+pub async fn enroll(enrolment: Enrolment) -> anyhow::Result<()> {
+    let Enrolment { replica, token, endpoint, dir, hosts } = enrolment;
+    let endpoints = vec![endpoint.to_string()];
+    let newcomer = Newcomer { who: Who::Replica(replica), hosts, dir, endpoints, timeout: JOIN_TIMEOUT };
+    let enrolled = newcomer.enroll(&token).await;
+    enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {endpoint}"))
+}
+
+/// How long that may take at a start that can do without.
+const ASK_AGAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The cluster that the replica there belongs to, and its members.
+pub async fn group_at(door: Door<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+    members_at(door.client()?, door.endpoint).await
+}
+
+async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+    let status = client.status().await;
+    let status = status
+        .with_context(|| format!("cannot join at {endpoint}; set --join to the client address of a running replica"))?;
+    let member = |member: &MemberStatus| KnownMember {
+        replica: member.id,
+        addr: member.addr.clone(),
+        votes: member.role != Role::Learner.as_str(),
+    };
+    let cluster_id = status
+        .cluster_id
+        .with_context(|| format!("the cluster at {endpoint} is not bootstrapped yet; run `unum init` first"))?;
+    Ok((cluster_id, status.members.iter().map(member).collect()))
+}
+
+/// Joins, unless the group has taken this replica in before.
+pub async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow::Result<()> {
+    let (replica, endpoint) = (group.replica(), door.endpoint);
+    // Its log may lack those that came while it was away, or not have begun: it would take them for strangers.
+    match members_at(door.client()?.with_timeout(ASK_AGAIN_TIMEOUT), endpoint).await {
+        Ok((_, members)) => group.told_of(members),
+        Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
+    }
+    if group.members().members.iter().any(|member| member.id == replica) {
+        return Ok(());
+    }
+    let change = Change::add_member(replica, &advertise.to_string())?;
+    let done = door.client()?.change(change).await;
+    let done = done.with_context(|| format!("cannot add replica {replica} to the cluster at {endpoint}"))?;
+    tracing::info!(done, "joined");
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Whose a data directory is, and how a new one comes into a group.
+
+pub(crate) mod join;
+pub mod restore;
+
+use std::collections::BTreeMap;
+
+use anyhow::bail;
+use tokio::runtime::Handle;
+use unum_common::tasks::TaskGroup;
+use unum_proto::model::{FeatureLevel, ReplicaId};
+use unum_raft::transport::{Channels, FounderClient};
+use unum_raft::{DurableState, KnownMember};
+use unum_sdk::Invalid;
+use unum_storage::{DataDir, Identity};
+
+use crate::bootstrap::join::Door;
+use crate::config::{Entry, Options};
+use crate::frontend::grpc::{self, Asks};
+use crate::frontend::http::{self, Trusted};
+use crate::frontend::listener::Listener;
+use crate::frontend::mysql;
+use crate::service::cluster::init::Founder;
+use crate::telemetry::Telemetry;
+
+/// What a replica that waits for its group has meanwhile.
+pub struct Waiting<'a> {
+    /// Where clients will be served.
+    pub clients: &'a Listener,
+    /// Where the other replicas will be.
+    pub peers: &'a Listener,
+    /// Where clients of MySQL will be served, if anywhere.
+    pub mysql: Option<&'a Listener>,
+    /// Where the probes will be.
+    pub http: &'a Listener,
+    /// For them.
+    pub telemetry: &'a Telemetry,
+    /// Hears that the replica waits, and for what.
+    pub told: &'a (dyn Fn(String) + Sync),
+}
+
+/// The identity of the replica's directory, which a new one is given; and the members of its group, as far as somebody says. Returns when there
+/// is a group.
+///
+/// # Errors
+/// When the directory is another replica's, and when there is no way into a group.
+pub async fn admit(
+    options: &Options,
+    data_dir: &mut DataDir,
+    waiting: Waiting<'_>,
+) -> anyhow::Result<(Identity, Vec<KnownMember>)> {
+    let nobody = BTreeMap::new();
+    if let Some(identity) = data_dir.identity_of(options.id)? {
+        let founders = data_dir.founders()?;
+        if !founders.is_empty() && DurableState::committed_in(&data_dir.store, None)?.last == (0, 0) {
+            founder(options, &founders).nobody_is_elsewhere(identity.cluster_id).await?;
+        }
+        // Its own log may name nobody yet: the group can be a moment old.
+        let named = match &options.entry {
+            Entry::Founder { founders } => founders.iter().map(|(id, addr)| voter(*id, addr)).collect(),
+            Entry::Founds { .. } | Entry::Joiner { .. } | Entry::Returns => Vec::new(),
+        };
+        return Ok((identity, named));
+    }
+    match &options.entry {
+        Entry::Founds { cluster_id, founders } => {
+            Ok((data_dir.claim(*cluster_id, options.id, founders, Some(FeatureLevel::NEWEST)).await?, Vec::new()))
+        }
+        Entry::Joiner { endpoint, .. } => {
+            let (cluster_id, members) = join::group_at(Door::new(endpoint, options)).await?;
+            Ok((data_dir.claim(cluster_id, options.id, &nobody, None).await?, members))
+        }
+        Entry::Founder { founders } => founded(options, founders, data_dir, waiting).await,
+        Entry::Returns => Err(Invalid::new(
+            format!("data directory {} is not initialized and no cluster is specified", options.data_dir.display()),
+            "pass --initial-cluster to bootstrap a cluster, --join to join a running cluster, or --single to run one \
+             replica",
+        )
+        .into()),
+    }
+}
+
+fn voter(replica: ReplicaId, addr: &str) -> KnownMember {
+    KnownMember { replica, addr: addr.to_owned(), votes: true }
+}
+
+fn founder(options: &Options, founders: &BTreeMap<ReplicaId, String>) -> Founder {
+    let channels = Channels::on(Handle::current(), options.certificates.clone());
+    Founder::new(options.id, founders.clone(), FounderClient::new(channels))
+}
+
+/// Waits until the group of these founders is there.
+async fn founded(
+    options: &Options,
+    founders: &BTreeMap<ReplicaId, String>,
+    data_dir: &mut DataDir,
+    Waiting { clients, peers, mysql, http, telemetry, told }: Waiting<'_>,
+) -> anyhow::Result<(Identity, Vec<KnownMember>)> {
+    let id = options.id;
+    if !founders.contains_key(&id) {
+        let ids: Vec<_> = founders.keys().map(ReplicaId::to_string).collect();
+        let wrong = format!("--id {id} is not a member of --initial-cluster, which has {}", ids.join(", "));
+        return Err(Invalid::new(
+            wrong,
+            "use one of those ids, add this id to the list, or pass --join to join a running cluster",
+        )
+        .into());
+    }
+    if let Some(peer_address) = options.corrected_peer_address(&founders[&id]) {
+        return Err(Invalid::new(
+            format!("--initial-cluster specifies the client port of replica {id} ({})", founders[&id]),
+            format!("use its peer port, {id}={peer_address}, and likewise for the other replicas"),
+        )
+        .into());
+    }
+    let founder = founder(options, founders);
+    let tasks = TaskGroup::default();
+    for (name, listener, asks) in [("gRPC", clients, Asks::Clients), ("peers", peers, Asks::Peers)] {
+        let (listener, serving, stop) = (listener.again()?, founder.clone(), tasks.stopping());
+        tasks.spawn_graceful(name, async move {
+            if let Err(error) = grpc::serve_founder(listener, asks, serving, stop).await {
+                tracing::error!(%error, "the gRPC server failed");
+            }
+        });
+    }
+    if let Some(mysql) = mysql {
+        tasks.spawn_graceful("MySQL", mysql::serve_founder(mysql.again()?, founder.clone(), tasks.stopping()));
+    }
+    let (listener, serving, metrics) = (http.again()?, founder.clone(), telemetry.metrics.clone());
+    let trusted = Trusted::new(options.certificates.is_some(), &options.metrics_from);
+    tasks.spawn_graceful("HTTP", http::serve_founder(listener, serving, metrics, trusted, tasks.stopping()));
+    let (client_addr, peer_addr, http_addr) = (clients.addr(), peers.addr(), http.addr());
+    tracing::info!(%client_addr, %peer_addr, %http_addr, "{}", founder.told());
+    told(founder.told());
+    let group = tokio::select! {
+        group = founder.group() => group?,
+        why = tasks.died() => bail!(why),
+    };
+    // From here on it is in that group, whatever comes.
+    let identity = data_dir.claim(group.cluster_id, id, &group.founders, group.initial_level).await?;
+    founder.kept(&group).await;
+    tasks.stop().await;
+    tracing::info!(cluster = %group.cluster_id, "cluster bootstrapped");
+    Ok((identity, group.members))
+}

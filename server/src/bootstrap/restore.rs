@@ -1,0 +1,274 @@
+//! `unumd restore` and `unumd recover`: a new group that begins with the catalog of a backup, or of what is left of another one.
+//!
+//! Both write a new directory, and change no other. The new group has an id of its own: replicas of the old one are strangers to it, and
+//! hear so.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::net::SocketAddr;
+use std::num::NonZeroU64;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use unum_catalog::State;
+use unum_common::clock;
+use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
+use unum_raft::{Content, Contents, format_1, seed};
+use unum_sdk::backup::Reader;
+use unum_storage::{DataDir, Identity, Tree, keys};
+
+use crate::config::{Flags, PEER_PORT, parse_members};
+
+/// Revisions of a new group go on from the wall clock, so many microseconds each. So they are later than any of the group before, and of one
+/// that was restored before: no group applies ten thousand entries a second for long.
+const US_A_REVISION: i64 = 100;
+
+/// The first replica of a new group. Others join it.
+#[derive(Debug, Clone)]
+pub struct NewReplica {
+    /// Its id.
+    pub id: ReplicaId,
+    /// Its directory, which is empty or not there.
+    pub data_dir: PathBuf,
+    /// What opens that, if it is to be encrypted.
+    pub key_file: Option<PathBuf>,
+    /// Itself and its address, as it is started: `1=HOST:PORT`.
+    pub initial_cluster: String,
+    /// Whoever reaches it may do anything, though the catalog has users.
+    pub insecure: bool,
+}
+
+/// Makes a replica of a new group from a backup; says what it has.
+///
+/// # Errors
+/// When the backup is not whole, or the directory is not new.
+pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
+    replica.addr()?;
+    let (path, scratch) = (file.to_owned(), std::env::temp_dir());
+    let read = move || -> io::Result<(State, bool)> {
+        let mut reader = Reader::begin(BufReader::new(File::open(path)?))?;
+        let (revision, was_secured) = (reader.header().revision, reader.header().is_secured);
+        Ok((Content::state_from(&mut reader, revision, &scratch)?, was_secured))
+    };
+    let read = tokio::task::spawn_blocking(read).await?;
+    let (state, was_secured) = read.with_context(|| format!("cannot restore {}", file.display()))?;
+    // The backup's cluster is not fenced: this may be a drill.
+    replica.begin_with(state, was_secured, None, None).await
+}
+
+/// The verified contents of a stopped replica's directory.
+#[derive(Debug)]
+pub(crate) struct Inspected {
+    pub identity: Identity,
+    /// A summary for the operator.
+    pub report: String,
+    /// Term and index of the last entry.
+    last: Option<(u64, u64)>,
+    state: State,
+    is_secured: bool,
+    is_left_behind: bool,
+    /// For data format 1, the members' client addresses.
+    format_1_addresses: Option<BTreeSet<String>>,
+}
+
+/// Reads a directory of any released format.
+pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Result<Inspected> {
+    anyhow::ensure!(path.is_dir(), "no such directory");
+    let copy = format_1::is_directory(path).then(tempfile::tempdir).transpose()?;
+    let dir = match &copy {
+        Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
+        None => DataDir::open_to_read(path, key_file).await?,
+    };
+    let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
+    let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
+    let inspected = if copy.is_some() {
+        let format_1::Imported { state, last, addresses, report } = format_1::read(dir.store.clone()).await?;
+        Inspected { identity, report, last, state, is_secured, is_left_behind, format_1_addresses: Some(addresses) }
+    } else {
+        let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
+        let (report, last) =
+            (format!("{contents}\ndata format {}", dir.format()?.unwrap_or_default()), contents.last());
+        Inspected {
+            identity,
+            report,
+            last,
+            state: contents.into_state(),
+            is_secured,
+            is_left_behind,
+            format_1_addresses: None,
+        }
+    };
+    dir.close().await?;
+    Ok(inspected)
+}
+
+/// Refuses to serve a directory of format 1, with the command that imports it.
+pub(crate) fn reject_format_1(flags: &Flags) -> Result<(), Invalid> {
+    if !format_1::is_directory(&flags.data_dir) {
+        return Ok(());
+    }
+    let (id, dir) = (flags.id, flags.data_dir.components().as_path().display());
+    let listed = flags.initial_cluster.as_deref().and_then(|members| parse_members(members).ok()?.remove(&id));
+    let own = listed.or_else(|| flags.advertise.clone()).unwrap_or_else(|| flags.listen.to_string());
+    let own = if own.ends_with(&format!(":{}", flags.listen.port())) { peer_address(&own) } else { own };
+    Err(Invalid::new(
+        format!("{dir} has data format 1 and must be imported (docs/UPGRADES.md)"),
+        format!(
+            "stop all replicas, then run on one of them: unumd recover --data-dir {dir} --new-cluster --to {dir}.new \
+             --id {id} --initial-cluster {id}={own}"
+        ),
+    ))
+}
+
+/// The default peer address of a replica that serves clients at `address`.
+fn peer_address(address: &str) -> String {
+    let moved =
+        |(host, port): (&str, &str)| Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(PEER_PORT)?));
+    address.rsplit_once(':').and_then(moved).unwrap_or_else(|| "HOST:PEER_PORT".to_owned())
+}
+
+/// What is left of a group: what each of these directories has. The best one comes first.
+///
+/// # Errors
+/// When none can be read.
+pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow::Result<Survey> {
+    let (mut found, mut told, mut was_secured) = (Vec::new(), String::new(), false);
+    for path in directories {
+        match inspect(path, key_file).await {
+            Ok(directory) => {
+                was_secured |= directory.is_secured;
+                let Identity { cluster_id: cluster, replica, .. } = directory.identity;
+                writeln!(told, "{}: replica {replica} of cluster {cluster}\n{}", path.display(), directory.report)?;
+                found.push((path.clone(), cluster, directory));
+            }
+            Err(error) => writeln!(told, "{}: {error:#}", path.display())?,
+        }
+    }
+    let clusters: BTreeSet<ClusterId> = found.iter().map(|(_, cluster, _)| *cluster).collect();
+    if clusters.len() > 1 {
+        // Their logs say nothing about each other.
+        write!(
+            told,
+            "the directories belong to different clusters; specify directories from one cluster to recover it"
+        )?;
+        return Ok(Survey { told, best: None, was_secured });
+    }
+    let best = found.into_iter().max_by_key(|(_, _, directory)| directory.last);
+    let (best, _, directory) = best.with_context(|| format!("nothing can be recovered:\n{}", told.trim_end()))?;
+    write!(told, "most up-to-date directory: {}", best.display())?;
+    Ok(Survey { told, best: Some(directory), was_secured })
+}
+
+/// What was found.
+#[derive(Debug)]
+pub struct Survey {
+    /// What each directory has, for people.
+    pub told: String,
+    /// The state of the best, with its whole log: what was acknowledged is in it, if it is in any of them. None where there is no best.
+    best: Option<Inspected>,
+    /// Whether one of them served only those who showed who they are.
+    was_secured: bool,
+}
+
+impl Survey {
+    /// Makes the first replica of a new group with the best of them; says what it has.
+    ///
+    /// # Errors
+    /// When there is no best, or the directory is not new.
+    pub async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
+        let addr = replica.addr()?;
+        let best = self.best.context("cannot create a new cluster: the directories belong to different clusters")?;
+        if best.format_1_addresses.as_ref().is_some_and(|addresses| addresses.contains(&addr)) {
+            let wrong = format!("--initial-cluster specifies {addr}, a client port of the old cluster");
+            return Err(
+                Invalid::new(wrong, format!("use the peer port, {}={}", replica.id, peer_address(&addr))).into()
+            );
+        }
+        // Rescuing the data of a replica that was left behind must not stop the cluster that continued.
+        let predecessor = (!best.is_left_behind).then_some(best.identity.cluster_id);
+        // An import has no version to roll back to.
+        let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
+        replica.begin_with(best.state, self.was_secured, initial_level, predecessor).await
+    }
+}
+
+impl NewReplica {
+    fn addr(&self) -> Result<String, Invalid> {
+        let mut members = parse_members(&self.initial_cluster)?;
+        match (members.remove(&self.id), members.is_empty()) {
+            (Some(addr), true) => Ok(addr),
+            _ => Err(Invalid::new(
+                format!("--initial-cluster {} must list only replica {}", self.initial_cluster, self.id),
+                format!("use {}=HOST:PORT, then add the other replicas with --join", self.id),
+            )),
+        }
+    }
+
+    async fn begin_with(
+        &self,
+        state: State,
+        was_secured: bool,
+        initial_level: Option<FeatureLevel>,
+        predecessor: Option<ClusterId>,
+    ) -> anyhow::Result<String> {
+        let addr = self.addr()?;
+        // Nobody of another group has it, nor of another one that began with the same state.
+        let cluster = ClusterId::from(rand::random::<NonZeroU64>());
+        let revision = u64::try_from(clock::now_us() / US_A_REVISION).unwrap_or(0).max(state.revision + 1);
+        let described =
+            format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
+        // Without a slash at its end.
+        let path: PathBuf = self.data_dir.components().collect();
+        let is_new = !path.exists() || path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+        if !is_new {
+            let why = format!("{} is not empty; specify a new data directory", path.display());
+            return Err(unum_storage::Error::Refused(why).into());
+        }
+        // Under its name it is whole, or not there.
+        let mut unfinished = path.clone().into_os_string();
+        unfinished.push(".unfinished");
+        let unfinished = PathBuf::from(unfinished);
+        if unfinished.exists() {
+            std::fs::remove_dir_all(&unfinished)?;
+        }
+        let mut dir = DataDir::open(&unfinished, self.key_file.as_deref()).await?;
+        // Whoever has users knows who asks.
+        let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
+        seed(self.id, addr.clone(), dir.store.clone(), state, revision, &unfinished).await?;
+        dir.claim(cluster, self.id, &BTreeMap::new(), initial_level).await?;
+        if let Some(predecessor) = predecessor {
+            dir.supersede(predecessor).await?;
+        }
+        dir.keep_secured(is_secured).await?;
+        dir.close().await?;
+        std::fs::rename(&unfinished, &path).with_context(|| {
+            format!("cannot create {}; if it is a mount point, specify a subdirectory", path.display())
+        })?;
+        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        File::open(parent)?.sync_all()?;
+        Ok(format!(
+            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n\
+             start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",
+            self.id,
+            self.id,
+            path.display(),
+            self.initial_cluster,
+            listen(&addr),
+            if is_secured { " --certs DIR" } else { "" },
+            self.key_file.as_ref().map(|file| format!(" --key-file {}", file.display())).unwrap_or_default(),
+        ))
+    }
+}
+
+/// What a replica is to be told so that the others reach it there; nothing where it is so anyway.
+fn listen(addr: &str) -> String {
+    let at = addr.parse::<SocketAddr>().ok().filter(|at| at.port() > PEER_PORT);
+    match at.map(|at| SocketAddr::new(at.ip(), at.port() - PEER_PORT)) {
+        Some(at) if at == SocketAddr::from(([127, 0, 0, 1], 7400)) => String::new(),
+        Some(at) => format!(" --listen {at}"),
+        // A name: the replica has to listen where that leads.
+        None => " --listen IP:PORT".to_owned(),
+    }
+}

@@ -1,0 +1,192 @@
+//! Who may ask what, where callers show who they are. What stands nowhere nobody may ask. What users may do beyond that, services decide by
+//! what they were granted.
+
+use std::collections::BTreeSet;
+use std::future::{Ready, ready};
+use std::task::{Context, Poll};
+
+use futures::future::Either;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::{Request, Response};
+use tonic::Status;
+use tonic::body::Body;
+use tower::Service;
+use unum_proto::model::{Principal, Who};
+
+use crate::frontend::credentials::Claim;
+use crate::service::auth::login::LogInService;
+use crate::service::auth::principal::Asker;
+
+/// Kinds of callers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Replica,
+    Node,
+    User,
+}
+
+const ALL: &[Kind] = &[Kind::Replica, Kind::Node, Kind::User];
+const USERS: &[Kind] = &[Kind::User];
+
+/// The methods that clients are served, and whose they are. Whoever speaks for a node does so for its own only, which services look at.
+const METHODS: [(&str, &[Kind]); 32] = [
+    ("/unum.v1.Access/CreateToken", USERS),
+    ("/unum.v1.Access/Enroll", ALL),
+    ("/unum.v1.Access/LogIn", USERS),
+    ("/unum.v1.Access/Renew", &[Kind::Node]),
+    ("/unum.v1.Admin/Backup", USERS),
+    // A replica asks to be taken in.
+    ("/unum.v1.Admin/Change", &[Kind::Replica, Kind::User]),
+    ("/unum.v1.Admin/Status", ALL),
+    ("/unum.v1.Config/Report", ALL),
+    ("/unum.v1.Config/Watch", ALL),
+    ("/unum.v1.Founding/Init", USERS),
+    ("/unum.v1.Ingest/Publish", ALL),
+    ("/unum.v1.Ingest/Register", ALL),
+    ("/unum.v1.Ingest/Release", ALL),
+    ("/unum.v1.Query/Execute", USERS),
+    ("/unum.v1.Query/LookUp", USERS),
+    ("/unum.v1.Upgrade/Finalize", USERS),
+    ("/unum.v1.Upgrade/Status", USERS),
+    ("/arrow.flight.protocol.FlightService/DoAction", USERS),
+    ("/arrow.flight.protocol.FlightService/DoExchange", USERS),
+    ("/arrow.flight.protocol.FlightService/DoGet", USERS),
+    ("/arrow.flight.protocol.FlightService/DoPut", USERS),
+    ("/arrow.flight.protocol.FlightService/GetFlightInfo", USERS),
+    ("/arrow.flight.protocol.FlightService/GetSchema", USERS),
+    ("/arrow.flight.protocol.FlightService/Handshake", USERS),
+    ("/arrow.flight.protocol.FlightService/ListActions", USERS),
+    ("/arrow.flight.protocol.FlightService/ListFlights", USERS),
+    ("/arrow.flight.protocol.FlightService/PollFlightInfo", USERS),
+    ("/grpc.health.v1.Health/Check", ALL),
+    ("/grpc.health.v1.Health/List", ALL),
+    ("/grpc.health.v1.Health/Watch", ALL),
+    ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", USERS),
+    ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", USERS),
+];
+
+/// What is served to somebody who has not shown yet who he is.
+const OPEN: [&str; 6] = [
+    "/arrow.flight.protocol.FlightService/Handshake",
+    "/unum.v1.Access/Enroll",
+    "/unum.v1.Access/LogIn",
+    "/grpc.health.v1.Health/Check",
+    "/grpc.health.v1.Health/List",
+    "/grpc.health.v1.Health/Watch",
+];
+
+/// The services that clients are served, by their full names.
+pub(super) fn services() -> BTreeSet<&'static str> {
+    METHODS.iter().filter_map(|(path, _)| path.trim_start_matches('/').split_once('/')).map(|(name, _)| name).collect()
+}
+
+fn may_call(who: &Who, path: &str) -> bool {
+    let kind = match who {
+        Who::Replica(_) => Kind::Replica,
+        Who::Node(_) => Kind::Node,
+        Who::User(_) => Kind::User,
+    };
+    METHODS.iter().any(|(method, kinds)| *method == path && kinds.contains(&kind))
+}
+
+/// What is served to those who may call it.
+#[derive(Debug, Clone)]
+pub(super) struct Authorization<S> {
+    service: S,
+    log_ins: LogInService,
+}
+
+impl<S> Authorization<S> {
+    /// That service. Who comes without a certificate may have logged in.
+    pub(super) fn new(service: S, log_ins: LogInService) -> Self {
+        Self { service, log_ins }
+    }
+
+    /// Whether a request may pass, with who sent it in it.
+    fn check(&self, request: &mut Request<Body>) -> Result<(), Status> {
+        if request.extensions().get::<Principal>().is_none()
+            && let Ok(Claim::Token(token)) = Claim::of(request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes))
+        {
+            let user = self.log_ins.whose(&token).map_err(Status::unauthenticated)?;
+            request.extensions_mut().insert(user);
+        }
+        let path = request.uri().path();
+        match request.extensions().get::<Principal>() {
+            Some(Principal::Anybody) => Ok(()),
+            Some(Principal::LoggedIn { user, .. }) if may_call(&Who::User(user.clone()), path) => Ok(()),
+            Some(Principal::Known(who)) if may_call(who, path) => Ok(()),
+            Some(who) => Err(Status::permission_denied(format!("{who} may not call {}", path.trim_start_matches('/')))),
+            None if OPEN.contains(&path) => Ok(()),
+            None => Err(Status::unauthenticated(
+                "authentication required: the client certificate is missing or was revoked; pass --certs DIR with a \
+                 valid certificate, or log in with --user NAME",
+            )),
+        }
+    }
+}
+
+impl<S: Service<Request<Body>, Response = Response<Body>>> Service<Request<Body>> for Authorization<S> {
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = Either<Ready<Result<Response<Body>, S::Error>>, S::Future>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.service.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        match self.check(&mut request) {
+            Ok(()) => Either::Right(self.service.call(request)),
+            Err(why) => Either::Left(ready(Ok(why.into_http()))),
+        }
+    }
+}
+
+/// Who sent a request.
+pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Status> {
+    let shown = request.extensions().get::<Principal>().cloned();
+    shown.ok_or_else(|| Status::permission_denied("the request is not authenticated"))
+}
+
+/// The same with his address.
+pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
+    let host = request.remote_addr().map_or_else(String::new, |addr| addr.to_string());
+    Ok(Asker { who: principal(request)?, host, connection: None })
+}
+
+/// Somebody may not have what he asked for.
+pub(super) fn denied(why: impl std::fmt::Display) -> Status {
+    Status::permission_denied(why.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// By what is written down, so that a method that is added has to be thought of.
+    #[test]
+    fn every_method_has_its_callers() {
+        let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto/unum/v1");
+        let mut methods = Vec::new();
+        for file in std::fs::read_dir(dir).unwrap() {
+            let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+            let mut service = "";
+            for line in text.lines() {
+                let words: Vec<&str> = line.split([' ', '(']).filter(|word| !word.is_empty()).collect();
+                match words[..] {
+                    ["service", name, ..] => service = name,
+                    ["rpc", name, ..] => methods.push(format!("/unum.v1.{service}/{name}")),
+                    _ => {}
+                }
+            }
+        }
+        // Those are served where only replicas are.
+        methods.retain(|method| !method.starts_with("/unum.v1.Replica/") && method != "/unum.v1.Founding/Found");
+        let known = |method: &String| METHODS.iter().any(|(known, _)| known == method);
+        assert!(methods.len() >= 11, "{methods:?}");
+        assert_eq!(methods.into_iter().filter(|method| !known(method)).collect::<Vec<_>>(), Vec::<String>::new());
+        let agent = Who::Node(unum_proto::model::NodeKey::parse("a", "b").unwrap());
+        assert!(may_call(&agent, "/unum.v1.Ingest/Publish") && !may_call(&agent, "/unum.v1.Query/Execute"));
+        assert!(!may_call(&Who::User("a".parse().unwrap()), "/unum.v1.Replica/Vote"));
+    }
+}

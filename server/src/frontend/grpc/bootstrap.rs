@@ -1,0 +1,131 @@
+//! `unum.v1.Founding`, and all else that is served before there is a group: how it is, and that the rest has to wait.
+
+use futures::stream::BoxStream;
+use hyper::Response;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::{Request, Status};
+use tower::util::{MapRequestLayer, MapResponseLayer};
+use unum_proto::model::{ClusterId, FeatureLevel, Principal, ROOT};
+use unum_proto::wire;
+use unum_proto::wire::admin_server::{Admin, AdminServer};
+use unum_proto::wire::founding_server::{Founding, FoundingServer};
+
+use super::authorization::principal;
+use super::limits::{Asks, connections, limited};
+use super::replica::speaks_as;
+use super::status::{from_founding, from_invalid, is_unimplemented};
+use crate::frontend::connections::MemberAddresses;
+use crate::frontend::listener::Listener;
+use crate::frontend::revocations::Revocations;
+use crate::frontend::tls::Caller;
+use crate::service::cluster::init::{Error, Founder};
+
+type Reply<T> = Result<tonic::Response<T>, Status>;
+
+/// The handler.
+#[derive(Debug)]
+pub struct FoundingApi {
+    /// Who asks it.
+    pub asks: Asks,
+    /// What there is of the group.
+    pub group: Founded,
+}
+
+/// What there is of a group.
+#[derive(Debug)]
+pub enum Founded {
+    /// There is none yet.
+    NotYet(Founder),
+    /// There is one: it is founded once.
+    Already(ClusterId),
+}
+
+#[tonic::async_trait]
+impl Founding for FoundingApi {
+    async fn init(&self, request: Request<wire::InitRequest>) -> Reply<wire::InitReply> {
+        // There are no grants yet.
+        let who = principal(&request)?;
+        if who != Principal::Anybody && who.user().is_none_or(|user| user.as_str() != ROOT) {
+            return Err(Status::permission_denied(format!(
+                "only {ROOT} can bootstrap a cluster, but the client is {who}"
+            )));
+        }
+        match &self.group {
+            Founded::NotYet(founder) => {
+                let done = founder.init().await.map_err(from_founding)?;
+                Ok(tonic::Response::new(wire::InitReply { done }))
+            }
+            Founded::Already(cluster_id) => Err(from_founding(Error::Refused(format!(
+                "cluster {cluster_id} is already bootstrapped; check it with `unum status`, or add a replica with \
+                 `unumd serve --join`"
+            )))),
+        }
+    }
+
+    async fn found(&self, request: Request<wire::FoundRequest>) -> Reply<wire::FoundReply> {
+        if self.asks == Asks::Clients {
+            let why = "this is a client port; --initial-cluster must list the --peer-listen addresses";
+            return Err(Status::permission_denied(why));
+        }
+        speaks_as(&principal(&request)?, request.get_ref().from)?;
+        let founding = request.into_inner().try_into().map_err(from_invalid)?;
+        match &self.group {
+            Founded::NotYet(founder) => founder.asked(founding).await.map_err(from_founding)?,
+            Founded::Already(cluster_id) if *cluster_id == founding.cluster_id => {}
+            Founded::Already(cluster_id) => {
+                let why = format!(
+                    "cluster {cluster_id} is already bootstrapped on another initial member; the remaining members \
+                     join it automatically"
+                );
+                return Err(from_founding(Error::Refused(why)));
+            }
+        }
+        Ok(tonic::Response::new(wire::FoundReply { feature_level_max: FeatureLevel::NEWEST.get() }))
+    }
+}
+
+/// `unum.v1.Admin` of a replica that waits.
+#[derive(Debug)]
+struct WaitingAdmin(Founder);
+
+#[tonic::async_trait]
+impl Admin for WaitingAdmin {
+    type BackupStream = BoxStream<'static, Result<wire::BackupPiece, Status>>;
+
+    async fn status(&self, request: Request<wire::StatusRequest>) -> Reply<wire::StatusReply> {
+        principal(&request)?;
+        Ok(tonic::Response::new((&self.0.status()).into()))
+    }
+
+    async fn change(&self, _: Request<wire::ChangeRequest>) -> Reply<wire::ChangeReply> {
+        Err(Status::unavailable(self.0.told()))
+    }
+
+    async fn backup(&self, _: Request<wire::BackupRequest>) -> Reply<Self::BackupStream> {
+        Err(Status::unavailable(self.0.told()))
+    }
+}
+
+/// Serves a replica that waits for its group, until `stop`.
+pub async fn serve_founder(
+    listener: Listener,
+    asks: Asks,
+    founder: Founder,
+    stop: CancellationToken,
+) -> Result<(), tonic::transport::Error> {
+    let accepted = connections(listener, asks, founder.replica(), MemberAddresses::default(), Revocations::default());
+    let waits = founder.clone();
+    // Whatever else is asked will be there.
+    let not_yet = move |response: Response<Body>| match is_unimplemented(&response) {
+        true => Status::unavailable(waits.told()).into_http(),
+        false => response,
+    };
+    limited()
+        .layer(MapResponseLayer::new(not_yet))
+        .layer(MapRequestLayer::new(Caller::introduced))
+        .add_service(FoundingServer::new(FoundingApi { asks, group: Founded::NotYet(founder.clone()) }))
+        .add_service(AdminServer::new(WaitingAdmin(founder)))
+        .serve_with_incoming_shutdown(accepted, stop.cancelled_owned())
+        .await
+}

@@ -1,0 +1,79 @@
+//! What holds for every gRPC server of a replica, whatever it serves: how many connections, and what one of them may do.
+
+use std::io::Result;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _};
+use tonic::transport::Server;
+use unum_proto::model::ReplicaId;
+use unum_proto::net::write_coalescing::CoalescingStream;
+use unum_proto::pki::tls::Callers;
+
+use super::reject::Rejections;
+use crate::frontend::connection_limits;
+use crate::frontend::connections::{self, Connection, MemberAddresses};
+use crate::frontend::listener::Listener;
+use crate::frontend::revocations::Revocations;
+use crate::frontend::tls::Secured;
+
+/// Whom a port is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Asks {
+    /// Clients: they say that a group is to be founded.
+    Clients,
+    /// Other replicas: they found it together.
+    Peers,
+}
+
+/// Requests of one connection at a time.
+const STREAMS_PER_CONNECTION_MAX: u32 = 256;
+
+/// Streams that a peer may reset before it is cut off: a client that cancels in bulk costs more than it asks.
+const PENDING_RESETS_MAX: usize = 256;
+
+/// A peer that is gone without a word is noticed after both.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The connections that are accepted.
+pub(super) fn connections(
+    listener: Listener,
+    asks: Asks,
+    replica: ReplicaId,
+    members: MemberAddresses,
+    revocations: Revocations,
+) -> impl Stream<Item = Result<CoalescingStream<Secured>>> {
+    let (callers, bounds) = match asks {
+        Asks::Peers => (Callers::Replicas, connection_limits::of_peers()),
+        Asks::Clients => (Callers::All, connection_limits::of_clients()),
+    };
+    let certificates = listener.certificates();
+    let bounds = if certificates.is_some() { bounds.encrypted() } else { bounds };
+    let turned = Rejections::new(replica, certificates.clone(), callers);
+    let without_place = turned.clone();
+    let accepted = connections::taken(listener.connections(bounds, members), move |stream, why| {
+        without_place.has_no_place(stream, &why);
+    });
+    let secured = move |connection: Result<Connection>| {
+        let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
+        async move {
+            let connection = connection.ok()?;
+            if certificates.is_some() && !connection.begins_with_tls().await.ok()? {
+                turned.shows_nothing(connection.into_stream());
+                return None;
+            }
+            Some(Ok(CoalescingStream::new(Secured::new(connection, certificates.as_ref(), callers, &revocations))))
+        }
+    };
+    // As many as there are places: nobody waits for one that is silent.
+    accepted.map(secured).buffer_unordered(usize::MAX).filter_map(std::future::ready)
+}
+
+/// A server of them.
+pub(super) fn limited() -> Server {
+    Server::builder()
+        .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
+        .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+}

@@ -1,0 +1,85 @@
+//! Connections that are not served: each is told why, and ends.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::io::Result;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tonic::Status;
+use tonic::body::Body;
+use unum_proto::model::ReplicaId;
+use unum_proto::pki::tls::{Callers, Certificates};
+
+/// Those that are told at a time. Further ones end without a word.
+const TOLD_MAX: usize = 64;
+
+/// How long one may take to ask, and hear why it is not answered.
+const TOLD_WITHIN: Duration = Duration::from_secs(1);
+
+/// Tells connections why they are not served.
+#[derive(Debug, Clone)]
+pub(super) struct Rejections {
+    replica: ReplicaId,
+    /// Who is told hears it as it hears everything else.
+    certificates: Option<Certificates>,
+    callers: Callers,
+    places: Arc<Semaphore>,
+}
+
+impl Rejections {
+    /// Of this replica.
+    pub(super) fn new(replica: ReplicaId, certificates: Option<Certificates>, callers: Callers) -> Self {
+        Self { replica, certificates, callers, places: Arc::new(Semaphore::new(TOLD_MAX)) }
+    }
+
+    /// There is no place.
+    pub(super) fn has_no_place(&self, stream: TcpStream, why: &str) {
+        let message = format!("replica {} has too many connections: {why}; try another replica", self.replica);
+        let status = Status::unavailable(message);
+        match &self.certificates {
+            None => self.tell(ready(Ok(stream)), status),
+            Some(certificates) => {
+                if let Some(shown) = certificates.accept(self.callers, stream) {
+                    self.tell(shown, status);
+                }
+            }
+        }
+    }
+
+    /// It does not show who it is.
+    pub(super) fn shows_nothing(&self, stream: TcpStream) {
+        const WHY: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
+        self.tell(ready(Ok(stream)), Status::unauthenticated(WHY));
+    }
+
+    /// Answers whatever is asked with that.
+    fn tell<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        &self,
+        stream: impl Future<Output = Result<S>> + Send + 'static,
+        status: Status,
+    ) {
+        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else { return };
+        tokio::spawn(async move {
+            let answer = service_fn(move |_| {
+                let status = status.clone();
+                async move { Ok::<_, Infallible>(status.into_http::<Body>()) }
+            });
+            let server = http2::Builder::new(TokioExecutor::new());
+            let told = async {
+                if let Ok(stream) = stream.await {
+                    // However it ends, it has ended.
+                    let _ = server.serve_connection(TokioIo::new(stream), answer).await;
+                }
+            };
+            let _ = tokio::time::timeout(TOLD_WITHIN, told).await;
+            drop(place);
+        });
+    }
+}

@@ -1,0 +1,24 @@
+//! What somebody asks over gRPC, as it is read behind it.
+
+use std::borrow::Cow;
+
+use tonic::Status;
+use unum_proto::model::Query;
+use unum_proto::wire::QueryRequest;
+
+use super::status;
+use crate::service::auth::principal::Asker;
+
+/// His query, under his own name and in the one way that statements are read.
+pub(super) fn query(request: QueryRequest, asker: &Asker) -> Result<Query, Status> {
+    let mut query = Query::try_from(request).map_err(status::from_invalid)?;
+    if let Some(user) = asker.who.user() {
+        query.user = user.to_string();
+    }
+    if let Cow::Owned(plain) =
+        unum_sql::plain(&query.sql, &query.session).map_err(|error| status::from_query(error.into()))?
+    {
+        query.sql = plain;
+    }
+    Ok(query)
+}

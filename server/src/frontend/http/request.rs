@@ -1,0 +1,287 @@
+//! What a request asks for: a statement, and how its answer is to be.
+//!
+//! It is said in a JSON object, or by the query string beside a body that is the statement itself.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::{ACCEPT, CONTENT_ENCODING};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http_body_util::BodyExt;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, MapAccess, Visitor};
+use serde_json::{Map, Value as Json};
+use sha2::{Digest, Sha256};
+use unum_common::text::hex;
+use unum_proto::model::limits::{MESSAGE_BYTES_MAX, PARAMETERS_MAX};
+use unum_proto::model::{Query, SqlSession, Value};
+
+use super::problem::Problem;
+use super::response::{BigInt, Format};
+
+/// How long the body of a request may take.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The same where it is not wanted.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What is read, and thrown away, of a request that is refused: who still sends does not hear why.
+const REFUSED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
+
+/// By which a change is made once, however often it is asked for.
+const CHANGE_KEY: &str = "idempotency-key";
+
+const CHANGE_KEY_BYTES_MAX: usize = 1024;
+
+/// Digits that a double keeps.
+const DIGITS_MAX: usize = 17;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Said {
+    sql: Option<String>,
+    params: Vec<Json>,
+    schema: String,
+    consistency: Option<String>,
+    min_revision: u64,
+    timeout_ms: u32,
+    format: Option<Format>,
+    bigint: BigInt,
+}
+
+/// What a request asks for.
+#[derive(Debug)]
+pub struct Asked {
+    /// The statement.
+    pub query: Query,
+    /// The form of its answer.
+    pub format: Format,
+    /// The form of large numbers in it.
+    pub bigint: BigInt,
+}
+
+impl Asked {
+    /// Reads a request of somebody.
+    ///
+    /// # Errors
+    /// When it is too large, or asks for what there is not.
+    pub async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
+        if let Some(encoding) = head.headers.get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
+            let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
+            return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
+        }
+        let body = String::from_utf8(whole(body).await?).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
+        // Some editors mark that a file is UTF-8.
+        let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
+        let reads_only = head.method != Method::POST;
+        let mut said = in_query(head.uri.query().unwrap_or_default())?;
+        // No statement begins so.
+        if body.trim_start().starts_with('{') {
+            let Members(more) = read_json(&body)
+                .map_err(|why| Problem::wrong(format!("the body is not a valid JSON object: {why}")))?;
+            more.into_iter().try_for_each(|(name, value)| add(&mut said, name, value))?;
+        } else if !body.is_empty() {
+            add(&mut said, "sql".to_owned(), Json::String(body))?;
+        }
+        let said: Said = serde_json::from_value(Json::Object(said))
+            .map_err(|e| Problem::wrong(format!("invalid request option: {e}")))?;
+        let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
+        let sql = said
+            .sql
+            .ok_or_else(|| Problem::wrong("the request has no statement; send it as the body, or as \"sql\""))?;
+        let mut query = Query::new(sql, said.timeout_ms).map_err(wrong)?;
+        if let Some(consistency) = said.consistency {
+            query.consistency = consistency.parse().map_err(wrong)?;
+        }
+        if said.params.len() > PARAMETERS_MAX {
+            return Err(Problem::wrong(format!(
+                "the request has {} parameters; the limit is {PARAMETERS_MAX}",
+                said.params.len()
+            )));
+        }
+        query.parameters = said.params.into_iter().map(value).collect::<Result<_, _>>()?;
+        query.min_revision = said.min_revision;
+        let variables = reads_only.then(|| (unum_sql::READ_ONLY.to_owned(), "1".to_owned())).into_iter().collect();
+        query.session = SqlSession::new(said.schema, variables, Vec::new()).map_err(wrong)?;
+        if let Some(key) = change_key(&head.headers)? {
+            // It may be longer than others, and no text.
+            query.change_key = hex(Sha256::digest(key));
+        }
+        query.user = user;
+        let accepted = head.headers.get_all(ACCEPT).iter().filter_map(|accepted| accepted.to_str().ok());
+        let format = said.format.or_else(|| Format::accepted(accepted.flat_map(|accepted| accepted.split(','))));
+        Ok(Self { query, format: format.unwrap_or_default(), bigint: said.bigint })
+    }
+}
+
+/// The key of a change, if there is one.
+fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
+    let mut keys = headers.get_all(CHANGE_KEY).iter().map(HeaderValue::as_bytes);
+    let (key, other) = (keys.next(), keys.next());
+    match key {
+        // All that forgot theirs would have the same.
+        Some(key) if key.is_empty() || key.len() > CHANGE_KEY_BYTES_MAX || other.is_some() => {
+            Err(Problem::wrong(format!("{CHANGE_KEY} must have a single value of 1 to {CHANGE_KEY_BYTES_MAX} bytes")))
+        }
+        key => Ok(key),
+    }
+}
+
+/// The body of a request.
+async fn whole(body: Body) -> Result<Vec<u8>, Problem> {
+    let late = |_| Problem::wrong("timed out reading the request body").with_status(StatusCode::REQUEST_TIMEOUT);
+    let read = tokio::time::timeout(BODY_TIMEOUT, read(body, MESSAGE_BYTES_MAX)).await.map_err(late)?;
+    // Half a statement is another one.
+    let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
+    bytes.ok_or_else(|| {
+        let why = format!("the request is larger than {MESSAGE_BYTES_MAX} bytes; bind long values, or push them");
+        Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
+    })
+}
+
+/// Reads what somebody sends who is refused, for a moment: while he sends he hears nothing.
+pub async fn drain(body: Body) {
+    // Whoever sends for longer does not hear why.
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, read(body, 0)).await;
+}
+
+/// All bytes of a body; none if there are more than `max`. Then some of the others are read, and thrown away.
+async fn read(mut body: Body, max: usize) -> Result<Option<Vec<u8>>, axum::Error> {
+    let (mut bytes, mut seen) = (Vec::new(), 0);
+    while let Some(frame) = body.frame().await {
+        let Ok(piece) = frame?.into_data() else { continue };
+        seen += piece.len();
+        if seen <= max {
+            bytes.extend_from_slice(&piece);
+        } else if seen > max + REFUSED_BYTES_MAX {
+            break;
+        }
+    }
+    Ok((seen <= max).then_some(bytes))
+}
+
+/// The members of an object, as often as they are said.
+struct Members(Vec<(String, Json)>);
+
+impl<'de> Deserialize<'de> for Members {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Seen;
+
+        impl<'de> Visitor<'de> for Seen {
+            type Value = Members;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Members, A::Error> {
+                let mut members = Vec::new();
+                while let Some(member) = map.next_entry()? {
+                    members.push(member);
+                }
+                Ok(Members(members))
+            }
+        }
+
+        deserializer.deserialize_map(Seen)
+    }
+}
+
+/// Reads JSON, if its numbers come through as they are: another one would match other rows.
+fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
+    if let Some(number) = numbers(json).find(|number| !is_kept(number)) {
+        return Err(format!("{number} cannot be represented without losing digits; send it as a string"));
+    }
+    serde_json::from_str(json).map_err(|error| error.to_string())
+}
+
+/// Whatever stands outside of texts and may be a number.
+fn numbers(json: &str) -> impl Iterator<Item = &str> {
+    let (mut in_text, mut is_escaped) = (false, false);
+    let is_of_another = move |c: char| {
+        let is_in_text = in_text || c == '"';
+        match c {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = in_text,
+            '"' => in_text = !in_text,
+            _ => {}
+        }
+        is_in_text || !(c.is_ascii_digit() || matches!(c, '+' | '-' | '.' | 'e' | 'E'))
+    };
+    json.split(is_of_another)
+}
+
+/// Whether a number has no more digits than are kept of it.
+fn is_kept(number: &str) -> bool {
+    let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+    let digits = mantissa.chars().filter(char::is_ascii_digit).collect::<String>();
+    digits.trim_matches('0').len() <= DIGITS_MAX || number.parse::<i64>().is_ok() || number.parse::<u64>().is_ok()
+}
+
+fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Problem> {
+    match said.contains_key(&name) {
+        true => Err(Problem::wrong(format!("{name} is specified twice"))),
+        false => {
+            said.insert(name, value);
+            Ok(())
+        }
+    }
+}
+
+/// What the query string says.
+fn in_query(query: &str) -> Result<Map<String, Json>, Problem> {
+    let mut said = Map::new();
+    if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {
+        return Err(Problem::wrong("the query string is not valid UTF-8"));
+    }
+    for (name, text) in url::form_urlencoded::parse(query.as_bytes()) {
+        let value = match name.as_ref() {
+            "params" | "min_revision" | "timeout_ms" => read_json(&text)
+                .map_err(|why| Problem::wrong(format!("{name} must be valid JSON, got {text:?}: {why}")))?,
+            _ => Json::String(text.into_owned()),
+        };
+        add(&mut said, name.into_owned(), value)?;
+    }
+    Ok(said)
+}
+
+fn value(json: Json) -> Result<Value, Problem> {
+    Ok(match json {
+        Json::Null => Value::Null,
+        Json::Bool(truth) => Value::Bool(truth),
+        Json::Number(number) => match (number.as_i64(), number.as_u64(), number.as_f64()) {
+            (Some(number), ..) => Value::Int64(number),
+            (_, Some(number), _) => Value::UInt64(number),
+            (.., Some(number)) => Value::Float64(number),
+            _ => return Err(Problem::wrong(format!("parameter {number} is out of range"))),
+        },
+        Json::String(text) => Value::Text(text),
+        Json::Array(_) | Json::Object(_) => {
+            return Err(Problem::wrong(format!("parameter {json} must be a string, number, boolean or null")));
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_that_would_be_others_are_refused() {
+        for kept in [
+            "18446744073709551615",
+            "-9223372036854775808",
+            "0.1",
+            "1e300",
+            "1000000000000000000000",
+            "true",
+            "\"12345678901234567890123\\\"1\"",
+        ] {
+            assert!(read_json::<Json>(&format!("[{kept}]")).is_ok(), "{kept}");
+        }
+        for other in ["18446744073709551617", "0.1234567890123456789", "\"\\\\\",18446744073709551617"] {
+            assert!(read_json::<Json>(&format!("[{other}]")).is_err(), "{other}");
+        }
+    }
+}

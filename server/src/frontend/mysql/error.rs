@@ -1,0 +1,169 @@
+//! Errors as MySQL has them: a number, a class of SQL's own, and our words.
+//!
+//! Drivers go by the number: 1146 is how they look whether a table is there, 1317 what their cancelled statements end with, 1053 why they connect
+//! anew.
+
+use std::net::IpAddr;
+
+use mysql_common::packets::{ErrPacket, ServerError, SqlState};
+use mysql_common::proto::MySerialize;
+use unum_common::log_throttle::LogThrottle;
+use unum_sql::{Mistake, Named};
+
+use super::wire::Broken;
+use crate::service::auth::login::LogInError;
+use crate::service::query;
+
+/// What a client is told that something failed by.
+#[derive(Debug, Clone)]
+pub struct Failure {
+    /// The number.
+    pub code: u16,
+    /// SQLSTATE.
+    pub state: &'static [u8; 5],
+    /// The words.
+    pub message: String,
+}
+
+const GENERAL: &[u8; 5] = b"HY000";
+const SYNTAX: &[u8; 5] = b"42000";
+const CONNECTION: &[u8; 5] = b"08S01";
+
+impl Failure {
+    const fn new(code: u16, state: &'static [u8; 5], message: String) -> Self {
+        Self { code, state, message }
+    }
+
+    /// There is no place for another connection.
+    pub fn too_many_connections(why: &str) -> Self {
+        Self::new(1040, b"08004", format!("too many connections: {why}; try another replica"))
+    }
+
+    /// The replica ends.
+    pub fn stopping() -> Self {
+        Self::new(1053, CONNECTION, "the replica is stopping; connect to another one".to_owned())
+    }
+
+    /// Somebody has ended the connection.
+    pub fn killed() -> Self {
+        Self::new(1317, b"70100", "the connection was killed".to_owned())
+    }
+
+    /// Nobody comes in so.
+    pub fn denied(user: &str, host: IpAddr, why: impl std::fmt::Display) -> Self {
+        Self::new(1045, b"28000", format!("access denied for user '{user}'@'{host}': {why}"))
+    }
+
+    /// What is said could be read by others.
+    pub fn insecure() -> Self {
+        let why = "this cluster requires TLS; connect with --ssl-mode=REQUIRED (mysql) or --ssl (mariadb)";
+        Self::new(3159, GENERAL, why.to_owned())
+    }
+
+    /// A replica that waits for its group.
+    pub fn waits(why: String) -> Self {
+        Self::new(3032, GENERAL, why)
+    }
+
+    /// A command that is not there.
+    pub fn unknown_command(command: u8) -> Self {
+        Self::new(1047, CONNECTION, format!("unknown command {command:#04x}"))
+    }
+
+    /// A prepared statement that is not there.
+    pub fn unknown_statement(id: u32) -> Self {
+        Self::new(1243, GENERAL, format!("unknown prepared statement {id}; prepare it on this connection"))
+    }
+
+    /// One prepared statement more than there may be.
+    pub fn too_many_statements(max: usize) -> Self {
+        let why = format!(
+            "a connection is limited to {max} prepared statements and 8 MiB in total; close some or open another \
+             connection"
+        );
+        Self::new(1461, SYNTAX, why)
+    }
+
+    /// The values of a prepared statement are not what they say.
+    pub fn wrong_arguments(why: impl std::fmt::Display) -> Self {
+        Self::new(1210, GENERAL, format!("invalid prepared statement parameters: {why}"))
+    }
+
+    /// As a packet.
+    pub fn packet(&self) -> Vec<u8> {
+        let state = SqlState::new(*self.state);
+        let mut packet = Vec::new();
+        ErrPacket::Error(ServerError::new(self.code, Some(state), self.message.as_bytes())).serialize(&mut packet);
+        packet
+    }
+}
+
+impl From<&Broken> for Failure {
+    fn from(broken: &Broken) -> Self {
+        let (code, state) = match broken {
+            Broken::TooLarge(_) => (1153, CONNECTION),
+            Broken::OutOfOrder => (1156, CONNECTION),
+            Broken::Malformed(_) => (1835, GENERAL),
+            Broken::Io(_) => (1159, CONNECTION),
+        };
+        Self::new(code, state, broken.to_string())
+    }
+}
+
+impl From<LogInError> for Failure {
+    fn from(error: LogInError) -> Self {
+        match error {
+            LogInError::Wrong | LogInError::NotNeeded => Self::new(1045, b"28000", error.to_string()),
+            LogInError::Busy | LogInError::Barrier(_) => Self::new(1105, GENERAL, error.to_string()),
+        }
+    }
+}
+
+impl From<query::Error> for Failure {
+    fn from(error: query::Error) -> Self {
+        static LOG: LogThrottle = LogThrottle::new();
+        let (code, state) = match &error {
+            query::Error::Sql(error) => of_statement(error),
+            query::Error::Deadline(_) | query::Error::Interrupted(_) => (3024, GENERAL),
+            query::Error::Killed(_) | query::Error::Gone | query::Error::ChangeEnded(_) => (1317, b"70100"),
+            query::Error::NoQuery(_) => (1094, GENERAL),
+            query::Error::OverMemory(_) => (1041, GENERAL),
+            query::Error::TooMany(_) => (1226, SYNTAX),
+            query::Error::Stopping { .. } => (1053, CONNECTION),
+            query::Error::Barrier(_)
+            | query::Error::ChangeUnknown(_)
+            | query::Error::ChangeRefused(_)
+            | query::Error::KillFailed { .. } => (1105, GENERAL),
+        };
+        if let query::Error::Sql(unum_sql::Error::Internal(_)) = &error
+            && let Some(before) = LOG.now()
+        {
+            tracing::error!(%error, before, "query failed");
+        }
+        Self::new(code, state, error.to_string())
+    }
+}
+
+fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
+    match error {
+        unum_sql::Error::Invalid(_) => (1105, GENERAL),
+        unum_sql::Error::Wrong(Mistake::Ambiguous, _) => (1052, b"23000"),
+        unum_sql::Error::Wrong(Mistake::Ungrouped, _) => (1055, SYNTAX),
+        unum_sql::Error::Wrong(Mistake::Undistinct, _) => (3065, GENERAL),
+        unum_sql::Error::Wrong(Mistake::OutOfRange, _) => (1690, b"22003"),
+        unum_sql::Error::Wrong(Mistake::Value, _) => (1231, SYNTAX),
+        unum_sql::Error::Wrong(Mistake::TimeZone, _) => (1298, GENERAL),
+        unum_sql::Error::Wrong(Mistake::ReadOnly, _) => (1238, GENERAL),
+        unum_sql::Error::Syntax(_) => (1064, SYNTAX),
+        unum_sql::Error::Empty => (1065, SYNTAX),
+        unum_sql::Error::Unknown(Named::Schema, _) => (1049, SYNTAX),
+        unum_sql::Error::Unknown(Named::Table, _) => (1146, b"42S02"),
+        unum_sql::Error::Unknown(Named::Column, _) => (1054, b"42S22"),
+        unum_sql::Error::Unknown(Named::Function, _) => (1305, SYNTAX),
+        unum_sql::Error::Unknown(Named::Variable, _) => (1193, GENERAL),
+        unum_sql::Error::ReadsOnly(_) => (1290, GENERAL),
+        unum_sql::Error::Denied(_) => (1142, SYNTAX),
+        unum_sql::Error::TooLarge(_) => (1104, SYNTAX),
+        unum_sql::Error::Internal(_) => (1815, GENERAL),
+    }
+}

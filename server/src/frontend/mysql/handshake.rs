@@ -1,0 +1,278 @@
+//! The beginning of a connection: what each side can do, and who comes.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use mysql_common::constants::{CapabilityFlags, StatusFlags};
+use mysql_common::io::ParseBuf;
+use mysql_common::misc::raw::RawBytes;
+use mysql_common::misc::raw::bytes::{BytesRepr, NullBytes, U8Bytes};
+use mysql_common::packets::{AuthSwitchRequest, HandshakePacket, HandshakeResponse, SslRequest};
+use mysql_common::proto::{MyDeserialize, MySerialize};
+use rand::Rng;
+use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
+use unum_proto::model::{Principal, Who};
+use unum_proto::pki::tls::Certificates;
+
+use super::error::Failure;
+use super::wire::{Broken, Wire};
+use crate::frontend::revocations::Revocations;
+use crate::service::auth::login::{LogInError, LogInService, NATIVE, SHA2};
+use crate::service::auth::mysql_scramble::{SALT_BYTES, Scramble};
+
+/// How long somebody may take to come in.
+pub const COMES_IN_WITHIN: Duration = Duration::from_secs(10);
+
+/// What this side can do. Not `CLIENT_QUERY_ATTRIBUTES`: clients of MariaDB fail over it.
+const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
+    .union(CapabilityFlags::CLIENT_LONG_FLAG)
+    .union(CapabilityFlags::CLIENT_CONNECT_WITH_DB)
+    .union(CapabilityFlags::CLIENT_COMPRESS)
+    .union(CapabilityFlags::CLIENT_ZSTD_COMPRESSION_ALGORITHM)
+    .union(CapabilityFlags::CLIENT_PROTOCOL_41)
+    .union(CapabilityFlags::CLIENT_INTERACTIVE)
+    .union(CapabilityFlags::CLIENT_TRANSACTIONS)
+    .union(CapabilityFlags::CLIENT_SECURE_CONNECTION)
+    .union(CapabilityFlags::CLIENT_MULTI_STATEMENTS)
+    .union(CapabilityFlags::CLIENT_MULTI_RESULTS)
+    .union(CapabilityFlags::CLIENT_PS_MULTI_RESULTS)
+    .union(CapabilityFlags::CLIENT_PLUGIN_AUTH)
+    .union(CapabilityFlags::CLIENT_CONNECT_ATTRS)
+    .union(CapabilityFlags::CLIENT_PLUGIN_AUTH_LENENC_CLIENT_DATA)
+    .union(CapabilityFlags::CLIENT_DEPRECATE_EOF);
+
+/// `utf8mb4_general_ci`: all text is UTF-8.
+const CHARACTERS: u8 = 45;
+
+/// In the other side's words: what was shown is enough, …
+const ENOUGH: [u8; 2] = [1, 3];
+/// … or the password itself is wanted.
+const SAY_IT: [u8; 2] = [1, 4];
+
+/// Who has come.
+#[derive(Debug)]
+pub struct Guest {
+    /// His name.
+    pub user: String,
+    /// Who he is, as far as he has shown it.
+    pub who: Principal,
+    /// What he wants to be in.
+    pub schema: Option<String>,
+}
+
+/// Why somebody does not come in.
+#[derive(Debug, thiserror::Error)]
+pub enum Refused {
+    /// Nothing more is said.
+    #[error(transparent)]
+    Broken(#[from] Broken),
+    /// He is told so.
+    #[error("refused")]
+    Told(Failure),
+}
+
+impl From<LogInError> for Refused {
+    fn from(error: LogInError) -> Self {
+        Self::Told(error.into())
+    }
+}
+
+/// Who looks whether somebody may come in.
+#[derive(Debug, Clone)]
+pub struct Authenticator {
+    /// What this side shows of itself.
+    pub certificates: Option<Certificates>,
+    /// Whose certificates count no more.
+    pub revocations: Revocations,
+    /// Users with a password.
+    pub log_ins: LogInService,
+}
+
+/// What somebody says of himself.
+struct Claim<'a> {
+    user: &'a str,
+    plugin: &'a [u8],
+    answer: &'a [u8],
+}
+
+fn parsed<'a, T: MyDeserialize<'a>>(packet: &'a [u8], context: T::Ctx) -> Result<T, Broken> {
+    ParseBuf(packet).parse(context).map_err(|error| Broken::Malformed(error.to_string()))
+}
+
+/// Takes the next bytes of a packet.
+fn take<'a, T: BytesRepr<Ctx = ()>>(packet: &mut &'a [u8]) -> Result<Cow<'a, [u8]>, Broken> {
+    let mut rest = ParseBuf(packet);
+    let taken = rest.parse::<RawBytes<'a, T>>(()).map_err(|error| Broken::Malformed(error.to_string()))?;
+    *packet = rest.0;
+    Ok(taken.0)
+}
+
+/// The name of a user, as long as it may be elsewhere.
+fn name(bytes: &[u8]) -> Result<String, Broken> {
+    let name = text(bytes)?;
+    match name.chars().count() {
+        ..=DESCRIPTION_CHARS_MAX => Ok(name),
+        chars => Err(Broken::Malformed(format!(
+            "the user name has {chars} characters; the limit is {DESCRIPTION_CHARS_MAX}"
+        ))),
+    }
+}
+
+fn text(bytes: &[u8]) -> Result<String, Broken> {
+    std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Broken::Malformed("a name is not valid UTF-8".to_owned()))
+}
+
+fn salt() -> [u8; SALT_BYTES] {
+    // No client wants a 0 or a dollar sign in it.
+    std::array::from_fn(|_| rand::rng().random_range(b'0'..=b'z'))
+}
+
+/// What was said first, on both sides.
+#[derive(Debug)]
+pub struct Hello {
+    salt: [u8; SALT_BYTES],
+    /// What the client said.
+    packet: Vec<u8>,
+}
+
+impl Hello {
+    /// Whether the client wants to go on encrypted before it says more.
+    pub fn wants_tls(&self) -> bool {
+        // It is the beginning of what it says otherwise.
+        self.packet.len() == SslRequest::SIZE.unwrap_or_default()
+    }
+
+    /// The same with what the client said then.
+    pub fn again(self, packet: Vec<u8>) -> Self {
+        Self { packet, ..self }
+    }
+}
+
+impl Authenticator {
+    /// Says what this replica is, and hears what comes first; `id` is that of the connection.
+    pub async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, Broken> {
+        let salt = salt();
+        let own = if self.certificates.is_some() { OWN | CapabilityFlags::CLIENT_SSL } else { OWN };
+        let method = if self.log_ins.is_needed() { SHA2 } else { NATIVE };
+        let (first, second) = salt.split_at(8);
+        let greeting = HandshakePacket::new(
+            10,
+            unum_sql::version().into_bytes(),
+            id,
+            first.try_into().unwrap_or_default(),
+            Some([second, &[0]].concat()),
+            own,
+            CHARACTERS,
+            StatusFlags::SERVER_STATUS_AUTOCOMMIT,
+            Some([method.as_bytes(), &[0]].concat()),
+        );
+        let mut packet = Vec::new();
+        greeting.serialize(&mut packet);
+        wire.put(&packet);
+        wire.flush().await?;
+        Ok(Hello { salt, packet: wire.read_greeting().await? })
+    }
+
+    /// Lets somebody in who says who he is, and has perhaps `shown` it by a certificate; and what both sides can do.
+    pub async fn admit(
+        &self,
+        wire: &mut Wire,
+        hello: &Hello,
+        (host, shown): (IpAddr, Option<Principal>),
+    ) -> Result<(Guest, CapabilityFlags), Refused> {
+        let said: HandshakeResponse<'_> = parsed(&hello.packet, ())?;
+        let both = said.capabilities() & (OWN | CapabilityFlags::CLIENT_SSL);
+        if !both.contains(CapabilityFlags::CLIENT_PROTOCOL_41) {
+            return Err(Broken::Malformed("client protocols older than MySQL 4.1 are not supported".to_owned()).into());
+        }
+        let schema = said.db_name().filter(|name| !name.is_empty()).map(text).transpose()?;
+        let user = name(said.user())?;
+        let plugin = said.auth_plugin().map_or(NATIVE.as_bytes(), |plugin| plugin.as_bytes());
+        let claim = Claim { user: &user, plugin, answer: said.scramble_buf() };
+        let who = self.known(wire, &hello.salt, claim, (host, shown)).await?;
+        Ok((Guest { user, who, schema }, both))
+    }
+
+    /// Lets somebody else in on the same connection.
+    pub async fn admit_other(
+        &self,
+        wire: &mut Wire,
+        mut said: &[u8],
+        (host, shown): (IpAddr, Option<Principal>),
+    ) -> Result<Guest, Refused> {
+        let user = name(&take::<NullBytes>(&mut said)?)?;
+        let answer = take::<U8Bytes>(&mut said)?;
+        let schema = text(&take::<NullBytes>(&mut said)?)?;
+        // Nothing that was made of the salt before counts.
+        let claim = Claim { user: &user, plugin: b"", answer: &answer };
+        let who = self.known(wire, &salt(), claim, (host, shown)).await?;
+        Ok(Guest { user, who, schema: Some(schema).filter(|schema| !schema.is_empty()) })
+    }
+
+    async fn known(
+        &self,
+        wire: &mut Wire,
+        salt: &[u8; SALT_BYTES],
+        claim: Claim<'_>,
+        (host, shown): (IpAddr, Option<Principal>),
+    ) -> Result<Principal, Refused> {
+        let Claim { user, plugin, answer } = claim;
+        if !self.log_ins.is_needed() {
+            // Nobody may believe that his password was looked at.
+            return match answer.is_empty() {
+                true => Ok(Principal::Anybody),
+                false => Err(Refused::Told(Failure::denied(user, host, LogInError::NotNeeded))),
+            };
+        }
+        if !wire.is_secured() && !host.is_loopback() {
+            return Err(Refused::Told(Failure::insecure()));
+        }
+        match shown {
+            Some(Principal::Known(Who::User(name))) if name.as_str() == user => {
+                return Ok(Principal::Known(Who::User(name)));
+            }
+            _ => {}
+        }
+        let address = host.to_string();
+        let method = self.log_ins.method(user).await?;
+        let other;
+        let answer = match plugin == method.as_bytes() {
+            true => answer,
+            false => {
+                let mut packet = Vec::new();
+                AuthSwitchRequest::new(method.as_bytes(), [salt.as_slice(), &[0]].concat()).serialize(&mut packet);
+                wire.put(&packet);
+                wire.flush().await?;
+                other = wire.read().await?.ok_or(Broken::OutOfOrder)?;
+                &other
+            }
+        };
+        if answer.is_empty() || answer == [0] {
+            return Err(Refused::Told(Failure::denied(
+                user,
+                host,
+                "a password or a client certificate for this user is required",
+            )));
+        }
+        let scramble = Scramble { salt, answer };
+        let denied = |error: LogInError| match error {
+            LogInError::Wrong => Refused::Told(Failure::denied(user, host, error)),
+            other => other.into(),
+        };
+        if let Some(who) = self.log_ins.log_in_scrambled(user, scramble, &address).await.map_err(denied)? {
+            if method == SHA2 {
+                wire.put(&ENOUGH);
+            }
+            return Ok(who);
+        }
+        if !wire.is_secured() {
+            return Err(Refused::Told(Failure::insecure()));
+        }
+        wire.put(&SAY_IT);
+        wire.flush().await?;
+        let said = wire.read().await?.ok_or(Broken::OutOfOrder)?;
+        let password = text(said.strip_suffix(&[0]).unwrap_or(&said))?;
+        self.log_ins.log_in_here(user, password, &address).await.map_err(denied)
+    }
+}

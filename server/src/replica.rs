@@ -1,0 +1,398 @@
+//! One replica: builds the floors, starts the tasks, stops in order. It only wires.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::Context;
+use unum_common::disk::DiskSpace;
+use unum_common::tasks::TaskGroup;
+use unum_host::Program;
+use unum_proto::model::NodeKey;
+use unum_proto::pki::tls::{Certificates, Shown};
+use unum_raft::{AlarmKind, Group, Member};
+use unum_sdk::Invalid;
+use unum_storage::{Batch, DataDir, Tree};
+
+use crate::bootstrap::{Waiting, admit, join};
+use crate::config::settings::{Settings, apply_settings, go_together, would_take};
+use crate::config::{Entry, File, Options};
+use crate::frontend::grpc::{self, Services};
+use crate::frontend::http::{self, Probes, QueryApi, Trusted};
+use crate::frontend::listener::Listener;
+use crate::frontend::mysql::{self, Authenticator};
+use crate::frontend::revocations::Revocations;
+use crate::self_report;
+use crate::self_report::OwnTables;
+use crate::service::audit::AuditLog;
+use crate::service::audit::sink::AuditSink;
+use crate::service::auth::certificate_renewal;
+use crate::service::auth::enrollment::EnrolmentService;
+use crate::service::auth::login::LogInService;
+use crate::service::cluster::admin::AdminService;
+use crate::service::cluster::backup::BackupService;
+use crate::service::cluster::upgrade::UpgradeService;
+use crate::service::ingest::IngestService;
+use crate::service::maintenance::{defrag, health, liveness, node_gc, table_gc, upload_gc};
+use crate::service::mutation::replica_settings::Own;
+use crate::service::node_config::ConfigService;
+use crate::service::query::{QueryService, Threads};
+use crate::service::query_log::QueryLog;
+use crate::telemetry::Telemetry;
+
+/// How long a replica that cannot go on waits for what still runs.
+const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A replica whose Raft or store does not answer for this time hangs.
+const RESPONDS_WITHIN: Duration = Duration::from_secs(5);
+
+/// The sockets of a replica, bound before anything else so that an address in use stops the start early.
+#[derive(Debug)]
+pub struct Listeners {
+    clients: Listener,
+    peers: Listener,
+    mysql: Option<Listener>,
+    http: Listener,
+}
+
+impl Listeners {
+    /// The same where both sides of clients' and replicas' connections show who they are, if there are certificates.
+    #[must_use]
+    pub fn secured(self, certificates: &Option<Certificates>) -> Self {
+        let secured = |listener: Listener| listener.secured(certificates.clone());
+        Self {
+            clients: secured(self.clients),
+            peers: secured(self.peers),
+            mysql: self.mysql.map(secured),
+            http: secured(self.http),
+        }
+    }
+
+    /// Binds all; port 0 picks one.
+    pub async fn bind(
+        clients: SocketAddr,
+        peers: SocketAddr,
+        mysql: Option<SocketAddr>,
+        http: SocketAddr,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            clients: Listener::bind("--listen", clients)?,
+            peers: Listener::bind("--peer-listen", peers)?,
+            mysql: match mysql {
+                Some(mysql) => Some(Listener::bind("--mysql-listen", mysql)?),
+                None => None,
+            },
+            http: Listener::bind("--http-listen", http)?,
+        })
+    }
+
+    /// Where clients will be served.
+    pub fn client_addr(&self) -> SocketAddr {
+        self.clients.addr()
+    }
+
+    /// Where the other replicas will be served.
+    pub fn peer_addr(&self) -> SocketAddr {
+        self.peers.addr()
+    }
+}
+
+/// A running replica.
+#[derive(Debug)]
+pub struct Replica {
+    group: Group,
+    settings: Settings,
+    disk: DiskSpace,
+    tasks: TaskGroup,
+    data_dir: DataDir,
+    certificates: Option<Certificates>,
+    _query_threads: QueryThreads,
+}
+
+/// The threads of queries. They may end whenever they like: nothing waits for a query that nobody waits for.
+#[derive(Debug)]
+struct QueryThreads(Threads);
+
+impl Drop for QueryThreads {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+/// What SQL set of this replica goes before its file.
+async fn with_wanted(options: Options, data_dir: &DataDir) -> anyhow::Result<Options> {
+    if options.is_safe {
+        tracing::warn!("started with --safe: ignoring SET CONFIG overrides for this run");
+        return Ok(options);
+    }
+    let store = data_dir.store.clone();
+    let wanted = tokio::task::spawn_blocking(move || unum_raft::wanted_settings(&store)).await??;
+    Ok(apply_settings(&options, &wanted))
+}
+
+impl Replica {
+    /// Starts a replica; returns when it serves. It may not know a leader yet. While there is no group that it could be in, it waits for
+    /// one, and `waits` hears so.
+    pub async fn start(
+        options: Options,
+        listeners: Listeners,
+        telemetry: Telemetry,
+        program: &Program,
+        waits: &(dyn Fn(String) + Sync),
+    ) -> anyhow::Result<Self> {
+        let Listeners { clients, peers, mysql, http } = listeners.secured(&options.certificates);
+        let (client_addr, peer_addr, http_addr) = (clients.addr(), peers.addr(), http.addr());
+        let mysql_addr = mysql.as_ref().map(Listener::addr);
+        let mut data_dir = DataDir::open(&options.data_dir, options.key_file.as_deref()).await?;
+        let waiting = Waiting {
+            clients: &clients,
+            peers: &peers,
+            mysql: mysql.as_ref(),
+            http: &http,
+            telemetry: &telemetry,
+            told: waits,
+        };
+        let (identity, told_of) = admit(&options, &mut data_dir, waiting).await?;
+        data_dir.keep_secured(options.certificates.is_some()).await?;
+        let options = with_wanted(options, &data_dir).await?;
+        let (founders, copied_to) = (data_dir.founders()?, data_dir.copied_to()?);
+        let consensus = unum_raft::Options { told_of, founders, copied_to, ..options.consensus.clone() };
+        let (group, group_tasks) = Group::start(&consensus, identity, data_dir.store.clone()).await?;
+        let mut served = [client_addr, peer_addr, http_addr].into_iter().chain(mysql_addr);
+        if options.is_insecure && !served.all(|addr| addr.ip().is_loopback()) {
+            tracing::warn!("started with --insecure: authentication is disabled and every client has full access");
+            group.raise(AlarmKind::Insecure, Some(0));
+        }
+        let disk = DiskSpace::new(&options.data_dir, options.tunables.disk_reserve_bytes.clone());
+        let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
+
+        let tasks = TaskGroup::default();
+        if let Some(certificates) = options.certificates.clone() {
+            let state = group.state_reader();
+            certificates.refuse(move |Shown { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
+            tasks.spawn("certificate renewal", certificate_renewal::run(certificates.clone()));
+            tasks.spawn("certificates", unum_sdk::keep_up(certificates));
+        }
+        tasks.spawn("disk space", disk.clone().watch());
+        let spare_bytes = options.tunables.disk_spare_bytes.clone();
+        tasks.spawn("disk use", defrag::run(group.clone(), disk.clone(), spare_bytes));
+        tasks.spawn("liveness", liveness::run(group.clone(), disk.clone()));
+        let limits = options.tunables.limits.clone();
+        tasks.spawn("health", health::run(group.clone(), disk.clone(), limits, options.certificates.clone()));
+        tasks.spawn("unfinished", upload_gc::run(group.clone()));
+        tasks.spawn("reaper", node_gc::run(group.clone(), options.tunables.reap_after.clone()));
+        tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
+        tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
+        let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
+        tasks.spawn("ingest", run_ingest);
+        let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());
+        let own = Own { node: options.own_node(), would_take, go_together };
+        let threads = query_threads.0.clone();
+        let copy = options.audit_copy.as_deref().map(|target| {
+            AuditSink::open(target).with_context(|| format!("cannot open the audit log destination {target}"))
+        });
+        let audit = AuditLog::new(copy.transpose()?);
+        let logs = (queries.clone(), audit.clone());
+        let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads);
+        tasks.spawn("queries", query.oversee());
+
+        let admin = AdminService::new(group.clone(), audit.clone());
+        let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());
+        tasks.spawn("peer monitor", admin.peers.clone().run(group.clone(), client_addr, heartbeat, certificates));
+        let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
+        tasks.spawn("initial feature level", upgrades.clone().initialize());
+        let config = ConfigService::new(group.clone());
+        let backups = BackupService::new(group.clone(), options.data_dir.clone());
+        let log_ins = LogInService::new(group.clone(), audit.clone(), options.certificates.clone());
+        let enrolments = EnrolmentService::new(group.clone(), audit.clone(), options.certificates.clone());
+        let enrolments = std::sync::Arc::new(enrolments);
+        let revocations = Revocations::of(group.clone());
+        tasks.spawn("revocations", revocations.clone().run());
+        let local_only = options.certificates.is_none() && !options.is_insecure;
+        let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
+        let revoked = revocations.clone();
+        let of_mysql = mysql::Services {
+            queries: query.clone(),
+            doorkeeper: Authenticator {
+                certificates: options.certificates.clone(),
+                revocations: revocations.clone(),
+                log_ins: log_ins.clone(),
+            },
+        };
+        let services = Services {
+            group: group.clone(),
+            ingest,
+            query: query.clone(),
+            admin,
+            upgrades,
+            backups,
+            config,
+            log_ins,
+            enrolments,
+            revocations,
+        };
+        let (of_peers, stop) = (services.clone(), tasks.stopping());
+        tasks.spawn_graceful("peers", async move {
+            if let Err(error) = grpc::serve_peers(peers, of_peers, stop).await {
+                tracing::error!(%error, "the peer server failed");
+            }
+        });
+        group.check_fence().await.map_err(unum_raft::Failure::Stopped)?;
+        for (name, task) in group_tasks {
+            tasks.spawn(name, task);
+        }
+        let stop = tasks.stopping();
+        tasks.spawn_graceful("gRPC", async move {
+            if let Err(error) = grpc::serve(clients, services, stop).await {
+                tracing::error!(%error, "the gRPC server failed");
+            }
+        });
+        if let Some(mysql) = mysql {
+            tasks.spawn_graceful("MySQL", mysql::serve(mysql, of_mysql, tasks.stopping()));
+        }
+        let stop = tasks.stopping();
+        let Telemetry { metrics, log } = telemetry;
+        let probes = Probes {
+            group: group.clone(),
+            query,
+            disk: disk.clone(),
+            metrics,
+            log,
+            certificates: options.certificates.clone(),
+        };
+        let trusted = Trusted::new(options.certificates.is_some(), &options.metrics_from);
+        tasks.spawn_graceful("HTTP", async move {
+            http::serve(http, (probes, of_http), trusted, revoked, stop).await;
+        });
+        let (settings, certificates) = (Settings::new(options.clone()), options.certificates.clone());
+        let own_tables = OwnTables::new(group.clone(), identity.store_id, (queries, audit), settings.clone());
+        tasks.spawn("own publisher", self_report::run(options.clone(), client_addr, own_tables, program.clone()));
+        tracing::info!(
+            replica = u64::from(identity.replica),
+            cluster = %identity.cluster_id,
+            %client_addr,
+            %peer_addr,
+            mysql_addr = mysql_addr.map_or_else(|| "none".to_owned(), |addr| addr.to_string()),
+            %http_addr,
+            data_dir = %options.data_dir.display(),
+            "replica started"
+        );
+        let replica = Self { group, settings, disk, tasks, data_dir, certificates, _query_threads: query_threads };
+        if let Entry::Joiner { endpoint, advertise } = &options.entry {
+            join::join(&replica.group, join::Door::new(endpoint, &options), advertise).await?;
+        }
+        Ok(replica)
+    }
+
+    /// Returns when the replica cannot go on, with why. The process must end: half a replica is worse than none.
+    pub async fn failed(&self) -> anyhow::Error {
+        tokio::select! {
+            biased;
+            // A task that ends with Raft is not the reason.
+            failure = self.group.failed() => failure.into(),
+            why = self.tasks.died() => anyhow::Error::msg(why),
+        }
+    }
+
+    /// Takes over a file that was read again, and certificates; says which settings hold from the next start on.
+    ///
+    /// # Errors
+    /// When its values do not go together, or the certificates: nothing has changed then.
+    pub fn reload(&self, file: File) -> Result<Vec<&'static str>, Invalid> {
+        self.certificates.iter().try_for_each(Certificates::read_again)?;
+        let state = self.group.state_reader().newest();
+        let own = NodeKey::of_replica(self.group.replica());
+        let wanted = state.config.plain_desired(&own).map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let wanted: Vec<_> = wanted.collect();
+        self.settings.reload(&file, &wanted)
+    }
+
+    /// What it does in the group, in a line.
+    pub fn role(&self) -> String {
+        let (members, own) = (self.group.members(), self.group.replica());
+        match members.leader {
+            Some(leader) if leader == own => format!("replica {own} leads {} replicas", members.members.len()),
+            Some(leader) => format!("replica {own} follows replica {leader}"),
+            None => format!("replica {own} has no leader"),
+        }
+    }
+
+    /// How it is, for people: a line for itself, each member, and what it keeps.
+    pub fn described(&self) -> String {
+        let (members, state) = (self.group.members(), self.group.state_reader().newest());
+        let count = |count: Option<u64>| count.map_or("not known".to_owned(), |count| count.to_string());
+        let member = |member: &Member| {
+            let (last, lag) = (count(member.last_log), count(member.lag));
+            format!("replica {} at {}: {}, last entry {last}, lag {lag}", member.id, member.addr, member.role.as_str())
+        };
+        let own = format!(
+            "{}, term {}, cluster {}, version {}",
+            self.role(),
+            members.term,
+            self.group.cluster_id(),
+            env!("CARGO_PKG_VERSION")
+        );
+        let catalog = format!(
+            "catalog: revision {}, state hash {:016x}, {} nodes, {} tables, {} bytes",
+            state.revision,
+            state.hash(),
+            state.nodes.len(),
+            state.tables.len(),
+            state.bytes(),
+        );
+        let alarms: Vec<_> = self.group.alarm_lines().iter().map(|line| format!("alarm {line}")).collect();
+        let disk = match self.disk.exhausted() {
+            None => format!("{} bytes free", self.disk.free_bytes()),
+            Some(why) => format!("rejecting pushes: {why}"),
+        };
+        let disk = format!("disk: {} bytes used, log {} bytes, {disk}", self.disk.used_bytes(), self.group.log_bytes());
+        let members: Vec<_> = members.members.iter().map(member).collect();
+        [vec![own, members.join("\n"), catalog, disk], alarms].concat().join("\n")
+    }
+
+    /// Whether it does anything at all: Raft answers, and the store takes a write.
+    pub async fn responds(&self) -> bool {
+        let written = self.data_dir.store.write(Tree::Meta, Batch::default());
+        let written = tokio::time::timeout(RESPONDS_WITHIN, written);
+        let (answers, written) = tokio::join!(self.group.responds_within(RESPONDS_WITHIN), written);
+        answers && matches!(written, Ok(Ok(())))
+    }
+
+    /// Stops in order: the lead goes to another replica, no new requests, then Raft, then the store with all that was
+    /// written.
+    pub async fn stop(self) -> anyhow::Result<()> {
+        let replica = self.group.replica();
+        self.hand_over().await;
+        self.tasks.stop().await;
+        self.group.shutdown().await;
+        self.data_dir.close().await?;
+        tracing::info!(replica = u64::from(replica), "replica stopped");
+        Ok(())
+    }
+}
+
+impl Replica {
+    /// Ends a replica that cannot go on: what still runs is stopped, as far as it lets itself be, and nothing is
+    /// handed over.
+    pub async fn abandon(self) {
+        let ended = async {
+            self.tasks.stop().await;
+            self.group.shutdown().await;
+        };
+        if tokio::time::timeout(ABANDON_TIMEOUT, ended).await.is_err() {
+            tracing::warn!("tasks did not stop in time; exiting without waiting for them");
+        }
+    }
+
+    /// A leader that stops lets another one lead first: nobody waits for an election.
+    async fn hand_over(&self) {
+        if !self.group.leads() {
+            return;
+        }
+        match self.group.hand_over().await {
+            Ok(leader) => tracing::info!(leader = u64::from(leader), "leadership transferred"),
+            Err(error) => {
+                tracing::warn!(%error, "leadership transfer failed; the remaining replicas will elect a leader")
+            }
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! The audit log: every statement and request that changes more than its own session, including rejected ones.
+//!
+//! A change of the catalog carries its entry in its own command (see [`atomic_entry`]). Other entries are queued and pushed
+//! to the append-only table `audit_log`. Bursts of rejections are counted. Every entry is also written to the copy, if one
+//! is configured.
+
+pub mod sink;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use unum_catalog::Proposal;
+/// The table.
+pub use unum_catalog::rbac::AUDIT_TABLE as TABLE;
+use unum_common::clock;
+use unum_common::rate_limit::RateLimiter;
+use unum_proto::model::{FeatureLevel, Invalid, Kept, Row, TableSnapshot};
+use unum_proto::stored::AuditEntry;
+use unum_proto::typed_rows;
+use unum_raft::{Group, ProposeError};
+use unum_sdk::Table;
+
+use crate::service::audit::sink::AuditSink;
+
+/// Retention of one replica's entries at feature level 1.
+const KEPT: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
+
+/// Rejections per second from one address that get their own row immediately. Further ones are counted.
+const OF_ADDRESS_PER_SECOND: u32 = 4;
+
+/// How often those are told that are told together.
+const TOGETHER_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Addresses whose entries are counted by themselves.
+const ADDRESSES_MAX: usize = 1_000;
+
+/// Different entries of one address that are counted separately.
+const DISTINCT_PER_ADDRESS_MAX: usize = 4;
+
+/// Entries that wait to be published: without a leader nothing is changed, but much may be refused.
+const WAITING_MAX: usize = 10_000;
+
+/// Bytes of a statement, or of any other text of an entry.
+const TEXT_BYTES_MAX: usize = 1024;
+
+/// The same of one that was refused: what costs nothing takes little of the log.
+const REFUSED_TEXT_BYTES_MAX: usize = 200;
+
+/// How long committing an entry by itself may take.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause between attempts while there is no leader.
+const COMMIT_RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The entry to commit together with a change, if the cluster's feature level allows that.
+pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> Option<AuditEntry> {
+    let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
+    (group.state_reader().newest().level() >= FeatureLevel::V2).then(|| AuditEntry {
+        replica: group.replica().into(),
+        user: cut(user),
+        host: cut(address),
+        statement: cut(statement),
+        is_intent: false,
+    })
+}
+
+/// Commits an entry by itself, waiting briefly for a leader.
+pub(crate) async fn commit_entry(group: &Group, entry: AuditEntry) -> Result<(), ProposeError> {
+    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(Some(entry));
+    let committed = tokio::time::timeout(COMMIT_TIMEOUT, async {
+        loop {
+            match group.propose_anywhere(&no_op).await {
+                Err(ProposeError::NotLeader { .. } | ProposeError::Unavailable(_)) => {
+                    tokio::time::sleep(COMMIT_RETRY_PAUSE).await;
+                }
+                result => return result.map(drop),
+            }
+        }
+    });
+    committed.await.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())))
+}
+
+/// What somebody did.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Entry {
+    /// Who, as the client says.
+    pub user: String,
+    /// From where, without the port.
+    pub address: String,
+    /// What, without secrets.
+    pub statement: String,
+    /// What came of it.
+    pub outcome: Outcome,
+}
+
+impl Entry {
+    /// Stands for different entries with this address and kind of outcome, without attributing them to one user.
+    fn anonymized(self) -> Self {
+        let outcome = match self.outcome {
+            done @ (Outcome::Done | Outcome::Committed) => done,
+            Outcome::Refused(_) => Outcome::Refused(String::new()),
+            Outcome::Unknown(_) => Outcome::Unknown(String::new()),
+        };
+        Self { user: String::new(), address: self.address, statement: "(other requests)".to_owned(), outcome }
+    }
+}
+
+/// What came of it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Outcome {
+    /// It was done.
+    Done,
+    /// It was done, and its command has added the entry to the table.
+    Committed,
+    /// It was not, and why.
+    Refused(String),
+    /// That is not known, and why.
+    Unknown(String),
+}
+
+impl Outcome {
+    /// The outcome of a change that was proposed to the cluster.
+    pub fn of_proposal<T>(result: &Result<T, ProposeError>) -> Self {
+        match result {
+            Ok(_) => Self::Done,
+            Err(error @ ProposeError::OutcomeUnknown(_)) => Self::Unknown(error.to_string()),
+            Err(error) => Self::Refused(error.to_string()),
+        }
+    }
+
+    fn shown(&self) -> (&'static str, Option<&str>) {
+        match self {
+            Self::Done | Self::Committed => ("done", None),
+            Self::Refused(why) => ("refused", Some(why)),
+            Self::Unknown(why) => ("unknown", Some(why)),
+        }
+    }
+}
+
+typed_rows! {
+    /// The columns of `audit_log`.
+    pub const COLUMNS;
+    fn row(at_us: i64, times: u64, entry: &Entry) {
+        let (outcome, message) = entry.outcome.shown();
+    }
+    "time": Timestamp, "Time of the event (clock of the leader or the serving replica)" => at_us;
+    "user": Text, "User name; reported by the client if authentication is disabled" => entry.user.as_str();
+    "host": Text, "Client address" => entry.address.as_str();
+    "statement": Text, "Statement or operation, with secrets masked" => entry.statement.as_str();
+    "outcome": Text, "Result: done, refused or unknown" => outcome;
+    "message": Text, "Reason for a refused or unknown outcome" => message;
+    "times": UInt64, "Number of events in this row. Frequent rejections from one address are counted" => times;
+}
+
+/// A change that somebody makes. Whatever ends it, it is noted.
+#[derive(Debug)]
+pub struct Pending<'a> {
+    log: &'a AuditLog,
+    entry: Option<Entry>,
+}
+
+impl Pending<'_> {
+    /// Records the result of a change that cannot carry its own entry, such as a membership change.
+    ///
+    /// The entry of a successful change is committed before this returns, or queued if there is no quorum.
+    pub async fn commit<T>(mut self, group: &Group, result: &Result<T, ProposeError>) {
+        // Also recorded if the client disconnects while the entry is being committed.
+        let Some(entry) = &mut self.entry else { return };
+        entry.outcome = Outcome::of_proposal(result);
+        if result.is_ok()
+            && let Some(stored) = atomic_entry(group, &entry.user, &entry.address, &entry.statement)
+        {
+            match commit_entry(group, stored).await {
+                Ok(()) => entry.outcome = Outcome::Committed,
+                Err(error) => tracing::warn!(%error, "cannot commit an audit log entry; queueing it"),
+            }
+        }
+    }
+
+    /// It has ended.
+    pub fn ended(mut self, outcome: Outcome) {
+        if let Some(entry) = self.entry.take() {
+            self.log.note(Entry { outcome, ..entry });
+        }
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if let Some(entry) = self.entry.take() {
+            self.log.note(entry);
+        }
+    }
+}
+
+/// The audit log of a replica. Clones share it.
+#[derive(Debug, Clone)]
+pub struct AuditLog(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    rates: RateLimiter,
+    waiting: Mutex<Waiting>,
+    copy: Option<AuditSink>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    rows: Vec<Row>,
+    /// By address and entry: how often it occurred, and when last.
+    together: HashMap<String, HashMap<Entry, (u64, i64)>>,
+    since: Option<Instant>,
+}
+
+fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
+    // Nothing panics while it is held.
+    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl AuditLog {
+    /// An empty one, with a copy of all that comes.
+    pub fn new(copy: Option<AuditSink>) -> Self {
+        Self(Arc::new(Inner { rates: RateLimiter::default(), waiting: Mutex::default(), copy }))
+    }
+
+    /// Somebody begins to make a change. Its outcome is not known until it has ended.
+    pub fn begin(&self, user: String, address: String, statement: String) -> Pending<'_> {
+        let outcome = Outcome::Unknown("the client stopped waiting for the result".into());
+        Pending { log: self, entry: Some(Entry { user, address, statement, outcome }) }
+    }
+
+    /// Notes what somebody did.
+    pub fn note(&self, entry: Entry) {
+        self.noted(entry, OF_ADDRESS_PER_SECOND);
+    }
+
+    /// The same of somebody who has not shown who he is. He is told of with all that came from his address: it costs him nothing to come
+    /// again, and takes nobody else's room.
+    pub fn note_of_stranger(&self, entry: Entry) {
+        self.noted(entry, 0);
+    }
+
+    fn noted(&self, mut entry: Entry, by_itself_per_second: u32) {
+        let is_refused = matches!(entry.outcome, Outcome::Refused(_));
+        let bytes_max = if is_refused { REFUSED_TEXT_BYTES_MAX } else { TEXT_BYTES_MAX };
+        let cut = |text: &mut String| text.truncate(text.floor_char_boundary(bytes_max));
+        let Entry { user, address, statement, outcome } = &mut entry;
+        [user, address, statement].into_iter().for_each(cut);
+        // Errors name what was wrong, which may be long.
+        if let Outcome::Refused(why) | Outcome::Unknown(why) = outcome {
+            cut(why);
+        }
+        let (at_us, now) = (clock::now_us(), Instant::now());
+        let (outcome, message) = entry.outcome.shown();
+        let Entry { user, address, statement, .. } = &entry;
+        metrics::counter!("unum_audited_total", "outcome" => outcome).increment(1);
+        if let Some(copy) = &self.0.copy {
+            copy.write(&serde_json::json!({
+                "time_us": at_us, "user": user, "host": address, "statement": statement, "outcome": outcome, "message": message,
+            }));
+        }
+        if entry.outcome == Outcome::Committed {
+            return;
+        }
+        let is_done = entry.outcome == Outcome::Done;
+        let by_itself = is_done
+            || (by_itself_per_second > 0
+                && self.0.rates.take(&format!("{outcome} {address}"), by_itself_per_second, now).is_ok());
+        let mut waiting = lock(&self.0.waiting);
+        // Rejections must leave room for changes.
+        if by_itself && waiting.rows.len() < if is_done { WAITING_MAX } else { WAITING_MAX / 2 } {
+            waiting.rows.push(row(at_us, 1, &entry));
+            return;
+        }
+        if waiting.together.len() >= ADDRESSES_MAX && !waiting.together.contains_key(address) {
+            entry = Entry { address: String::new(), ..entry.anonymized() };
+        }
+        let counted = waiting.together.entry(entry.address.clone()).or_default();
+        if counted.len() >= DISTINCT_PER_ADDRESS_MAX && !counted.contains_key(&entry) {
+            entry = entry.anonymized();
+        }
+        let (times, last) = counted.entry(entry).or_default();
+        (*times, *last) = (*times + 1, at_us);
+        waiting.since.get_or_insert(now);
+    }
+
+    /// What is to be published now, and how many entries that are.
+    ///
+    /// # Errors
+    /// None that is expected: the table is legal.
+    pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
+        let mut waiting = lock(&self.0.waiting);
+        if waiting.rows.len() < WAITING_MAX / 2
+            && waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL)
+        {
+            waiting.since = None;
+            let together = std::mem::take(&mut waiting.together);
+            waiting
+                .rows
+                .extend(together.into_values().flatten().map(|(entry, (times, at_us))| row(at_us, times, &entry)));
+        }
+        if waiting.rows.is_empty() {
+            return Ok(None);
+        }
+        let table = waiting.rows.iter().cloned().fold(Table::new(TABLE, COLUMNS)?, Table::row).snapshot();
+        Ok(Some((table.added(KEPT), waiting.rows.len())))
+    }
+
+    /// So many of them are published.
+    pub fn published(&self, count: usize) {
+        lock(&self.0.waiting).rows.drain(..count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::Value;
+
+    use super::*;
+
+    fn entry(user: &str, statement: &str) -> Entry {
+        let (user, address) = (user.to_owned(), "10.0.0.1".to_owned());
+        Entry { user, address, statement: statement.to_owned(), outcome: Outcome::Refused("no".into()) }
+    }
+
+    #[test]
+    fn a_flood_is_told_together_and_takes_nobodys_room() {
+        let log = AuditLog::new(None);
+        for number in 0..1_000 {
+            log.note(entry("mallory", &format!("KILL {number}")));
+        }
+        log.note(Entry { address: "10.0.0.2".into(), ..entry("alice", "DROP TABLE cluster_t") });
+        let (table, count) = log.waiting().unwrap().unwrap();
+        assert!(count < 20, "{count}");
+        let last = table.rows.last().unwrap();
+        assert_eq!(last[1..4], ["alice".into(), "10.0.0.2".into(), Value::from("DROP TABLE cluster_t")]);
+        lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        let (table, all) = log.waiting().unwrap().unwrap();
+        let times = table.rows.iter().map(|row| if let Value::UInt64(times) = row[6] { times } else { 0 });
+        assert_eq!((times.sum::<u64>(), all), (1_001, count + DISTINCT_PER_ADDRESS_MAX + 1));
+        log.published(all);
+        assert!(log.waiting().unwrap().is_none());
+    }
+
+    #[test]
+    fn successful_changes_and_different_rejections_are_never_merged() {
+        let log = AuditLog::new(None);
+        (0..80).for_each(|_| log.note(Entry { outcome: Outcome::Done, ..entry("root", "GRANT admin TO u") }));
+        ["a", "b", "a"].into_iter().for_each(|user| log.note_of_stranger(entry(user, "log in")));
+        lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        let rows = log.waiting().unwrap().unwrap().0.rows;
+        let times =
+            |user: &str| rows.iter().filter(|row| row[1] == user.into()).map(|row| row[6].clone()).collect::<Vec<_>>();
+        assert_eq!(times("root"), vec![Value::UInt64(1); 80]);
+        assert_eq!([times("a"), times("b")], [[Value::UInt64(2)], [Value::UInt64(1)]]);
+    }
+}

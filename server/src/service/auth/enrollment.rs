@@ -1,0 +1,206 @@
+//! Agents and replicas get certificates: the first one by a token, and agents the next ones by the one before.
+//!
+//! Any replica makes them. That a token is used goes through the log, so it is good exactly as often as it says, whoever dies meanwhile.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::RngCore;
+use unum_catalog::change::CatalogChange;
+use unum_catalog::rbac::{ActiveRoles, Denied, EnrolmentGrant, TokenHash};
+use unum_catalog::{Proposal, State};
+use unum_common::clock;
+use unum_common::rate_limit::RateLimiter;
+use unum_common::text::hex;
+use unum_proto::model::{Invalid, Principal, Who};
+use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
+use unum_proto::pki::tls::Certificates;
+use unum_raft::{Group, ProposeError};
+
+use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry};
+use crate::service::auth::login::network_of;
+
+/// The longest that a token is good for.
+const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// How long a token may take to be made or used, on its way to the leader included.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Who tries tokens is told so often in a second that he has none, by address.
+const OF_ADDRESS_PER_SECOND: u32 = 20;
+
+/// Makes certificates at one replica.
+#[derive(Debug)]
+pub struct EnrolmentService {
+    group: Group,
+    audit: AuditLog,
+    certificates: Option<Certificates>,
+    rates: RateLimiter,
+}
+
+/// A change key that only the same request has.
+fn key_of(what: &str, hash: TokenHash) -> String {
+    format!("{what} {}", hex(&hash.0[..16]))
+}
+
+fn refused(invalid: Invalid) -> ProposeError {
+    ProposeError::Refused(invalid.to_string())
+}
+
+impl EnrolmentService {
+    /// A service of a replica with those certificates.
+    pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
+        Self { group, audit, certificates, rates: RateLimiter::default() }
+    }
+
+    fn certificates(&self) -> Result<&Certificates, ProposeError> {
+        let why = "authentication is disabled on this cluster; agents do not need tokens or certificates";
+        self.certificates.as_ref().ok_or_else(|| ProposeError::Refused(why.to_owned()))
+    }
+
+    /// A token for some newcomers.
+    pub async fn create_token(
+        &self,
+        by: &Principal,
+        whom: Newcomers,
+        ttl: Duration,
+        uses: u32,
+    ) -> Result<EnrolmentToken, ProposeError> {
+        let authority = self.certificates()?.authority_fingerprint().map_err(refused)?;
+        if uses == 0 || ttl.is_zero() || ttl > TTL_MAX {
+            let why = format!(
+                "a token must allow at least one use and have a positive lifetime of at most {} days",
+                TTL_MAX.as_secs() / 86_400
+            );
+            return Err(ProposeError::Refused(why));
+        }
+        let mut secret = [0; 32];
+        rand::rng().fill_bytes(&mut secret);
+        let (hash, now_us) = (TokenHash(EnrolmentToken::hash(&secret)), clock::now_us());
+        let until_us = now_us + i64::try_from(ttl.as_micros()).unwrap_or(i64::MAX);
+        let statement = format!("token create for {whom}, {uses} times");
+        let change = CatalogChange::CreateToken {
+            hash,
+            grant: EnrolmentGrant { whom, uses, until_us, by: by.user().cloned(), used: BTreeMap::new() },
+        };
+        let proposal = Proposal::change(now_us, key_of("token", hash), change).by(by, &ActiveRoles::All);
+        let made = self.decided(&*self.fresh().await?, proposal, [&by.to_string(), "", &statement]).await;
+        self.note(by.to_string(), String::new(), statement, &made);
+        made.map(|_| EnrolmentToken { authority, secret })
+    }
+
+    /// A first certificate, by a token. Asked again with the same key it is the same use.
+    pub async fn enroll(
+        &self,
+        secret: &[u8],
+        request: &CertificateRequest,
+        address: &str,
+    ) -> Result<MadeCertificate, ProposeError> {
+        let certificates = self.certificates()?;
+        if self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()).is_err() {
+            return Err(ProposeError::Unavailable("too many enrollment requests from this address".to_owned()));
+        }
+        // Before it is used: a key that is none costs no use.
+        let made = self.made(certificates, request, None)?;
+        let (hash, who) = (TokenHash(EnrolmentToken::hash(secret)), request.who.clone());
+        let by = TokenHash(EnrolmentToken::hash(&[&request.public_key, who.to_string().as_bytes()].concat()));
+        let change = match who.clone() {
+            Who::Node(node) => CatalogChange::UseToken { hash, node, by },
+            Who::Replica(replica) => CatalogChange::UseTokenOfReplica { hash, replica, by },
+            Who::User(_) => {
+                return Err(ProposeError::Refused(
+                    "users cannot enroll with a token; use `unum cert issue`".to_owned(),
+                ));
+            }
+        };
+        let proposal = Proposal::change(clock::now_us(), format!("enroll {:032x}", rand::random::<u128>()), change);
+        let used = self.decided(&*self.fresh().await?, proposal, [&who.to_string(), address, "enroll"]).await;
+        match used {
+            Ok(_) => self.note(who.to_string(), address.to_owned(), "enroll".to_owned(), &used),
+            Err(_) => self.audit.note_of_stranger(Entry {
+                user: String::new(),
+                address: address.to_owned(),
+                statement: "enroll".to_owned(),
+                outcome: outcome_of(&used),
+            }),
+        }
+        used.map(|_| made)
+    }
+
+    /// Another certificate for the agent of a node, who has shown the one that he has, which was made then. Who revokes that one revokes the
+    /// new one.
+    pub async fn renew(
+        &self,
+        who: &Principal,
+        made_at_us: i64,
+        public_key: Vec<u8>,
+    ) -> Result<MadeCertificate, ProposeError> {
+        match who {
+            Principal::Known(shown @ Who::Node(_)) => {
+                if self.fresh().await?.is_revoked(shown, made_at_us) {
+                    return Err(Denied(format!("the certificate of {shown} was revoked")).into());
+                }
+                let request = CertificateRequest { who: shown.clone(), public_key, hosts: Vec::new() };
+                // One that says to be made later would outlive its being revoked.
+                self.made(self.certificates()?, &request, Some(made_at_us.min(clock::now_us())))
+            }
+            _ => Err(Denied(
+                "replicas renew only node certificates; use `unum cert issue` for other certificates".to_owned(),
+            )
+            .into()),
+        }
+    }
+
+    fn made(
+        &self,
+        certificates: &Certificates,
+        request: &CertificateRequest,
+        made_at_us: Option<i64>,
+    ) -> Result<MadeCertificate, ProposeError> {
+        let made = certificates.issue(request, made_at_us).map_err(refused)?;
+        made.ok_or_else(|| {
+            let replica = self.group.replica();
+            let why = format!(
+                "replica {replica} has no signing key to issue a certificate for {}; create one with `unum cert issue \
+                 replica/{replica}`",
+                request.who
+            );
+            // Another one may have it.
+            ProposeError::Unavailable(why)
+        })
+    }
+
+    /// A state that knows all tokens that were made: what is not there is refused without an entry in the log.
+    async fn fresh(&self) -> Result<std::sync::Arc<State>, ProposeError> {
+        let state = self.group.read_barrier(tokio::time::Instant::now() + TIMEOUT).await;
+        state.map_err(|error| ProposeError::Unavailable(error.to_string()))
+    }
+
+    async fn decided(
+        &self,
+        state: &State,
+        proposal: Proposal<Result<unum_catalog::change::Changed, String>>,
+        [user, address, statement]: [&str; 3],
+    ) -> Result<Outcome, ProposeError> {
+        let entry = atomic_entry(&self.group, user, address, statement);
+        let done = if entry.is_some() { Outcome::Committed } else { Outcome::Done };
+        let proposal = &proposal.audited(entry);
+        if let Err(why) = state.draft(proposal)?.1 {
+            return Err(ProposeError::Refused(why));
+        }
+        match tokio::time::timeout(TIMEOUT, self.group.propose_anywhere(proposal)).await {
+            Ok(Ok(Ok(_))) => Ok(done),
+            Ok(Ok(Err(why))) => Err(ProposeError::Refused(why)),
+            Ok(Err(error)) => Err(error),
+            Err(_) => Err(ProposeError::OutcomeUnknown(format!("not committed within {} s", TIMEOUT.as_secs()))),
+        }
+    }
+
+    fn note(&self, user: String, address: String, statement: String, done: &Result<Outcome, ProposeError>) {
+        self.audit.note(Entry { user, address, statement, outcome: outcome_of(done) });
+    }
+}
+
+fn outcome_of(done: &Result<Outcome, ProposeError>) -> Outcome {
+    done.as_ref().map_or_else(|_| Outcome::of_proposal(done), Outcome::clone)
+}

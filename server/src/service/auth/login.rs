@@ -1,0 +1,327 @@
+//! Users who show who they are by a password: it becomes a token, which stands for it at every replica for some minutes.
+//!
+//! A token is signed by the replica that looked at the password, and says as of which password it is. One that was changed since, or a user
+//! who is gone, ends it at once; what he may do is looked up for each request anyway.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use unum_catalog::State;
+pub use unum_catalog::rbac::password::{NATIVE, SHA2};
+use unum_catalog::rbac::password::{SALT_CHARS, Verifier, is_same};
+use unum_catalog::rbac::{Account, Kind};
+use unum_common::clock;
+use unum_common::rate_limit::RateLimiter;
+use unum_proto::model::{Principal, ROOT, UserName, Who};
+use unum_proto::pki::tls::{Certificates, Shown};
+use unum_raft::{BarrierError, Group};
+
+use crate::service::audit::{AuditLog, Entry, Outcome};
+use crate::service::auth::mysql_scramble;
+use crate::service::auth::mysql_scramble::Scramble;
+
+/// How long a token stands for a password.
+const VALID: Duration = Duration::from_secs(15 * 60);
+
+/// Passwords that are looked at in a second, of one address. More wait.
+const OF_ADDRESS_PER_SECOND: u32 = 20;
+
+/// Passwords that are looked at at a time: each takes a thread for some milliseconds.
+const AT_ONCE_MAX: usize = 2;
+
+/// How long somebody may wait until his password is looked at.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a login waits for a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Tokens that need not be looked at again.
+const KNOWN_MAX: usize = 10_000;
+
+/// Why somebody is not logged in.
+#[derive(Debug, thiserror::Error)]
+pub enum LogInError {
+    /// Nobody is asked who he is.
+    #[error("authentication is disabled on this cluster; connect without a user and password")]
+    NotNeeded,
+    /// One of the two; who tries does not hear which.
+    #[error("invalid user name or password")]
+    Wrong,
+    /// Others come first.
+    #[error("too many login attempts; retry later or try another replica")]
+    Busy,
+    /// Nobody can say whether the password is still the same.
+    #[error(transparent)]
+    Barrier(#[from] BarrierError),
+}
+
+/// What a token says.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Claims {
+    user: UserName,
+    /// The revision since which the password is what it is …
+    since: u64,
+    /// … as was seen at this one.
+    seen_at: u64,
+    /// By the clock of whoever looks, microseconds since the epoch.
+    until_us: i64,
+}
+
+/// Logs users in at one replica. Clones share it.
+#[derive(Debug, Clone)]
+pub struct LogInService(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    group: Group,
+    audit: AuditLog,
+    /// None where nobody shows who he is.
+    certificates: Option<Certificates>,
+    rates: RateLimiter,
+    places: Semaphore,
+    known: Mutex<HashMap<String, (Claims, Vec<Shown>)>>,
+    /// What is remembered of passwords that were right, and since which revision they hold.
+    remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
+    /// The same of those who say it again and again, by name and network, and since when it stands there.
+    before: Mutex<HashMap<(String, String), Said>>,
+}
+
+/// A password that was right.
+#[derive(Debug, Clone, Copy)]
+struct Said {
+    /// Since which revision it holds.
+    since: u64,
+    /// What is remembered of it.
+    remembered: [u8; 32],
+    at: Instant,
+}
+
+impl LogInService {
+    /// A service of a replica with those certificates.
+    pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
+        let (rates, places) = (RateLimiter::default(), Semaphore::new(AT_ONCE_MAX));
+        let (known, remembered, before) = (Mutex::default(), Mutex::default(), Mutex::default());
+        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before }))
+    }
+
+    /// Whether anybody is asked who he is.
+    pub fn is_needed(&self) -> bool {
+        self.0.certificates.is_some()
+    }
+
+    /// A token for a password, and for how long it is good.
+    pub async fn log_in(&self, user: &str, password: String, address: &str) -> Result<(String, Duration), LogInError> {
+        let this = &self.0;
+        let certificates = this.certificates.as_ref().ok_or(LogInError::NotNeeded)?;
+        let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
+        let claims = this.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
+        Ok((certificates.vouch(&claims).ok_or(LogInError::NotNeeded)?, VALID))
+    }
+
+    /// Logs somebody in for as long as his connection is there.
+    pub async fn log_in_here(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
+        let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
+        let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
+        let Claims { user, since, .. } = this.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
+        lock(&this.remembered).insert(user.clone(), (since, remembered));
+        Ok(Principal::LoggedIn { user, since })
+    }
+
+    /// The same for somebody who says his password with each request: it is looked at now and then.
+    pub async fn log_in_again(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
+        let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
+        let of = (user.to_owned(), network_of(address));
+        if let Some(since) = this.is_as_before(&of, &remembered) {
+            let state = this.group.state_reader().newest();
+            if let Some((user, _)) = account(&state, user).filter(|(_, account)| account.since == since) {
+                return Ok(Principal::LoggedIn { user, since });
+            }
+        }
+        let who = self.log_in_here(user, password, address).await?;
+        if let Principal::LoggedIn { since, .. } = &who {
+            let mut before = lock(&this.before);
+            if before.len() >= KNOWN_MAX {
+                before.clear();
+            }
+            before.insert(of, Said { since: *since, remembered, at: Instant::now() });
+        }
+        Ok(who)
+    }
+
+    /// The same for somebody who does not say his password; none if he has to.
+    pub async fn log_in_scrambled(
+        &self,
+        user: &str,
+        scramble: Scramble<'_>,
+        address: &str,
+    ) -> Result<Option<Principal>, LogInError> {
+        let this = &self.0;
+        this.take_turn(address).await;
+        let (state, no_quorum) = this.accounts().await;
+        let Some((user, account)) = account(&state, user) else { return Ok(None) };
+        let is_his = match &account.password {
+            Some(Verifier::Native(known)) => scramble.is_of_native(known),
+            // Who has never been here has to say it. So has whoever is wrong: nobody hears by that which users there are.
+            Some(Verifier::Sha2(_)) => match lock(&this.remembered).get(&user) {
+                Some((since, known)) if *since == account.since && scramble.is_of_sha2(known) => true,
+                _ => return Ok(None),
+            },
+            None => return Ok(None),
+        };
+        let since = account.since;
+        let who =
+            if is_his { Ok(Principal::LoggedIn { user: user.clone(), since }) } else { Err(rejection(no_quorum)) };
+        this.noted(user.as_str(), address, who).map(Some)
+    }
+
+    /// How a user's password is asked for, as MySQL's clients call it. Who is not there is asked as most are.
+    pub async fn method(&self, user: &str) -> Result<&'static str, LogInError> {
+        let (state, _) = self.0.accounts().await;
+        let password = account(&state, user).and_then(|(_, account)| account.password.as_ref());
+        Ok(password.map_or(SHA2, Verifier::method))
+    }
+
+    /// Whose a token is.
+    ///
+    /// # Errors
+    /// Why it is good for nothing.
+    pub fn whose(&self, token: &str) -> Result<Principal, String> {
+        let this = &self.0;
+        let known = lock(&this.known).get(token).cloned();
+        let (claims, signers) = match (known, &this.certificates) {
+            (Some(known), _) => known,
+            (None, Some(certificates)) => {
+                let vouched: (Claims, Vec<Shown>) =
+                    certificates.vouched(token).map_err(|invalid| invalid.to_string())?;
+                let mut known = lock(&this.known);
+                if known.len() >= KNOWN_MAX {
+                    known.clear();
+                }
+                known.insert(token.to_owned(), vouched.clone());
+                vouched
+            }
+            (None, None) => return Err(LogInError::NotNeeded.to_string()),
+        };
+        // A token that is good for longer was made by nobody who knows the rules.
+        let left_us = claims.until_us.saturating_sub(clock::now_us());
+        if left_us < 0 || left_us > 2 * i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX) {
+            return Err("the token has expired; log in again".to_owned());
+        }
+        let state = this.group.state_reader().newest();
+        // Whoever signed for the signer may have left: what he signed meanwhile counts, unless it was revoked.
+        let is_member = |signer: &Shown| matches!(signer.who, Who::Replica(id) if this.group.has_member(id));
+        let is_believed = |signer: &Shown| !state.is_revoked(&signer.who, signer.made_at_us);
+        let strange = signers.iter().find(|signer| !is_believed(signer));
+        if let Some(signer) = strange.or_else(|| signers.first().filter(|signer| !is_member(signer))) {
+            return Err(format!("the token is signed by {}, which is no longer trusted; log in again", signer.who));
+        }
+        let since = state.accounts.get(&claims.user).map(|account| account.since);
+        // This replica may be behind the one that looked at the password. Nobody logs in as root.
+        match since == Some(claims.since) || (state.revision < claims.seen_at && claims.user.as_str() != ROOT) {
+            true => Ok(Principal::LoggedIn { user: claims.user, since: claims.since }),
+            false => Err(format!("the password of {} was changed or the user was dropped; log in again", claims.user)),
+        }
+    }
+}
+
+/// The user of that name.
+fn account<'a>(state: &'a State, user: &str) -> Option<(UserName, &'a Account)> {
+    let name: UserName = user.parse().ok()?;
+    let account = state.accounts.get(&name).filter(|known| known.kind == Kind::User)?;
+    Some((name, account))
+}
+
+/// Whoever has an IPv6 address has 2^64 of them.
+pub(crate) fn network_of(address: &str) -> String {
+    match address.parse() {
+        Ok(IpAddr::V6(address)) if address.to_ipv4_mapped().is_none() => format!("{:x?}", &address.segments()[..4]),
+        _ => address.to_owned(),
+    }
+}
+
+fn lock<T>(known: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing panics while it is held.
+    known.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A mismatch with stale accounts does not prove that the password is wrong: the client should try another replica.
+fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
+    no_quorum.map_or(LogInError::Wrong, LogInError::Barrier)
+}
+
+impl Inner {
+    /// The current accounts or, without a quorum, this replica's last known ones and the reason.
+    ///
+    /// A login names the password's revision, so one with a superseded password is rejected by any newer state.
+    async fn accounts(&self) -> (Arc<State>, Option<BarrierError>) {
+        match self.group.read_barrier(Instant::now() + QUORUM_TIMEOUT).await {
+            Ok(state) => (state, None),
+            Err(error) => (self.group.state_reader().newest(), Some(error)),
+        }
+    }
+
+    /// Since which revision a password holds that somebody has said before. One wrong one, and all of it is looked at again: nobody tries many here.
+    fn is_as_before(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
+        let mut before = lock(&self.before);
+        let Said { since, remembered, at } = *before.get(of)?;
+        if at.elapsed() < VALID && is_same(&remembered, said) {
+            return Some(since);
+        }
+        before.remove(of);
+        None
+    }
+
+    /// Waits until somebody from there may try again.
+    async fn take_turn(&self, address: &str) {
+        while let Err(wait) = self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()) {
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// Writes down what came of it.
+    fn noted<T>(&self, user: &str, address: &str, tried: Result<T, LogInError>) -> Result<T, LogInError> {
+        let outcome = match &tried {
+            Ok(_) => Outcome::Done,
+            Err(error) => Outcome::Refused(error.to_string()),
+        };
+        // Whoever tries may say any name: only what can be one is written down.
+        let user = user.parse::<UserName>().map_or_else(|_| String::new(), |name| name.to_string());
+        let entry = Entry { user, address: address.to_owned(), statement: "log in".to_owned(), outcome };
+        match &tried {
+            Ok(_) => self.audit.note(entry),
+            Err(_) => self.audit.note_of_stranger(entry),
+        }
+        tried
+    }
+
+    async fn claims(&self, user: &str, password: String, address: &str) -> Result<Claims, LogInError> {
+        self.take_turn(address).await;
+        let (state, no_quorum) = self.accounts().await;
+        let known = account(&state, user);
+        let verifier = known.as_ref().and_then(|(_, account)| account.password.clone());
+        let place = self.places.acquire().await.map_err(|_| LogInError::Busy)?;
+        let is_his = tokio::task::spawn_blocking(move || {
+            let is_slow = matches!(verifier, Some(Verifier::Sha2(_)));
+            let is_his = verifier.is_some_and(|verifier| verifier.is_of(&password));
+            if !is_slow {
+                // Whoever tries names does not hear by the time which of them there are.
+                let _ = Verifier::sha2(&password, &"x".repeat(SALT_CHARS));
+            }
+            is_his
+        });
+        let is_his = is_his.await.unwrap_or(false);
+        drop(place);
+        match known {
+            Some((user, account)) if is_his => {
+                let until_us = clock::now_us() + i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX);
+                Ok(Claims { user, since: account.since, seen_at: state.revision, until_us })
+            }
+            _ => Err(rejection(no_quorum)),
+        }
+    }
+}

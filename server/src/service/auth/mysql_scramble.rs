@@ -1,0 +1,66 @@
+//! How somebody shows that he knows a password without saying it: MySQL's clients mix what they made of it with a salt that no other
+//! connection has.
+//!
+//! Whoever looks needs the hash of a hash of it. Nobody can log in with that alone: he would need what is in between, and that is seen only by
+//! whoever has the hash, which is why it is written down for `mysql_native_password` alone.
+
+use sha1::{Digest, Sha1};
+use sha2::Sha256;
+use unum_catalog::rbac::password::is_same;
+
+/// Bytes of a salt.
+pub const SALT_BYTES: usize = 20;
+
+/// What a client answers to a salt.
+#[derive(Debug, Clone, Copy)]
+pub struct Scramble<'a> {
+    /// What it was given.
+    pub salt: &'a [u8; SALT_BYTES],
+    /// What it made of it.
+    pub answer: &'a [u8],
+}
+
+/// What `caching_sha2_password` remembers of a password that it has seen.
+pub fn remembered(password: &str) -> [u8; 32] {
+    Sha256::digest(Sha256::digest(password)).into()
+}
+
+impl Scramble<'_> {
+    /// Whether it was made of the password that this was remembered of.
+    pub fn is_of_sha2(&self, remembered: &[u8; 32]) -> bool {
+        let mask = Sha256::digest([remembered.as_slice(), self.salt].concat());
+        self.unmasked(&mask).is_some_and(|inner| is_same(&Sha256::digest(inner), remembered))
+    }
+
+    /// The same for `mysql_native_password`.
+    pub fn is_of_native(&self, known: &[u8; 20]) -> bool {
+        let mask = Sha1::digest([self.salt.as_slice(), known].concat());
+        self.unmasked(&mask).is_some_and(|inner| is_same(&Sha1::digest(inner), known))
+    }
+
+    fn unmasked(&self, mask: &[u8]) -> Option<Vec<u8>> {
+        (self.answer.len() == mask.len()).then(|| self.answer.iter().zip(mask).map(|(a, b)| a ^ b).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mysql_common::scramble::{scramble_native, scramble_sha256};
+
+    use super::*;
+
+    /// A client's own functions are the judge.
+    #[test]
+    fn what_clients_make_of_a_password_is_known_again() {
+        let salt = *b"0123456789abcdefghij";
+        let native: [u8; 20] = Sha1::digest(Sha1::digest("hunter2")).into();
+        for (password, is_his) in [("hunter2", true), ("hunter3", false)] {
+            let answer = scramble_sha256(&salt, password.as_bytes()).unwrap();
+            let scramble = Scramble { salt: &salt, answer: &answer };
+            assert_eq!(scramble.is_of_sha2(&remembered("hunter2")), is_his);
+            let answer = scramble_native(&salt, password.as_bytes()).unwrap();
+            assert_eq!(Scramble { salt: &salt, answer: &answer }.is_of_native(&native), is_his);
+        }
+        assert!(!Scramble { salt: &salt, answer: b"" }.is_of_native(&native));
+    }
+}

@@ -1,0 +1,228 @@
+//! The tables that Unum itself publishes, and what others may push to them.
+//!
+//! Their columns are in the code, whoever comes first: a push to `load` has columns of `load`, of types that its own hold
+//! without loss, or it is refused. What is taken has all its columns then, so that the catalog never sees another schema of them.
+//!
+//! Much that databases alone say of themselves has names that others use, too: `metrics`, `status`. There a push may have columns of its own
+//! besides; those that the code knows have its types.
+
+#[cfg(test)]
+pub(crate) mod compatibility;
+pub mod raft_status;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use unum_catalog::columnar::converted;
+use unum_host::collect::PUBLISHED_TABLES;
+use unum_proto::model::{
+    CONFIG_COLUMNS, CONFIG_TABLE, Column, ColumnName, DataType, Push, REPLICA_TYPE, ReplicaId, TableName, TableRefusal,
+    TableSchema, TableSnapshot, Value,
+};
+use unum_proto::schemas;
+
+use super::audit;
+
+/// The replica that a node is, by its name: `unum_1`, with its type or without.
+pub fn replica_named(node: &str) -> Option<ReplicaId> {
+    let id = node.strip_prefix(REPLICA_TYPE).and_then(|rest| rest.strip_prefix('/')).unwrap_or(node);
+    id.strip_prefix(REPLICA_TYPE)?.strip_prefix('_')?.parse::<u64>().ok().map(Into::into)
+}
+
+type Columns = &'static [(&'static str, DataType, &'static str)];
+
+/// A table that Unum publishes.
+struct Published {
+    /// As it is stored: with the comments of [`RELEASED_COMMENTS`].
+    schema: Arc<TableSchema>,
+    /// With the comments that users see.
+    columns: Columns,
+    /// Whether others may have columns of their own in it.
+    is_open: bool,
+}
+
+/// What replicas say of their queries are some of the columns that databases have.
+const OF_REPLICAS: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
+
+/// Table, column and comment as of feature level 1. Pushes are padded with these before their content hash is computed,
+/// so the file is a data format and must not change.
+const RELEASED_COMMENTS: &str = include_str!("published_level_1.tsv");
+
+static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
+    let own: [(&str, Columns); 3] =
+        [(CONFIG_TABLE, CONFIG_COLUMNS), ("raft_status", raft_status::COLUMNS), ("audit_log", audit::COLUMNS)];
+    let agents = PUBLISHED_TABLES.iter().chain(schemas::ALL).map(|table| (table.name, table.columns));
+    let comments: BTreeMap<_, _> = RELEASED_COMMENTS.lines().filter_map(|line| line.rsplit_once('\t')).collect();
+    let published = |(name, columns): (&'static str, Columns)| {
+        let released = |(column, data_type, _): &(&'static str, DataType, &str)| {
+            let comment = comments.get(format!("{name}\t{column}").as_str());
+            (*column, *data_type, *comment.expect("a new built-in column needs a feature level"))
+        };
+        let stored: Vec<_> = columns.iter().map(released).collect();
+        let schema = Arc::new(TableSchema::of(name, &stored).expect("a legal schema"));
+        let is_of_databases = schemas::ALL.iter().any(|table| table.name == name);
+        (name, Published { schema, columns, is_open: is_of_databases && !OF_REPLICAS.contains(&name) })
+    };
+    own.into_iter().chain(agents).map(published).collect()
+});
+
+/// The current description of a column of a built-in table.
+pub fn comment(table: &str, column: &str) -> Option<&'static str> {
+    TABLES.get(table)?.columns.iter().find(|(name, ..)| *name == column).map(|(.., comment)| *comment)
+}
+
+/// Whether a table, or a column of it, stays though nobody has anything in it: its publishers would bring it again.
+pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
+    TABLES.get(table.as_str()).is_some_and(|own| match column {
+        Some(column) => own.schema.position(column.as_str()).is_some(),
+        None => !own.is_open,
+    })
+}
+
+/// The push with its tables as the code has them; those that cannot be are refused in it.
+pub fn conformed(push: Push) -> Push {
+    let (mut tables, mut refused) = (Vec::with_capacity(push.tables.len()), push.refused);
+    for table in push.tables {
+        let name = Arc::clone(&table.schema);
+        match conformed_table(table) {
+            Ok(table) => tables.push(table),
+            Err(why) => refused.push(TableRefusal::new(name.name.as_str(), why)),
+        }
+    }
+    Push { tables, refused, ..push }
+}
+
+fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
+    let name = table.schema.name.as_str();
+    let Some(Published { schema: own, is_open, .. }) = TABLES.get(name) else { return Ok(table) };
+    let is_same = |(a, b): (&Column, &Column)| a.name == b.name && a.data_type == b.data_type;
+    if own.columns.len() == table.schema.columns.len() && own.columns.iter().zip(&table.schema.columns).all(is_same) {
+        return Ok(TableSnapshot { schema: Arc::clone(own), ..table });
+    }
+    for (position, column) in table.schema.columns.iter().enumerate() {
+        let Some(known) = own.position(column.name.as_str()).map(|position| &own.columns[position]) else {
+            if *is_open {
+                continue;
+            }
+            let names: Vec<_> = own.columns.iter().map(|column| column.name.as_str()).collect();
+            return Err(format!(
+                "{name} has no column {}; its columns are Unum's own: {}; push under another table name",
+                column.name,
+                names.join(", ")
+            ));
+        };
+        let of = known.data_type;
+        if let Some(value) = table.rows.iter().filter_map(|row| row.get(position)).find(|value| !value.fits(of)) {
+            return Err(format!(
+                "{name}.{} is {of}, Unum's own column, and this push has {}; send {of}, or push under another table name",
+                column.name,
+                shown(value)
+            ));
+        }
+    }
+    Ok(if *is_open { typed(table, own) } else { whole(table, own) })
+}
+
+/// The table with the columns that it has; those that are known are of their types.
+fn typed(mut table: TableSnapshot, own: &TableSchema) -> TableSnapshot {
+    let schema = Arc::make_mut(&mut table.schema);
+    for (position, column) in schema.columns.iter_mut().enumerate() {
+        let Some(known) = own.position(column.name.as_str()).map(|position| &own.columns[position]) else { continue };
+        if column.data_type != known.data_type {
+            for value in table.rows.iter_mut().filter_map(|row| row.get_mut(position)) {
+                *value = converted(std::mem::replace(value, Value::Null), known.data_type);
+            }
+        }
+        *column = known.clone();
+    }
+    table
+}
+
+/// The table with all columns of its own and no other.
+fn whole(table: TableSnapshot, own: &Arc<TableSchema>) -> TableSnapshot {
+    let position = |column: &Column| (table.schema.position(column.name.as_str()), column.data_type);
+    let columns: Vec<_> = own.columns.iter().map(position).collect();
+    let whole = |row: Vec<Value>| {
+        let value = |(position, of): &(Option<usize>, DataType)| {
+            let value = position.and_then(|at| row.get(at).cloned()).unwrap_or(Value::Null);
+            converted(value, *of)
+        };
+        columns.iter().map(value).collect()
+    };
+    let rows = table.rows.into_iter().map(whole).collect();
+    TableSnapshot { schema: Arc::clone(own), rows, ..table }
+}
+
+/// The start of a value, and its type.
+fn shown(value: &Value) -> String {
+    const CHARS_MAX: usize = 60;
+    let of = value.data_type().map_or_else(|| "NULL".to_owned(), |of| of.to_string());
+    let text: String = format!("{value:?}").chars().take(CHARS_MAX).collect();
+    format!("{text} of type {of}")
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{NodeDescription, NodeKey};
+
+    use super::*;
+    use crate::service::query_log::{processlist, slow_query, statements_summary};
+
+    #[test]
+    fn what_replicas_say_of_their_queries_are_columns_of_databases() {
+        for (name, columns) in [
+            ("processlist", processlist::COLUMNS),
+            ("slow_query", slow_query::COLUMNS),
+            ("statements_summary", statements_summary::COLUMNS),
+        ] {
+            for (column, of, _) in columns {
+                let known = TABLES[name].schema.position(column).map(|at| TABLES[name].schema.columns[at].data_type);
+                assert_eq!(known, Some(*of), "{name}.{column}");
+            }
+        }
+    }
+
+    fn conformed(table: &str, columns: Columns, row: Vec<Value>) -> Push {
+        let schema = TableSchema::of(table, columns).unwrap().into();
+        let tables = vec![TableSnapshot::new(schema, vec![row], 1)];
+        let node = NodeDescription::new(NodeKey::parse("tikv", "1").unwrap());
+        super::conformed(Push::new(node, 1, 1, tables).unwrap())
+    }
+
+    #[test]
+    fn fewer_columns_and_narrower_types_are_taken() {
+        let push = conformed(
+            "load",
+            &[("value", DataType::Float64, ""), ("name", DataType::Text, "")],
+            vec![1.5.into(), "x".into()],
+        );
+        assert_eq!(push.tables[0].rows, [[Value::Null, Value::Null, "x".into(), "1.5".into()]]);
+        assert!(Arc::ptr_eq(&push.tables[0].schema, &TABLES["load"].schema) && push.refused.is_empty());
+    }
+
+    #[test]
+    fn other_columns_and_wider_types_are_refused() {
+        for (column, value, part) in [
+            ("speed", Value::Int64(1), "load has no column speed; its columns are Unum's own: device_type"),
+            (
+                "value",
+                Value::Bytes(vec![1]),
+                "load.value is TEXT, Unum's own column, and this push has Bytes([1]) of type BLOB",
+            ),
+        ] {
+            let of = value.data_type().unwrap();
+            let push = conformed("load", vec![(column, of, "")].leak(), vec![value]);
+            assert!(push.tables.is_empty() && push.refused[0].why.contains(part), "{:?}", push.refused);
+        }
+    }
+
+    #[test]
+    fn what_databases_have_may_have_more() {
+        let columns = &[("value", DataType::Int64, "mine"), ("speed", DataType::Int64, "")];
+        let push = conformed("metrics", columns, vec![1i64.into(), 2i64.into()]);
+        assert_eq!(push.tables[0].rows, [[Value::Float64(1.0), Value::Int64(2)]]);
+        assert_eq!(push.tables[0].schema.columns[0].data_type, DataType::Float64);
+        let push = conformed("metrics", &[("value", DataType::Text, "")], vec!["fast".into()]);
+        assert!(push.refused[0].why.contains("metrics.value is DOUBLE"), "{:?}", push.refused);
+    }
+}

@@ -1,0 +1,202 @@
+//! What administrators ask of any replica: how it sees the group, and changes of the group and the catalog.
+//!
+//! A change is made by the leader. Another replica hands it on, one hop, and gives back what the leader said.
+
+use std::time::Duration;
+
+use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
+use unum_catalog::{Proposal, State};
+use unum_common::clock;
+use unum_proto::model::{Change, ChangeRequest, MemberStatus, Principal, ReplicaStatus, Who};
+use unum_proto::stored::AuditEntry;
+use unum_raft::{Group, ProposeError, Route};
+
+use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry, commit_entry};
+use crate::service::auth::principal::granted;
+use crate::service::cluster::peer_monitor::PeerMonitor;
+use crate::service::maintenance::node_gc;
+use crate::service::mutation::catalog::check_node;
+
+/// How long a change may take, on its way to the leader included.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Serves administrators on one replica.
+#[derive(Debug, Clone)]
+pub struct AdminService {
+    group: Group,
+    audit: AuditLog,
+    /// What status replies report for endpoint discovery.
+    pub peers: PeerMonitor,
+}
+
+impl AdminService {
+    /// A service of that replica.
+    pub fn new(group: Group, audit: AuditLog) -> Self {
+        Self { group, audit, peers: PeerMonitor::default() }
+    }
+
+    /// How this replica sees the group, without asking any other.
+    pub fn status(&self) -> ReplicaStatus {
+        let members = self.group.members();
+        let state = self.group.state_reader().newest();
+        let member = |member: unum_raft::Member| MemberStatus {
+            id: member.id,
+            addr: member.addr,
+            role: member.role.as_str().to_owned(),
+        };
+        ReplicaStatus {
+            cluster_id: Some(self.group.cluster_id()),
+            replica: self.group.replica(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            term: members.term,
+            leader: members.leader,
+            revision: state.revision,
+            state_hash: state.hash(),
+            members: members.members.into_iter().map(member).collect(),
+            alarms: self.group.alarm_lines(),
+        }
+    }
+
+    /// Makes a change, here or at the leader; says what was done.
+    pub async fn change(&self, request: ChangeRequest, address: String) -> Result<String, ProposeError> {
+        let is_first = !request.forwarded;
+        let (user, statement) = (request.user.clone(), request.change.to_string());
+        let pending = is_first.then(|| self.audit.begin(user, address.clone(), statement));
+        let is_leaving = removes_self(&self.group, &request.change);
+        let changed = change(&self.group, request, &address, &ActiveRoles::All).await;
+        match pending {
+            Some(pending) if is_leaving => pending.ended(Outcome::of_proposal(&changed)),
+            Some(pending) => pending.commit(&self.group, &changed).await,
+            None => {}
+        }
+        changed
+    }
+}
+
+impl AdminService {
+    /// Somebody takes a backup, and with it all that there is.
+    pub fn note_backup(&self, user: String, address: String, refused: Option<String>) {
+        let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
+        self.audit.note(Entry { user, address, statement: "backup save".to_owned(), outcome });
+    }
+}
+
+/// Makes a change of the group or the catalog, here or at the leader; says what was done.
+///
+/// Whoever asks makes use of these of his roles.
+pub async fn change(
+    group: &Group,
+    request: ChangeRequest,
+    address: &str,
+    roles: &ActiveRoles,
+) -> Result<String, ProposeError> {
+    let changed = tokio::time::timeout(CHANGE_TIMEOUT, change_at_leader(group, request, address, roles)).await;
+    changed.unwrap_or_else(|_| {
+        Err(ProposeError::OutcomeUnknown(format!("not committed within {} ms", CHANGE_TIMEOUT.as_millis())))
+    })
+}
+
+async fn change_at_leader(
+    group: &Group,
+    request: ChangeRequest,
+    address: &str,
+    roles: &ActiveRoles,
+) -> Result<String, ProposeError> {
+    // Here and again at the leader, which may know better.
+    granted(group, &request.by, |state| permit(state, &request, roles)).await?;
+    record_intent(group, &request, address).await?;
+    match group.route() {
+        Route::Here => change_here(group, request.change, &request.by).await,
+        Route::To(leader) if !request.forwarded => {
+            let forwarded = ChangeRequest { forwarded: true, ..request };
+            Ok(group.peer_client().change(leader.to(), &forwarded).await?)
+        }
+        Route::To(_) | Route::Nowhere => Err(group.not_leader()),
+    }
+}
+
+fn removes_self(group: &Group, change: &Change) -> bool {
+    matches!(change, Change::RemoveMember { id, .. } | Change::ReplaceMember { old: id, .. } if *id == group.replica())
+}
+
+/// Commits an audit log entry before this replica removes itself, because it may exit before publishing the outcome.
+async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) -> Result<(), ProposeError> {
+    if request.forwarded || !removes_self(group, &request.change) {
+        return Ok(());
+    }
+    let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {
+        return Ok(());
+    };
+    let recorded = commit_entry(group, AuditEntry { is_intent: true, ..entry }).await;
+    // The change itself has not been attempted, so the client can retry.
+    recorded.map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))
+}
+
+/// Whether somebody may have a change made. A replica may have itself taken in.
+fn permit(state: &State, ChangeRequest { change, by, .. }: &ChangeRequest, roles: &ActiveRoles) -> Result<(), Denied> {
+    let privilege = match change {
+        Change::AddMember { id, .. } | Change::UpdateMember { id, .. }
+            if *by == Principal::Known(Who::Replica(*id)) =>
+        {
+            return Ok(());
+        }
+        Change::RemoveNode { .. } | Change::ReapNodes { .. } => Privilege::NodeAdmin,
+        Change::AddMember { .. }
+        | Change::PromoteMember { .. }
+        | Change::UpdateMember { .. }
+        | Change::ReplaceMember { .. }
+        | Change::RemoveMember { .. }
+        | Change::TransferLeader { .. } => Privilege::ReplicationAdmin,
+    };
+    state.rights(by, roles)?.need(&privilege, &format!("run `{change}`"))
+}
+
+async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<String, ProposeError> {
+    let done = match change {
+        Change::AddMember { id, addr } => {
+            group.add_learner(id, addr.to_string()).await?;
+            format!("replica {id} at {addr} is a learner; if it is not running yet, start it with --join")
+        }
+        Change::PromoteMember { id, force } => {
+            group.promote(id, force).await?;
+            format!("replica {id} is a voter")
+        }
+        Change::UpdateMember { id, addr } => {
+            group.update_member(id, &addr).await?;
+            format!("replica {id} is at {addr}")
+        }
+        Change::ReplaceMember { old, new, force } => {
+            group.replace(old, new, force).await?;
+            format!("replica {new} replaced replica {old} as a voter; the removed id must not be used again")
+        }
+        Change::RemoveMember { id, force } => {
+            group.remove(id, force).await?;
+            format!("replica {id} is removed; its id must not be used again")
+        }
+        Change::TransferLeader { to } => {
+            let leader = group.transfer_leader(to).await?;
+            if let Some(to) = to.filter(|to| *to != leader) {
+                let why =
+                    format!("replica {to} did not take over, and replica {leader} was elected; check replica {to}");
+                return Err(ProposeError::Refused(why));
+            }
+            format!("replica {leader} is the leader")
+        }
+        Change::ReapNodes { node_type, down_for } => {
+            let gone = node_gc::reap(group, by, node_type.as_ref(), down_for).await?;
+            format!("removed {gone} nodes")
+        }
+        Change::RemoveNode { node } => {
+            check_node(group, &node.to_string()).map_err(ProposeError::Refused)?;
+            let proposal = Proposal::remove_node(clock::now_us(), node.clone()).by(by, &ActiveRoles::All);
+            match group.propose(&proposal).await? {
+                Ok(()) => {
+                    format!("node {node} is removed; it reappears only if its publisher restarts")
+                }
+                Err(why) => return Err(ProposeError::Refused(why)),
+            }
+        }
+    };
+    tracing::info!(done, "administrative change applied");
+    Ok(done)
+}

@@ -1,0 +1,134 @@
+//! The catalog of this replica as a backup, while it serves.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+use unum_catalog::State;
+use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
+use unum_proto::model::Principal;
+use unum_raft::{BarrierError, Content, Group};
+use unum_sdk::backup::Header;
+
+use crate::service::auth::principal::{Ungranted, granted};
+
+/// Backups that are made at one time: each has a file of its own.
+const AT_ONCE_MAX: usize = 2;
+
+/// How long the read barrier may take.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Bytes that are sent at a time.
+const PIECE_BYTES: usize = 256 * 1024;
+
+/// Why there is no backup.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// Nobody can say that the state here is the newest.
+    #[error("{0}; use `unum backup save --stale` to back up this replica's local state")]
+    Barrier(BarrierError),
+    /// Others are made.
+    #[error("{AT_ONCE_MAX} backups are already running on this replica; retry later or try another replica")]
+    Busy,
+    /// It is not for whoever asks.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The disk.
+    #[error("the backup cannot be written: {0}")]
+    Disk(#[from] std::io::Error),
+}
+
+/// Makes backups of one replica's catalog.
+#[derive(Debug, Clone)]
+pub struct BackupService {
+    group: Group,
+    /// Where its files are. They have no name.
+    scratch: PathBuf,
+    places: Arc<Semaphore>,
+}
+
+impl BackupService {
+    /// A service of that replica.
+    pub fn new(group: Group, scratch: PathBuf) -> Self {
+        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)) }
+    }
+
+    /// The catalog as of one revision: with all that was acknowledged before, unless what this replica has is enough.
+    /// As much as anybody may have who may back up: everything.
+    pub async fn take(&self, stale: bool, by: &Principal) -> Result<Backup, BackupError> {
+        let may = |state: &State| state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "back up the catalog");
+        granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
+            Ungranted::Denied(denied) => denied.into(),
+            Ungranted::Unknown(why) => BackupError::Barrier(why),
+        })?;
+        let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| BackupError::Busy)?;
+        let state = match stale {
+            true => self.group.state_reader().newest(),
+            false => {
+                let state = self.group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await;
+                state.map_err(BackupError::Barrier)?
+            }
+        };
+        let header = Header {
+            cluster: self.group.cluster_id().to_string(),
+            revision: state.revision,
+            state_hash: format!("{:016x}", state.hash()),
+            taken_at: chrono::Utc::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, true),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            nodes: state.nodes.len() as u64,
+            tables: state.tables.len() as u64,
+            is_secured: *by != Principal::Anybody,
+        };
+        let source = Source::State(state, self.scratch.clone());
+        Ok(Backup { header, source, place: Arc::new(place) })
+    }
+}
+
+/// Where its bytes come from.
+#[derive(Debug)]
+enum Source {
+    /// Nothing is written yet.
+    State(Arc<State>, PathBuf),
+    /// A file, and how much of it was sent.
+    File(Arc<Content>, u64),
+}
+
+/// A backup on its way.
+#[derive(Debug)]
+pub struct Backup {
+    header: Header,
+    source: Source,
+    /// Kept by whoever works for it, also when nobody waits any more.
+    place: Arc<OwnedSemaphorePermit>,
+}
+
+impl Backup {
+    /// What it is of.
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    /// The next of its bytes; none at the end. The first ones come when all is written to a file.
+    ///
+    /// # Errors
+    /// When they cannot be written or read.
+    pub async fn next(&mut self) -> std::io::Result<Option<Vec<u8>>> {
+        if let Source::State(state, scratch) = &self.source {
+            let (state, scratch, place) = (Arc::clone(state), scratch.clone(), Arc::clone(&self.place));
+            let written = tokio::task::spawn_blocking(move || {
+                let written = Content::of(&state, &scratch);
+                drop(place);
+                written
+            });
+            self.source = Source::File(Arc::new(written.await.map_err(std::io::Error::other).flatten()?), 0);
+        }
+        let Source::File(content, at) = &mut self.source else { return Ok(None) };
+        let (read, from) = (Arc::clone(content), *at);
+        let piece = tokio::task::spawn_blocking(move || read.read_at(from, PIECE_BYTES)).await;
+        let piece = piece.map_err(std::io::Error::other).flatten()?;
+        *at += piece.len() as u64;
+        Ok((!piece.is_empty()).then_some(piece))
+    }
+}

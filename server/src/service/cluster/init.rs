@@ -1,0 +1,361 @@
+//! How a group begins: once, by hand, with those of its founders that are there.
+//!
+//! A replica that is named among the first voters and has an empty directory waits. Whichever is asked to found the group draws an id for
+//! it, and has the promises of most of them: each is empty, too, knows the same founders, and takes part in one founding at a time. Then it
+//! keeps the id, which is the moment that the group is there; the others take it over from it, and so does one that comes later.
+//!
+//! Promises keep two operators from each founding a group at the same time. That only one of two groups of the same founders can ever elect a
+//! leader does not depend on them: a directory is of one group for good, and most founders have to vote.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use unum_proto::model::{ClusterId, FeatureLevel, MemberStatus, ReplicaId, ReplicaStatus};
+use unum_raft::transport::{FounderClient, Founding, PeerError, To};
+use unum_raft::{KnownMember, listed};
+
+/// How long another founder may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// How long a promise holds that nothing came of: longer than the one who has it goes on.
+const PROMISE_LASTS: Duration = Duration::from_secs(4);
+
+/// How long after its first question a founder may still found the group.
+const DECIDED_WITHIN: Duration = Duration::from_secs(2);
+
+/// Between two looks whether another founder is in a group.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Why no group was founded.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Error {
+    /// Asked again it would be no other.
+    #[error("{0}")]
+    Refused(String),
+    /// Others have to come, or to end what they do.
+    #[error("{0}")]
+    NotYet(String),
+}
+
+/// A group that this replica is in from now on.
+#[derive(Debug, Clone)]
+pub struct Group {
+    /// Its id.
+    pub cluster_id: ClusterId,
+    /// The first voters if this replica founds it; none where another one has.
+    pub founders: BTreeMap<ReplicaId, String>,
+    /// Its members.
+    pub members: Vec<KnownMember>,
+    /// If this replica bootstraps it: the highest feature level that all responding members support.
+    pub initial_level: Option<FeatureLevel>,
+}
+
+/// A replica that waits for its group.
+#[derive(Debug, Clone)]
+pub struct Founder(Arc<Waiting>);
+
+#[derive(Debug)]
+struct Waiting {
+    me: ReplicaId,
+    founders: BTreeMap<ReplicaId, String>,
+    others: FounderClient,
+    /// One founding of its own at a time.
+    founds: tokio::sync::Mutex<()>,
+    /// Who has this replica's promise, and since when.
+    promised: Mutex<Option<(ReplicaId, Instant)>>,
+    found: watch::Sender<Found>,
+}
+
+#[derive(Debug, Clone)]
+enum Found {
+    Nothing,
+    /// A group that is not kept yet.
+    Group(Group),
+    Kept(ClusterId),
+}
+
+impl Founder {
+    /// Replica `me`, which is one of these.
+    pub fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: FounderClient) -> Self {
+        Self(Arc::new(Waiting {
+            me,
+            founders,
+            others,
+            founds: tokio::sync::Mutex::default(),
+            promised: Mutex::default(),
+            found: watch::Sender::new(Found::Nothing),
+        }))
+    }
+
+    /// The replica.
+    pub fn replica(&self) -> ReplicaId {
+        self.0.me
+    }
+
+    /// How it is, for whoever asks for something else.
+    pub fn told(&self) -> String {
+        let founders = listed(self.0.founders.keys());
+        format!(
+            "replica {} is waiting: the cluster of {founders} is not bootstrapped yet; run `unum init` once",
+            self.0.me
+        )
+    }
+
+    /// What it knows of its group.
+    pub fn status(&self) -> ReplicaStatus {
+        let founder =
+            |(id, addr): (&ReplicaId, &String)| MemberStatus { id: *id, addr: addr.clone(), role: "founder".into() };
+        ReplicaStatus {
+            cluster_id: match *self.0.found.borrow() {
+                Found::Kept(cluster_id) => Some(cluster_id),
+                Found::Nothing | Found::Group(_) => None,
+            },
+            replica: self.0.me,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            term: 0,
+            leader: None,
+            revision: 0,
+            state_hash: 0,
+            members: self.0.founders.iter().map(founder).collect(),
+            alarms: Vec::new(),
+        }
+    }
+
+    /// Founds the group; says what was founded.
+    ///
+    /// # Errors
+    /// When there is one, when the founders do not know the same ones, and when too few are there.
+    pub async fn init(&self) -> Result<String, Error> {
+        let _one_at_a_time = self.0.founds.lock().await;
+        let began = Instant::now();
+        self.promise(self.0.me)?;
+        let cluster_id = ClusterId::from(rand::random::<NonZeroU64>());
+        let founding = self.founding(cluster_id, false);
+        let asked =
+            self.others().map(async |to| (to.replica, self.0.others.found(to, &founding, ANSWER_TIMEOUT).await));
+        let (mut there, mut missing) = (BTreeSet::from([self.0.me]), Vec::new());
+        let mut level = FeatureLevel::NEWEST;
+        for (id, answer) in join_all(asked).await {
+            match answer {
+                Ok(supported) => {
+                    there.insert(id);
+                    level = level.min(supported);
+                }
+                Err(PeerError::Refused(why)) => {
+                    self.take_back();
+                    return Err(Error::Refused(why));
+                }
+                Err(PeerError::NotReached(why) | PeerError::NoAnswer(why)) => {
+                    missing.push(format!("replica {id}: {why}"))
+                }
+            }
+        }
+        let majority = self.0.founders.len() / 2 + 1;
+        if there.len() < majority || began.elapsed() > DECIDED_WITHIN {
+            self.take_back();
+            let missing = missing.join("; ");
+            let (there, all) = (listed(&there), listed(self.0.founders.keys()));
+            return Err(Error::NotYet(format!(
+                "bootstrap requires a quorum of {majority} among {all}, but reached only {there} ({missing})"
+            )));
+        }
+        self.begin(Group {
+            cluster_id,
+            founders: self.0.founders.clone(),
+            members: Vec::new(),
+            initial_level: Some(level),
+        });
+        let mut found = self.0.found.subscribe();
+        let is_kept = found.wait_for(|found| matches!(found, Found::Kept(_))).await;
+        if !is_kept.is_ok_and(|kept| matches!(*kept, Found::Kept(kept) if kept == cluster_id)) {
+            return Err(Error::NotYet("a concurrent bootstrap finished first".into()));
+        }
+        let late = match missing.is_empty() {
+            true => String::new(),
+            false => format!("; not reachable yet: {}", missing.join("; ")),
+        };
+        Ok(format!("cluster {cluster_id} bootstrapped with {}{late}", listed(self.0.founders.keys())))
+    }
+
+    /// Another founder asks whether this one takes part, or says that the group is there.
+    ///
+    /// # Errors
+    /// When it cannot take part.
+    pub async fn asked(&self, founding: Founding) -> Result<(), Error> {
+        let (me, by) = (self.0.me, founding.by);
+        if founding.founders != self.0.founders {
+            let known = |founders: &BTreeMap<ReplicaId, String>| {
+                let founders: Vec<_> = founders.iter().map(|(id, addr)| format!("{id}={addr}")).collect();
+                founders.join(",")
+            };
+            return Err(Error::Refused(format!(
+                "replica {by} was started with --initial-cluster {} and replica {me} with {}; start both with the \
+                 same value",
+                known(&founding.founders),
+                known(&self.0.founders),
+            )));
+        }
+        if !founding.is_founded {
+            return self.promise(by);
+        }
+        // Its own word at its own address counts.
+        let addr = founding
+            .founders
+            .get(&by)
+            .ok_or_else(|| Error::Refused(format!("replica {by} is not listed in --initial-cluster")))?;
+        match self.look_at(To { replica: by, addr }).await? {
+            Some(group) => self.begin(group),
+            None => return Err(Error::NotYet(format!("no bootstrapped cluster at {addr}"))),
+        }
+        Ok(())
+    }
+
+    /// Returns the group that this replica is in, as soon as there is one.
+    ///
+    /// # Errors
+    /// When there is one without it.
+    pub async fn group(&self) -> Result<Group, Error> {
+        let mut found = self.0.found.subscribe();
+        let told = async {
+            let told = found.wait_for(|found| matches!(found, Found::Group(_))).await.ok().map(|found| found.clone());
+            match told {
+                Some(Found::Group(group)) => Ok(group),
+                // The sender lives as long as this does.
+                _ => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            group = told => group,
+            group = self.look() => group,
+        }
+    }
+
+    /// The group is kept: this replica is in it, whatever comes. If it founded it, it tells the others, who need not look for it then.
+    pub async fn kept(&self, group: &Group) {
+        self.0.found.send_replace(Found::Kept(group.cluster_id));
+        if !group.founders.is_empty() {
+            let founding = self.founding(group.cluster_id, true);
+            let told = self.others().map(|to| self.0.others.found(to, &founding, ANSWER_TIMEOUT));
+            for error in join_all(told).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(%error, "cannot notify an initial member; it will discover the cluster itself");
+            }
+        }
+    }
+
+    /// Of a replica that founded a cluster which has nothing yet: whether the others may still come into it. They may not have heard of it, and have
+    /// founded another one since.
+    ///
+    /// # Errors
+    /// When one of them is in another cluster.
+    pub async fn nobody_is_elsewhere(&self, own: ClusterId) -> Result<(), Error> {
+        let asked = self.others().map(|to| self.0.others.status(to.addr, ANSWER_TIMEOUT));
+        for status in join_all(asked).await.into_iter().filter_map(Result::ok) {
+            if let Some(other) = status.cluster_id.filter(|other| *other != own) {
+                return Err(Error::Refused(format!(
+                    "replica {} bootstrapped cluster {own}, which no other replica joined, and replica {} is in \
+                     cluster {other}; empty the data directory of this replica and restart it",
+                    self.0.me, status.replica,
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks now and then whether another founder is in a group.
+    async fn look(&self) -> Result<Group, Error> {
+        loop {
+            let looks = join_all(self.others().map(|to| self.look_at(to))).await;
+            let groups: Vec<Group> = looks.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            if let Some(group) = groups.first() {
+                let clusters: BTreeSet<ClusterId> = groups.iter().map(|group| group.cluster_id).collect();
+                if clusters.len() > 1 {
+                    // One of them was founded and never came to work.
+                    let clusters: Vec<_> = clusters.iter().map(ClusterId::to_string).collect();
+                    return Err(Error::Refused(format!(
+                        "the other initial members are in different clusters, {}; empty the data directories of the \
+                         members whose cluster has no data",
+                        clusters.join(" and ")
+                    )));
+                }
+                return Ok(group.clone());
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// The group of the founder at that address, if it is in one that has this replica.
+    async fn look_at(&self, to: To<'_>) -> Result<Option<Group>, Error> {
+        let addr = to.addr;
+        let Ok(status) = self.0.others.status(addr, ANSWER_TIMEOUT).await else { return Ok(None) };
+        // One that has just come in knows nobody yet.
+        let Some(cluster_id) = status.cluster_id.filter(|_| !status.members.is_empty()) else { return Ok(None) };
+        let me = self.0.me;
+        let known = status.members.iter().find(|member| member.id == me).map(|member| &member.addr);
+        if known.is_none() || known != self.0.founders.get(&me) {
+            return Err(Error::Refused(format!(
+                "replica {} at {addr} is in cluster {cluster_id}, {}; to add a replica, start it with --join and an \
+                 unused id",
+                status.replica,
+                match known {
+                    Some(other) => format!("whose replica {me} is at {other}"),
+                    None => format!("which has no replica {me}"),
+                },
+            )));
+        }
+        let member = |member: MemberStatus| KnownMember {
+            replica: member.id,
+            addr: member.addr,
+            votes: member.role != "learner",
+        };
+        let members = status.members.into_iter().map(member).collect();
+        Ok(Some(Group { cluster_id, founders: BTreeMap::new(), members, initial_level: None }))
+    }
+
+    fn founding(&self, cluster_id: ClusterId, is_founded: bool) -> Founding {
+        Founding { cluster_id, by: self.0.me, founders: self.0.founders.clone(), is_founded }
+    }
+
+    fn others(&self) -> impl Iterator<Item = To<'_>> {
+        let others = self.0.founders.iter().filter(|(id, _)| **id != self.0.me);
+        others.map(|(replica, addr)| To { replica: *replica, addr })
+    }
+
+    /// The first group that this replica hears of is its own.
+    fn begin(&self, group: Group) {
+        self.0.found.send_if_modified(|found| {
+            let is_first = matches!(found, Found::Nothing);
+            if is_first {
+                *found = Found::Group(group);
+            }
+            is_first
+        });
+    }
+
+    fn promise(&self, to: ReplicaId) -> Result<(), Error> {
+        let me = self.0.me;
+        if !matches!(*self.0.found.borrow(), Found::Nothing) {
+            return Err(Error::Refused(format!("the cluster of replica {me} is already bootstrapped")));
+        }
+        let mut promised = self.0.promised.lock().unwrap_or_else(PoisonError::into_inner);
+        match *promised {
+            Some((other, since)) if other != to && since.elapsed() < PROMISE_LASTS => {
+                Err(Error::NotYet(format!("replica {me} is taking part in a bootstrap started by replica {other}")))
+            }
+            _ => {
+                *promised = Some((to, Instant::now()));
+                Ok(())
+            }
+        }
+    }
+
+    /// This replica founds nothing for now.
+    fn take_back(&self) {
+        *self.0.promised.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}

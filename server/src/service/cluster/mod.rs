@@ -1,0 +1,7 @@
+//! TODO
+
+pub mod admin;
+pub mod backup;
+pub mod init;
+pub mod peer_monitor;
+pub mod upgrade;

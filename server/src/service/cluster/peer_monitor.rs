@@ -1,0 +1,98 @@
+//! Probes the other members for their round-trip time, client address and ability to sign certificates.
+//!
+//! Every replica probes directly, because high latency must also be reported when it prevents an election.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use unum_common::ticker;
+use unum_proto::model::ReplicaId;
+use unum_proto::pki::tls::Certificates;
+use unum_raft::transport::To;
+use unum_raft::{AlarmKind, Group, Member};
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Latency is the minimum of this many probes, which filters out connection setup and scheduling delays.
+const SAMPLES: usize = 5;
+
+/// What a replica adds to its status replies.
+#[derive(Debug, Clone, Default)]
+pub struct Advertised {
+    /// The address on which it listens for clients.
+    pub listen: String,
+    /// The client addresses of the members.
+    pub endpoints: Vec<String>,
+    /// Whether it lacks a key for signing certificates.
+    pub cannot_sign: bool,
+}
+
+/// The latest results of the probes. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct PeerMonitor(Arc<watch::Sender<Advertised>>);
+
+#[derive(Debug, Default)]
+struct Peer {
+    listen: Option<SocketAddr>,
+    cannot_sign: bool,
+    /// Newest first.
+    round_trips: [Duration; SAMPLES],
+}
+
+impl PeerMonitor {
+    /// The latest results.
+    pub fn advertised(&self) -> Advertised {
+        self.0.borrow().clone()
+    }
+
+    /// Runs as long as the replica, and maintains the `peer_latency` and `no_signer` alarms.
+    pub async fn run(self, group: Group, listen: SocketAddr, heartbeat: Duration, certificates: Option<Certificates>) {
+        let mut peers = BTreeMap::<ReplicaId, Peer>::new();
+        loop {
+            let members = group.members().members;
+            let cannot_sign = certificates.as_ref().is_some_and(Certificates::cannot_sign);
+            let others = members.iter().filter(|member| member.id != group.replica());
+            let probes = others.map(|member| probe(&group, member, peers.remove(&member.id).unwrap_or_default()));
+            let probes: Vec<_> = probes.collect();
+            peers = join_all(probes).await.into_iter().collect();
+            peers.insert(group.replica(), Peer { listen: Some(listen), cannot_sign, ..Peer::default() });
+
+            let latency = peers.values().filter_map(|peer| peer.round_trips.iter().min()).max();
+            let high = latency.filter(|latency| **latency > heartbeat * 2 / 3);
+            group.raise(AlarmKind::PeerLatency, high.map(|latency| latency.as_millis() as u64));
+            let no_signer = group.leads() && peers.values().all(|peer| peer.cannot_sign);
+            group.raise(AlarmKind::NoSigner, no_signer.then_some(0));
+
+            let endpoints = members.iter().filter_map(|member| endpoint(&member.addr, peers.get(&member.id)?.listen?));
+            self.0.send_replace(Advertised { listen: listen.to_string(), endpoints: endpoints.collect(), cannot_sign });
+            ticker::next(PROBE_INTERVAL).await;
+        }
+    }
+}
+
+async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Peer) {
+    let started = Instant::now();
+    match group.peer_client().status(To { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await {
+        Ok(status) => {
+            peer.round_trips.rotate_right(1);
+            peer.round_trips[0] = started.elapsed();
+            // Version 0.1.0 reports no address.
+            (peer.listen, peer.cannot_sign) = (status.listen.parse().ok(), status.cannot_sign);
+        }
+        // The `silent` alarm covers this.
+        Err(_) => peer.round_trips = Default::default(),
+    }
+    (member.id, peer)
+}
+
+/// A member that listens on all interfaces serves clients at the host of its peer address.
+fn endpoint(peer_addr: &str, listen: SocketAddr) -> Option<String> {
+    let (host, _) = peer_addr.rsplit_once(':')?;
+    Some(if listen.ip().is_unspecified() { format!("{host}:{}", listen.port()) } else { listen.to_string() })
+}

@@ -1,0 +1,311 @@
+//! Pushes on their way into the log.
+//!
+//! Pushes that arrive together share one batch: one Raft entry on the leader, one relayed request to the leader
+//! elsewhere. A batch is closed when it is full, or when nothing more is waiting and a place in flight is free: under light
+//! load a push does not wait for company, under heavy load batches fill by themselves. Under more than can be written, what
+//! waited too long is given back, see [`queue`].
+//!
+//! What other replicas relayed has batches and places in flight of its own. It goes into the log here or back to them, and
+//! never on, so it waits for Raft alone. Were it to wait for a place that own pushes hold, two replicas between which the
+//! lead moves could each hold all places for what waits in the other's queue.
+//!
+//! It never answers before the commit. While nothing was written, because no leader is known or the lead moves, a batch
+//! waits and goes to whoever leads then. Once it may have been written it is never sent twice from here: whoever pushed
+//! does that, with the same sequence.
+//!
+//! A push that says nothing new is answered without a batch, see [`repeats`].
+
+mod outcome;
+mod queue;
+pub mod quota;
+pub mod registration;
+pub mod timestamps;
+mod unchanged;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use unum_catalog::{Proposal, reworded};
+use unum_common::clock;
+use unum_common::disk::DiskSpace;
+use unum_common::fault_injection::{Bug, planted};
+use unum_common::rate_limit::RateLimiter;
+use unum_common::tunable::Tunable;
+use unum_proto::model::{NodeKey, Push, PushOutcome, PushRetry, RetryReason};
+use unum_raft::transport::PeerError;
+use unum_raft::{Group, Leader, ProposeError, Route};
+
+pub use self::outcome::Outcome;
+use self::outcome::{exhausted, not_written, unknown};
+use self::queue::{BATCH_PUSHES, Entrance, Queue, Waiting};
+use self::unchanged::{UnchangedPushes, Written};
+use crate::service::builtin_tables::conformed;
+use crate::service::ingest::quota::{Limits, Quotas};
+
+/// Batches in flight, of own pushes and as many of relayed ones: one is being synced while the next is filled.
+const BATCHES_IN_FLIGHT: usize = 2;
+
+/// How long a batch may take, committed here or relayed, before its outcome is unknown: a leader that lost its
+/// majority must not hold its places for ever.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a batch of which nothing was written looks for a leader: an election and a half.
+const ROUTE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Between two tries to hand over a batch of which nothing was written: the lead moves in a few of these.
+const ROUTE_PAUSE: Duration = Duration::from_millis(5);
+
+/// How long a relayed batch still waits for its answer when another replica has taken the lead. A leader that handed it
+/// over answers sooner; one that was cut off does not, and the places are needed.
+const RELAY_GRACE: Duration = Duration::from_millis(200);
+
+/// Whose pushes a batch has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// They came to this replica.
+    Here,
+    /// They came from another replica, which waits for this one: they are never relayed again. Otherwise two replicas
+    /// that hold each other for the leader would wait for each other.
+    Relay,
+}
+
+/// Takes in pushes on one replica. Clones feed the same batches.
+#[derive(Debug, Clone)]
+pub struct IngestService {
+    group: Group,
+    own: Entrance,
+    relayed: Entrance,
+    disk: DiskSpace,
+    limits: Tunable<Limits>,
+    /// How often nodes and addresses push.
+    rates: Arc<RateLimiter>,
+    repeats: Arc<UnchangedPushes>,
+}
+
+impl IngestService {
+    /// A service, and the loop that has to be run for it.
+    pub fn new(group: Group, disk: DiskSpace, limits: Tunable<Limits>) -> (Self, impl Future<Output = ()> + Send) {
+        let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica());
+        let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
+        let (rates, repeats) = Default::default();
+        let service = Self { group, own, relayed, disk, limits, rates, repeats };
+        let of_repeats = service.clone();
+        let run = async move {
+            let (group, quotas) = (group_of_run, Arc::new(Quotas::new(limits_of_run)));
+            tokio::join!(
+                run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting),
+                run(group, quotas, Origin::Relay, relayed_waiting),
+                of_repeats.write_repeats()
+            );
+        };
+        (service, run)
+    }
+
+    /// How much the catalog may hold.
+    pub fn limits(&self) -> Tunable<Limits> {
+        self.limits.clone()
+    }
+
+    /// Takes in one push from that address; returns when it is decided, or not known to be.
+    pub async fn push(&self, push: Push, address: &str) -> Outcome {
+        let mut outcome = self.submit(push, address).await?;
+        match &mut outcome {
+            PushOutcome::Accepted { refused, .. } => refused.iter_mut().for_each(|one| one.why = reworded(&one.why)),
+            PushOutcome::Refused { message } => *message = reworded(message),
+            PushOutcome::RowsNeeded => {}
+        }
+        Ok(outcome)
+    }
+
+    async fn submit(&self, mut push: Push, address: &str) -> Outcome {
+        self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
+        let notes = timestamps::without_impossible(&mut push);
+        if notes.is_empty()
+            && let Some(accepted) = self.repeats.accept(&self.group, &push).await
+        {
+            return Ok(accepted);
+        }
+        let node = push.node.key.clone();
+        let unwritten = self.repeats.unwritten(&node);
+        // In this order: what comes later makes it a push of before.
+        let (before, mut outcome) = futures::join!(async { self.write(unwritten?).await.ok() }, self.write(push));
+        if before.is_some() {
+            self.repeats.wrote_unwritten(&node);
+        }
+        if let Ok(PushOutcome::Accepted { notes: taken, .. }) = &mut outcome {
+            *taken = notes;
+        }
+        outcome
+    }
+
+    /// Takes in a push that came here.
+    async fn write(&self, push: Push) -> Outcome {
+        let written = Written::by(&push, Instant::now());
+        let outcome = self.take_in(push, &self.own).await;
+        if let (Ok(PushOutcome::Accepted { duplicate: false, .. }), Some(written)) = (&outcome, written) {
+            self.repeats.written(written);
+        }
+        outcome
+    }
+
+    async fn take_in(&self, push: Push, entrance: &Entrance) -> Outcome {
+        let replica = self.group.replica();
+        if let Some(why) = self.disk.exhausted() {
+            return Err(exhausted(format!("replica {replica}: {why}")));
+        }
+        let push = conformed(push);
+        if let Some(message) = self.limits.get().over_nodes(&self.group.state_reader().newest(), &push.node) {
+            return Ok(PushOutcome::Refused { message });
+        }
+        entrance.wait(push).await
+    }
+
+    /// Writes which nodes were heard of, as long as the replica runs.
+    async fn write_repeats(self) {
+        loop {
+            let write = async |push| {
+                // One that is not written is followed by the next one of its node.
+                let _ = self.write(push).await;
+            };
+            futures::stream::iter(self.repeats.due().await).for_each_concurrent(BATCH_PUSHES, write).await;
+        }
+    }
+
+    /// Takes in pushes that another replica relayed. Refused by all but the leader: a relay goes one hop.
+    pub async fn relayed(&self, mut pushes: Vec<Push>) -> Result<Vec<Outcome>, ProposeError> {
+        self.group.must_lead()?;
+        if planted(Bug::StampRelay) {
+            let key = || NodeKey::parse("unum", &self.group.replica().to_string()).expect("a legal key");
+            pushes.iter_mut().for_each(|push| push.node.key = key());
+        }
+        Ok(futures::future::join_all(pushes.into_iter().map(|push| self.take_in(push, &self.relayed))).await)
+    }
+}
+
+async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue) {
+    let places = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT));
+    loop {
+        // What waits for a place waits in the queue, and not for ever.
+        let place = tokio::select! {
+            biased;
+            Ok(place) = Arc::clone(&places).acquire_owned() => place,
+            () = queue.give_back_late() => return,
+        };
+        let Some(batch) = queue.batch().await else { return };
+        metrics::counter!("unum_push_batches_total").increment(1);
+        metrics::counter!("unum_pushes_total").increment(batch.len() as u64);
+        let (group, quotas) = (group.clone(), Arc::clone(&quotas));
+        // It ends by itself: each way through `decide` is bounded, and dropping the group's Raft ends the waits.
+        tokio::spawn(async move {
+            decide(&group, &quotas, origin, batch).await;
+            drop(place);
+        });
+    }
+}
+
+/// Hands the batch to whoever leads, until it may have been written or the time is over; answers each push.
+async fn decide(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiting>) {
+    let started = Instant::now();
+    let (deadline, route_until) = (started + BATCH_TIMEOUT, started + ROUTE_TIMEOUT);
+    loop {
+        let tried = match group.route() {
+            Route::Nowhere => Err(not_written(format!("replica {} has no leader", group.replica()))),
+            Route::Here => commit(group, quotas, &batch, deadline).await,
+            Route::To(leader) if origin == Origin::Relay => {
+                let (own, leader) = (group.replica(), leader.replica);
+                Err(not_written(format!("replica {own} is not the leader; the leader is replica {leader}")))
+            }
+            Route::To(leader) => relay(group, &leader, &batch, deadline).await,
+        };
+        // What was relayed goes back at once: whoever did that looks for the leader itself.
+        let may_try_again = origin == Origin::Here && Instant::now() < route_until;
+        match tried {
+            Ok(outcomes) => return answer(batch, outcomes),
+            Err(retry) if retry.reason == RetryReason::NotWritten && may_try_again => {
+                tokio::time::sleep(ROUTE_PAUSE).await;
+            }
+            Err(retry) => {
+                let outcomes = vec![Err(retry); batch.len()];
+                return answer(batch, outcomes);
+            }
+        }
+    }
+}
+
+fn answer(batch: Vec<Waiting>, outcomes: Vec<Outcome>) {
+    for (waiting, outcome) in batch.into_iter().zip(outcomes) {
+        waiting.answer(outcome);
+    }
+}
+
+async fn commit(
+    group: &Group,
+    quotas: &Quotas,
+    batch: &[Waiting],
+    deadline: Instant,
+) -> Result<Vec<Outcome>, PushRetry> {
+    let reader = group.state_reader();
+    let (over, _on_their_way) = quotas.admit(batch.iter().map(|waiting| &waiting.push), &reader);
+    let state = reader.newest();
+    let taken = batch.iter().zip(&over).filter(|(_, over)| over.is_none());
+    let pushes: Vec<_> = taken.map(|(waiting, _)| quotas.stamped(waiting.push.clone(), &state, group)).collect();
+    let proposal = Proposal::pushes(clock::now_us(), pushes);
+    match tokio::time::timeout_at(deadline, group.propose(&proposal)).await {
+        Ok(Ok(outcomes)) => {
+            let mut outcomes = outcomes.into_iter();
+            let outcome = |over: Option<String>| match over {
+                Some(message) => PushOutcome::Refused { message },
+                None => outcomes.next().expect("one outcome a push"),
+            };
+            Ok(over.into_iter().map(outcome).map(Ok).collect())
+        }
+        Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::Unavailable(_)))) => {
+            Err(not_written(error.to_string()))
+        }
+        Ok(Err(error @ (ProposeError::Refused(_) | ProposeError::Denied(_)))) => {
+            Ok(vec![Ok(PushOutcome::Refused { message: error.to_string() }); batch.len()])
+        }
+        Ok(Err(error @ ProposeError::OutcomeUnknown(_))) => Err(unknown(error.to_string())),
+        Err(_) => Err(unknown(format!("not committed within {} ms", BATCH_TIMEOUT.as_millis()))),
+    }
+}
+
+async fn relay(
+    group: &Group,
+    leader: &Leader,
+    batch: &[Waiting],
+    deadline: Instant,
+) -> Result<Vec<Outcome>, PushRetry> {
+    let time = deadline.saturating_duration_since(Instant::now());
+    let pushes = batch.iter().map(|waiting| &waiting.push);
+    let replaced = async {
+        group.another_leads(leader.replica).await;
+        tokio::time::sleep(RELAY_GRACE).await;
+    };
+    let relayed = tokio::select! {
+        relayed = group.peer_client().relay(leader.to(), pushes, time) => relayed,
+        () = replaced => Err(PeerError::NoAnswer("it lost leadership before responding".into())),
+    };
+    let outcomes = match relayed {
+        Ok(outcomes) => outcomes,
+        Err(PeerError::NotReached(why)) => {
+            return Err(not_written(format!("relay to leader {}: {why}", leader.replica)));
+        }
+        Err(PeerError::NoAnswer(why) | PeerError::Refused(why)) => {
+            return Err(unknown(format!("relay to leader {}: {why}", leader.replica)));
+        }
+    };
+    // It does not lead any more, and has given all of them back.
+    let given_back = outcomes.iter().find_map(|outcome| outcome.as_ref().err());
+    match given_back {
+        Some(retry) if outcomes.iter().all(is_not_written) => Err(retry.clone()),
+        _ => Ok(outcomes),
+    }
+}
+
+fn is_not_written(outcome: &Outcome) -> bool {
+    outcome.as_ref().is_err_and(|retry| retry.reason == RetryReason::NotWritten)
+}

@@ -1,0 +1,309 @@
+//! How much one catalog may hold, below what the catalog itself allows: a runaway script should not fill it.
+//!
+//! The limits are settings, so they hold for what is proposed: `apply` knows none of them.
+
+mod nodes;
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use unum_catalog::{ROW_BYTES, StampedPush, State, Unfinished};
+use unum_common::fair_share::share_of_bytes;
+use unum_common::rate_limit::RateLimiter;
+use unum_common::tunable::Tunable;
+use unum_proto::model::{
+    Column, Kept, NodeDescription, NodeKey, Push, PushRetry, REPLICA_TYPE, RetryReason, TableRefusal, TableSnapshot,
+    Value,
+};
+use unum_raft::{Group, StateReader};
+
+use self::nodes::Coming;
+pub use self::nodes::OnTheirWay;
+use crate::service::builtin_tables::replica_named;
+
+/// What an operator allows.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Nodes.
+    pub nodes: usize,
+    /// Tables.
+    pub tables: usize,
+    /// Columns of all tables.
+    pub columns: usize,
+    /// Bytes of their names, types and comments.
+    pub schema_bytes: u64,
+    /// Rows of one table on one node.
+    pub table_rows: u64,
+    /// Bytes of their values.
+    pub table_bytes: u64,
+    /// Bytes of all that one node has.
+    pub node_bytes: u64,
+    /// Bytes of all that there is.
+    pub catalog_bytes: u64,
+    /// Pushes of one node.
+    pub node_pushes_per_second: u32,
+    /// Pushes from one address to one replica.
+    pub address_pushes_per_second: u32,
+}
+
+/// How long what addresses hold is taken for what it was: each push asks when room is short.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Limits, and how near to them who is.
+#[derive(Debug)]
+pub struct Quotas {
+    limits: Tunable<Limits>,
+    of_addresses: OfAddresses,
+    coming: Coming,
+}
+
+impl Quotas {
+    /// Of a leader that looks from now on.
+    pub fn new(limits: Tunable<Limits>) -> Self {
+        Self { limits, of_addresses: OfAddresses::default(), coming: Coming::default() }
+    }
+
+    /// Why the node of each push would be one too many, if it would; the others are on their way until the guard goes.
+    pub fn admit<'a>(
+        &self,
+        pushes: impl Iterator<Item = &'a Push>,
+        state: &StateReader,
+    ) -> (Vec<Option<String>>, OnTheirWay<'_>) {
+        self.coming.admit(self.limits.get().nodes, || state.newest(), pushes)
+    }
+
+    /// A push as it is proposed: without the tables that are beyond the limits. What replicas say of themselves is within its own.
+    pub fn stamped(&self, push: Push, state: &State, group: &Group) -> StampedPush {
+        let key = &push.node.key;
+        if key.node_type.as_str() == REPLICA_TYPE
+            && replica_named(key.id.as_str()).is_some_and(|replica| group.has_member(replica))
+        {
+            return state.stamp(push);
+        }
+        let limits = self.limits.get();
+        let limits = Limits { catalog_bytes: group.voters_hold(limits.catalog_bytes), ..limits };
+        limits.stamped(push, state, &self.of_addresses)
+    }
+}
+
+/// What each address holds.
+#[derive(Debug, Default)]
+struct OfAddresses(Mutex<Option<(Instant, BTreeMap<String, u64>)>>);
+
+impl OfAddresses {
+    fn bytes(&self, state: &State, ip: &str) -> u64 {
+        // Nothing panics while it is held.
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, bytes) = match &mut *seen {
+            Some(fresh) if fresh.0.elapsed() < LOOK_INTERVAL => fresh,
+            old => {
+                let mut bytes = BTreeMap::<_, u64>::new();
+                for (key, held) in state.held() {
+                    let ip = state.nodes.get(key).map_or_else(String::new, |node| node.description.ip.clone());
+                    *bytes.entry(ip).or_default() += held.bytes;
+                }
+                old.insert((Instant::now(), bytes))
+            }
+        };
+        bytes.get(ip).copied().unwrap_or(0)
+    }
+}
+
+/// Columns that a table would bring to the catalog.
+fn new_columns<'a>(table: &'a TableSnapshot, state: &'a State) -> impl Iterator<Item = &'a Column> {
+    let known = state.tables.get(&table.schema.name).map(|known| &known.schema);
+    let is_new = move |(position, column): &(usize, &Column)| {
+        known.is_none_or(|known| {
+            // Most often where it was.
+            let is_there = known.columns.get(*position).is_some_and(|there| there.name == column.name);
+            !is_there && known.position(column.name.as_str()).is_none()
+        })
+    };
+    table.schema.columns.iter().enumerate().filter(is_new).map(|(_, column)| column)
+}
+
+impl Limits {
+    /// Why the node would be one too many.
+    pub fn over_nodes(&self, state: &State, node: &NodeDescription) -> Option<String> {
+        nodes::over(self.nodes, state, node, &BTreeMap::new())
+    }
+
+    /// Whether a node may push so soon.
+    pub fn check_rates(&self, rates: &RateLimiter, node: &NodeKey, address: &str) -> Result<(), PushRetry> {
+        let now = Instant::now();
+        let over = |who: String, limit: u32, setting: &str, wait: Duration| PushRetry {
+            message: format!(
+                "{who} exceeded the rate limit of {limit} pushes per second; push less often, or raise \
+                 limits.{setting}"
+            ),
+            retry_after_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).max(1),
+            reason: RetryReason::ResourceExhausted,
+        };
+        let of_node = self.node_pushes_per_second;
+        rates
+            // Of that address: nobody uses up what another one has.
+            .take(&format!("{node} {address}"), of_node, now)
+            .map_err(|wait| over(format!("node {node}"), of_node, "node_pushes_per_second_max", wait))?;
+        let of_address = self.address_pushes_per_second;
+        rates
+            .take(address, of_address, now)
+            .map_err(|wait| over(format!("address {address}"), of_address, "address_pushes_per_second_max", wait))
+    }
+
+    /// It is stamped before tables are left out, so that a retry after a limit was raised still is the same push.
+    fn stamped(&self, push: Push, state: &State, of_addresses: &OfAddresses) -> StampedPush {
+        let mut stamped = state.stamp(push);
+        let push = &mut stamped.push;
+        // What no node has rows in makes room.
+        let is_new =
+            |table: &TableSnapshot| state.tables.get(&table.schema.name).is_none_or(|known| known.snapshots.is_empty());
+        let is_plain = |table: &TableSnapshot| table.placement == Default::default();
+        let comes = push.tables.iter().map(bytes).sum::<u64>();
+        let has_room = state.bytes() + comes <= self.node_bytes.min(share_of_bytes(self.catalog_bytes));
+        let is_known = |table: &TableSnapshot| !is_new(table) && new_columns(table, state).next().is_none();
+        if has_room && push.tables.iter().all(|table| is_known(table) && is_plain(table)) {
+            return stamped;
+        }
+        let mut tables = state.tables.values().filter(|table| !table.snapshots.is_empty()).count();
+        // What the node holds, once for all of its tables, and by how much they grow.
+        let (held, mut grows) = (OnceCell::new(), 0);
+        let mut new = (0, 0);
+        for mut table in std::mem::take(&mut push.tables) {
+            tables += usize::from(is_new(&table));
+            let why = match is_new(&table) {
+                true if tables > self.tables => Some(self.over_tables(&push.node.key, &table)),
+                _ => self.over_schemas(&push.node.key, &table, &mut new, state),
+            };
+            let why = why.or_else(|| self.over_rows(&push.node.key, &table, state));
+            let why = why.or_else(|| {
+                if has_room {
+                    None
+                } else {
+                    self.over_bytes(&push.node, &table, (&held, &mut grows), (state, of_addresses))
+                }
+            });
+            if let Some(why) = why {
+                push.refused.push(TableRefusal::new(table.schema.name.as_str(), why));
+                continue;
+            }
+            let most = Kept { rows: self.table_rows, bytes: self.table_bytes, ..Kept::ALL };
+            table.placement.added = table.placement.added.map(|kept| kept.at_most(most));
+            push.tables.push(table);
+        }
+        stamped
+    }
+
+    /// Why the columns that a table brings have no room. `before` is how many the tables before it in its push bring, and their bytes.
+    fn over_schemas(
+        &self,
+        node: &NodeKey,
+        table: &TableSnapshot,
+        before: &mut (usize, u64),
+        state: &State,
+    ) -> Option<String> {
+        let new = || new_columns(table, state);
+        new().next()?;
+        let (columns, bytes) = state.schema_size();
+        let (columns, bytes) = (columns + before.0, bytes + before.1);
+        let own: u64 = new().map(|column| (column.name.as_str().len() + column.comment.len()) as u64).sum();
+        let over = |what: &str, has: u64, limit: u64, setting: &str| {
+            format!(
+                "cannot add columns to table {} of node {node}: the catalog has {has} {what}, and the limit is {limit}; \
+                 drop unneeded tables or raise limits.{setting}",
+                table.schema.name,
+            )
+        };
+        if columns + new().count() > self.columns {
+            return Some(over("columns", columns as u64, self.columns as u64, "columns_max"));
+        }
+        if bytes + own > self.schema_bytes {
+            return Some(over("bytes of columns and comments", bytes, self.schema_bytes, "schema_bytes_max"));
+        }
+        *before = (before.0 + new().count(), before.1 + own);
+        None
+    }
+
+    /// Why a table has no room, if it grows: what stays as large as it was is taken, so that nobody is silent. `grows` is by how
+    /// much the tables before it in its push do.
+    fn over_bytes(
+        &self,
+        node: &NodeDescription,
+        table: &TableSnapshot,
+        (held, grows): (&OnceCell<u64>, &mut u64),
+        (state, of_addresses): (&State, &OfAddresses),
+    ) -> Option<String> {
+        let (name, key) = (&table.schema.name, &node.key);
+        let before = if table.placement == Default::default() { state.held_of(name, key).bytes } else { 0 };
+        let more = bytes(table).saturating_sub(before);
+        if more == 0 {
+            return None;
+        }
+        let over = |who: String, has: u64, limit: u64, setting: &str| {
+            format!(
+                "table {name} of node {key} needs {more} more bytes, but {who} already uses {has} of its {limit}-byte quota; \
+                 check SELECT * FROM catalog_usage ORDER BY bytes DESC, then use DROP TABLE or DROP NODE, or raise limits.{setting}"
+            )
+        };
+        // Parts take the place of what is there when the last one has come.
+        let replaced = match (table.placement.part, table.placement.added) {
+            (Some(_), None) => state.held_of(name, key).bytes,
+            _ => 0,
+        };
+        let held = *held.get_or_init(|| state.held_by(key).bytes + state.unfinished_bytes(key));
+        let own = held.saturating_sub(replaced) + *grows;
+        if own + more > self.node_bytes {
+            return Some(over(format!("node {key}"), own, self.node_bytes, "node_bytes_max"));
+        }
+        let all = state.bytes() + *grows;
+        if all + more > self.catalog_bytes {
+            return Some(over("the catalog".to_owned(), all, self.catalog_bytes, "catalog_bytes_max"));
+        }
+        let limit = share_of_bytes(self.catalog_bytes);
+        if all + more > limit {
+            let of_address = of_addresses.bytes(state, &node.ip) + *grows;
+            if of_address + more > limit {
+                return Some(over(format!("address {:?}", node.ip), of_address, limit, "catalog_bytes_max"));
+            }
+        }
+        *grows += more;
+        None
+    }
+
+    fn over_tables(&self, node: &NodeKey, table: &TableSnapshot) -> String {
+        format!(
+            "cannot create table {} for node {node}; the limit is {} tables: drop unneeded tables or raise limits.tables_max",
+            table.schema.name, self.tables,
+        )
+    }
+
+    /// Why a table that comes in parts is too large with this one.
+    fn over_rows(&self, node: &NodeKey, table: &TableSnapshot, state: &State) -> Option<String> {
+        let part = table.placement.part?;
+        let name = &table.schema.name;
+        let before = if part.number == 1 { None } else { state.unfinished(node, name).map(Unfinished::pieces) };
+        let (rows, bytes) = before.map_or((0, 0), |pieces| (pieces.rows(), pieces.bytes()));
+        let rows = rows + table.rows.len() as u64;
+        let bytes = bytes + table.rows.iter().flatten().map(|value: &Value| value.bytes() as u64).sum::<u64>();
+        let over = |what: &str, limit: u64, setting: &str| {
+            format!(
+                "table {name} of node {node} has more than {limit} {what}; the limit is {limit}: push fewer rows, or raise \
+                 limits.{setting}"
+            )
+        };
+        if rows > self.table_rows {
+            Some(over("rows", self.table_rows, "table_rows_max"))
+        } else if bytes > self.table_bytes {
+            Some(over("bytes", self.table_bytes, "table_bytes_max"))
+        } else {
+            None
+        }
+    }
+}
+
+/// About as many as it takes when it is kept.
+fn bytes(table: &TableSnapshot) -> u64 {
+    let values = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum::<u64>();
+    values + ROW_BYTES * table.rows.len() as u64
+}

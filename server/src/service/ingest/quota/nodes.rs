@@ -1,0 +1,133 @@
+//! How many nodes there may be, those included that are on their way.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use unum_catalog::State;
+use unum_common::fair_share::share;
+use unum_proto::model::{NodeDescription, NodeKey, Push};
+
+/// New nodes whose first push is proposed and not yet applied, and their addresses: without them many who come at one moment would
+/// pass the limit.
+#[derive(Debug, Default)]
+pub(super) struct Coming(Mutex<BTreeMap<NodeKey, String>>);
+
+/// Some of them, until their pushes are decided.
+#[derive(Debug)]
+pub struct OnTheirWay<'a> {
+    coming: &'a Coming,
+    nodes: Vec<NodeKey>,
+}
+
+impl Coming {
+    /// Why the node of each push would be one too many, if it would; those that are not are on their way until the guard goes.
+    pub(super) fn admit<'a>(
+        &self,
+        nodes_max: usize,
+        state: impl FnOnce() -> Arc<State>,
+        pushes: impl Iterator<Item = &'a Push>,
+    ) -> (Vec<Option<String>>, OnTheirWay<'_>) {
+        let mut coming = self.lock();
+        // Looked at under the lock: whoever is not on his way any more is there.
+        let state = state();
+        let mut nodes = Vec::new();
+        let why = |push: &'a Push| {
+            let key = &push.node.key;
+            if state.nodes.contains_key(key) || coming.contains_key(key) {
+                return None;
+            }
+            let why = over(nodes_max, &state, &push.node, &coming);
+            if why.is_none() {
+                coming.insert(key.clone(), push.node.ip.clone());
+                nodes.push(key.clone());
+            }
+            why
+        };
+        (pushes.map(why).collect(), OnTheirWay { coming: self, nodes })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, String>> {
+        // Nothing panics while it is held.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for OnTheirWay<'_> {
+    fn drop(&mut self) {
+        if self.nodes.is_empty() {
+            return;
+        }
+        let mut coming = self.coming.lock();
+        self.nodes.iter().for_each(|node| {
+            coming.remove(node);
+        });
+    }
+}
+
+/// Why the node would be one too many, besides those that are on their way.
+pub(super) fn over(
+    nodes_max: usize,
+    state: &State,
+    node: &NodeDescription,
+    coming: &BTreeMap<NodeKey, String>,
+) -> Option<String> {
+    let (key, of_one) = (&node.key, share(nodes_max));
+    if state.nodes.len() + coming.len() < of_one || state.nodes.contains_key(key) {
+        return None;
+    }
+    let not_yet = || coming.iter().filter(|(key, _)| !state.nodes.contains_key(*key)).map(|(_, ip)| ip);
+    let remedy = "remove nodes with `DROP NODE`, or raise limits.nodes_max";
+    if state.addresses.nodes() + not_yet().count() >= nodes_max {
+        return Some(format!("node {key} exceeds the node quota; the limit is {nodes_max} nodes: {remedy}"));
+    }
+    let of_address = state.addresses.nodes_of(&node.ip) + not_yet().filter(|ip| **ip == node.ip).count();
+    (of_address >= of_one && of_one < nodes_max).then(|| {
+        format!("node {key} exceeds the node quota of address {:?}, which has {of_address} nodes; {remedy}", node.ip)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::{Proposal, StampedPush};
+
+    use super::*;
+
+    fn push(number: usize, ip: &str) -> Push {
+        let mut node = NodeDescription::new(NodeKey::parse("test", &format!("n{number}")).unwrap());
+        node.ip = ip.to_owned();
+        Push::new(node, 1, 1, Vec::new()).unwrap()
+    }
+
+    const OF_FOUR: usize = 4;
+
+    #[test]
+    fn nodes_that_come_at_one_moment_are_counted_until_they_are_there() {
+        let (coming, mut state) = (Coming::default(), Arc::new(State::default()));
+        let admit = |state: &Arc<State>, pushes: &[Push]| {
+            let (whys, on_their_way) = coming.admit(OF_FOUR, || Arc::clone(state), pushes.iter());
+            (whys.iter().filter(|why| why.is_none()).count(), on_their_way)
+        };
+        let (first, second) = ([push(1, "a"), push(2, "b")], [push(3, "a"), push(4, "b"), push(5, "c"), push(1, "a")]);
+        let (admitted, first_on_their_way) = admit(&state, &first);
+        assert_eq!(admitted, 2);
+        let (admitted, second_on_their_way) = admit(&state, &second);
+        assert_eq!(admitted, 3, "n3, n4, and n1 that is on its way");
+        drop(second_on_their_way);
+        // They are there, and are not counted twice.
+        let pushes = first.into_iter().map(StampedPush::new).collect();
+        state = Arc::new(state.draft(&Proposal::pushes(0, pushes)).unwrap().0);
+        assert_eq!(admit(&state, &second).0, 3);
+        drop(first_on_their_way);
+        assert_eq!(admit(&state, &second).0, 3);
+        assert!(coming.lock().is_empty());
+    }
+
+    #[test]
+    fn one_address_leaves_places_for_others() {
+        let (coming, state) = (Coming::default(), Arc::new(State::default()));
+        let pushes: Vec<_> = (1..=4).map(|number| push(number, "a")).chain([push(5, "b")]).collect();
+        let (whys, _on_their_way) = coming.admit(OF_FOUR, || state, pushes.iter());
+        assert!(whys[3].as_ref().is_some_and(|why| why.contains(r#"of address "a""#)), "{whys:?}");
+        assert!(whys.iter().enumerate().all(|(at, why)| why.is_none() == (at != 3)), "{whys:?}");
+    }
+}

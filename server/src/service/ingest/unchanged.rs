@@ -1,0 +1,184 @@
+//! Pushes that say nothing new: all tables of their node are as they were.
+//!
+//! Such a push is accepted without a log entry of its own. What makes that right: its publisher had the answer to all that it pushed
+//! before, and the state is one of after the push came, on which a majority agrees. That the node was heard of is written a little
+//! later, for many nodes together: only `received_at`, `collected_at` and the sequence trail behind, by [`WRITTEN_AFTER`].
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unum_common::ticker;
+use unum_proto::model::{NodeKey, Push, PushOutcome};
+use unum_raft::Group;
+
+/// How long after the first push that is not in the log it is written that its node was heard of.
+const WRITTEN_AFTER: Duration = Duration::from_secs(2);
+
+/// Nobody waits for the answer to such a push, so all that come within this time share a read barrier.
+const BARRIER_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Between two looks at who is due.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A node that may be silent for less has each push in the log: it must not be called stale meanwhile.
+const TTL_MIN: Duration = Duration::from_secs(10);
+
+/// A node of which this replica has written nothing for this part of its TTL has its next push in the log. So whoever is told that all is
+/// well has a good part of it left, should this replica end, or be unable to write.
+const TTL_PART: u32 = 2;
+
+/// How long the state may take. Then the push goes the way of all others, and is told what is wrong.
+const STATE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The nodes whose pushes here say nothing new.
+#[derive(Debug, Default)]
+pub(super) struct UnchangedPushes(Mutex<BTreeMap<NodeKey, Heard>>);
+
+#[derive(Debug)]
+struct Heard {
+    /// How long it may go without anything in the log.
+    written_until: Instant,
+    /// Its last push that is not in the log, and since when there is one.
+    unwritten: Option<(Instant, Box<Push>)>,
+}
+
+impl Heard {
+    /// Whether a push need not be written yet. One of other tables than the last has to be: neither would tell of them all.
+    fn may_wait(&self, push: &Push, now: Instant) -> bool {
+        let is_like =
+            |last: &Push| last.unchanged.iter().map(|one| &one.table).eq(push.unchanged.iter().map(|one| &one.table));
+        now < self.written_until && self.unwritten.as_ref().is_none_or(|(_, last)| is_like(last))
+    }
+}
+
+/// How long the node of a push may go without anything else in the log.
+#[derive(Debug)]
+pub(super) struct Written {
+    node: NodeKey,
+    until: Instant,
+}
+
+impl Written {
+    /// What is true once the push is written whose way begins now; none if it says something new, or its node may not be silent for long.
+    pub(super) fn by(push: &Push, now: Instant) -> Option<Self> {
+        let ttl = Duration::from_millis(push.node.ttl_ms.into());
+        let is_like_next = push.tables.is_empty() && ttl >= TTL_MIN;
+        is_like_next.then(|| Self { node: push.node.key.clone(), until: now + ttl / TTL_PART })
+    }
+}
+
+impl UnchangedPushes {
+    /// Accepts a push that says nothing new; none if it does, or if nobody can say.
+    pub(super) async fn accept(&self, group: &Group, push: &Push) -> Option<PushOutcome> {
+        let newest = group.state_reader().newest();
+        if !self.may_wait(push, Instant::now()) || !newest.is_repeated_by(push) {
+            return None;
+        }
+        let seen = newest.revision;
+        drop(newest);
+        ticker::next(BARRIER_INTERVAL).await;
+        let state = group.read_barrier(Instant::now() + STATE_TIMEOUT).await.ok()?;
+        let is_repeated = state.revision == seen || state.is_repeated_by(push);
+        if !is_repeated || !self.add(push, Instant::now()) {
+            return None;
+        }
+        metrics::counter!("unum_pushes_repeated_total").increment(1);
+        let refused = push.refused.clone();
+        Some(PushOutcome::Accepted { revision: state.revision, duplicate: false, refused, notes: Vec::new() })
+    }
+
+    /// A push was written: until then those of its node that are like it need not be.
+    pub(super) fn written(&self, Written { node, until }: Written) {
+        self.lock().entry(node).or_insert(Heard { written_until: until, unwritten: None }).written_until = until;
+    }
+
+    /// The last push of a node, if it is not in the log: it has to be there before the next one.
+    pub(super) fn unwritten(&self, node: &NodeKey) -> Option<Push> {
+        self.lock().get(node)?.unwritten.as_ref().map(|(_, push)| Push::clone(push))
+    }
+
+    /// That one is in the log.
+    pub(super) fn wrote_unwritten(&self, node: &NodeKey) {
+        if let Some(heard) = self.lock().get_mut(node) {
+            heard.unwritten = None;
+        }
+    }
+
+    /// Those that are to be written after a moment.
+    pub(super) async fn due(&self) -> Vec<Push> {
+        ticker::next(LOOK_INTERVAL).await;
+        self.take_due(Instant::now())
+    }
+
+    fn may_wait(&self, push: &Push, now: Instant) -> bool {
+        self.lock().get(&push.node.key).is_some_and(|heard| heard.may_wait(push, now))
+    }
+
+    /// Takes it down to be written later, if it may wait.
+    fn add(&self, push: &Push, now: Instant) -> bool {
+        let mut all = self.lock();
+        let Some(heard) = all.get_mut(&push.node.key).filter(|heard| heard.may_wait(push, now)) else { return false };
+        let since = heard.unwritten.as_ref().map_or(now, |(since, _)| *since);
+        heard.unwritten = Some((since, Box::new(push.clone())));
+        true
+    }
+
+    fn take_due(&self, now: Instant) -> Vec<Push> {
+        let mut due = Vec::new();
+        self.lock().retain(|_, heard| {
+            if let Some((_, push)) = heard.unwritten.take_if(|(since, _)| now.duration_since(*since) >= WRITTEN_AFTER) {
+                due.push(*push);
+            }
+            heard.unwritten.is_some() || now < heard.written_until
+        });
+        due
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Heard>> {
+        // Nothing panics while it is held.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::{NodeDescription, UnchangedTable};
+
+    use super::*;
+
+    fn push(id: &str, sequence: u64, table: &str) -> Push {
+        let unchanged = UnchangedTable { table: table.parse().unwrap(), revision: 1, collected_at_us: 1 };
+        let node = NodeDescription::new(NodeKey::parse("db", id).unwrap());
+        Push { unchanged: vec![unchanged], ..Push::new(node, 1, sequence, Vec::new()).unwrap() }
+    }
+
+    #[test]
+    fn the_last_push_of_a_node_is_written_and_its_first_says_when() {
+        let (repeats, start) = (UnchangedPushes::default(), Instant::now());
+        assert!(!repeats.add(&push("a", 1, "t"), start), "nothing of it was written");
+        ["a", "b"].iter().for_each(|id| repeats.written(Written::by(&push(id, 1, "t"), start).unwrap()));
+        assert!(repeats.add(&push("a", 2, "t"), start));
+        assert!(repeats.add(&push("b", 2, "t"), start + WRITTEN_AFTER / 2));
+        assert!(repeats.add(&push("a", 3, "t"), start + WRITTEN_AFTER / 2));
+        assert!(!repeats.add(&push("a", 4, "u"), start + WRITTEN_AFTER / 2), "the last would be lost");
+        assert!(repeats.take_due(start + WRITTEN_AFTER / 2).is_empty());
+        assert_eq!(repeats.take_due(start + WRITTEN_AFTER), [push("a", 3, "t")]);
+        let b = push("b", 1, "t").node.key;
+        assert_eq!(repeats.unwritten(&b), Some(push("b", 2, "t")));
+        repeats.wrote_unwritten(&b);
+        assert!(repeats.take_due(start + 2 * WRITTEN_AFTER).is_empty());
+    }
+
+    #[test]
+    fn a_node_is_written_of_long_before_its_silence_counts() {
+        let (repeats, start) = (UnchangedPushes::default(), Instant::now());
+        let ttl = Duration::from_millis(push("a", 1, "t").node.ttl_ms.into());
+        repeats.written(Written::by(&push("a", 1, "t"), start).unwrap());
+        assert!(repeats.add(&push("a", 2, "t"), start + ttl / 3));
+        assert!(!repeats.add(&push("a", 3, "t"), start + ttl / 2));
+        assert_eq!(repeats.take_due(start + ttl).len(), 1);
+        assert!(repeats.lock().is_empty(), "nobody is kept for ever");
+    }
+}

@@ -1,0 +1,134 @@
+//! What is wrong with this replica's disk, its certificates, and the size of the catalog: all hear of it, and a leader whose disk is full or slow lets
+//! another voter lead.
+//!
+//! The others say the same of themselves. So the lead goes to nobody who would hand it on, and stays where it is if all are so.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unum_common::disk::DiskSpace;
+use unum_common::tunable::Tunable;
+use unum_common::{clock, ticker};
+use unum_proto::pki::tls::{Certificates, IdentityMap};
+use unum_raft::{Alarm, AlarmKind, Group};
+
+use crate::service::ingest::quota::Limits;
+
+/// Between two looks.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The disk has to be bad for so many looks in a row before the lead goes: each change of it costs a moment.
+const LOOKS: u32 = 3;
+
+/// So long a leader does not try again: whoever had the lead from it may have given it back.
+const TRIED_PAUSE: Duration = Duration::from_secs(120);
+
+/// Writes that take longer are slow: everybody waits for them …
+const SLOW: Duration = Duration::from_millis(500);
+
+/// … when they do so for so many looks in a row.
+const SLOW_LOOKS: u32 = 10;
+
+/// Quota usage that raises `catalog_full`. Pushes from a single address are already rejected at 75%.
+const FULL_PERCENT: u64 = 70;
+
+/// A certificate is to be renewed when it ends within that time. Somebody has to do it, who may be away.
+const ENDS_SOON: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// Whether writes are slow, and have been for a while.
+#[derive(Debug, Default)]
+struct Pace {
+    slow_looks: u32,
+    longest: Duration,
+}
+
+impl Pace {
+    /// Takes in the longest write since the last look; how long writes take, if they are slow.
+    fn look(&mut self, longest: Option<Duration>) -> Option<Duration> {
+        match longest {
+            // Who writes nothing does not become faster by it.
+            None => {}
+            Some(longest) if longest < SLOW => *self = Self::default(),
+            Some(longest) => *self = Self { slow_looks: self.slow_looks + 1, longest: self.longest.max(longest) },
+        }
+        (self.slow_looks >= SLOW_LOOKS).then_some(self.longest)
+    }
+}
+
+/// Runs as long as the replica.
+pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certificates: Option<Certificates>) {
+    let (mut pace, mut bad_for, mut tried) = (Pace::default(), 0, None::<Instant>);
+    loop {
+        ticker::next(LOOK_INTERVAL).await;
+        group.raise(AlarmKind::DiskFull, disk.exhausted().map(|_| disk.free_bytes()));
+        let slow = pace.look(group.longest_write());
+        group.raise(AlarmKind::SlowDisk, slow.map(|longest| longest.as_millis() as u64));
+        look_at_catalog(&group, limits.get().catalog_bytes);
+        let hours = certificates.as_ref().and_then(|certificates| ends_soon(certificates, clock::now_us()));
+        group.raise(AlarmKind::CertificateEnds, hours);
+
+        let why = group.own_alarms().into_iter().find(Alarm::is_of_disk).filter(|_| group.leads());
+        bad_for = if why.is_some() { bad_for + 1 } else { 0 };
+        if bad_for < LOOKS || tried.is_some_and(|at| at.elapsed() < TRIED_PAUSE) {
+            continue;
+        }
+        let (Some(why), Some(to)) = (why, group.fitter()) else { continue };
+        tried = Some(Instant::now());
+        match group.transfer_leader(Some(to)).await {
+            Ok(leader) => {
+                tracing::warn!(%why, leader = u64::from(leader), "leadership transferred to a replica with a healthy disk")
+            }
+            Err(error) => tracing::warn!(%error, %why, "leadership transfer failed"),
+        }
+    }
+}
+
+/// In how many hours a certificate ends, if that is soon.
+fn ends_soon(certificates: &Certificates, now_us: i64) -> Option<u64> {
+    let (from, until) = certificates.holds()?;
+    let soon = match *certificates.naming() {
+        IdentityMap::Own => ENDS_SOON,
+        // Other authorities make them for hours, and renew them when a third is left: this one was forgotten.
+        IdentityMap::Rules(..) => ENDS_SOON.min(until.saturating_sub(from) / 6),
+    };
+    hours_left(until, soon, now_us)
+}
+
+fn hours_left(until: Duration, soon: Duration, now_us: i64) -> Option<u64> {
+    let left = until.saturating_sub(Duration::from_micros(u64::try_from(now_us).unwrap_or(0)));
+    (left < soon).then_some(left.as_secs() / 3600)
+}
+
+/// Says how much this replica can hold. One says for all when that is nearly reached.
+fn look_at_catalog(group: &Group, own: u64) {
+    group.can_hold(own);
+    let (has, may_have) = (group.state_reader().newest().bytes(), group.voters_hold(own));
+    let is_full = group.leads() && has > may_have / 100 * FULL_PERCENT;
+    group.raise(AlarmKind::CatalogFull, is_full.then_some(has));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_are_slow_when_they_were_for_a_while() {
+        let mut pace = Pace::default();
+        let long = Duration::from_millis(700);
+        for _ in 1..SLOW_LOOKS {
+            assert_eq!(pace.look(Some(long)), None);
+        }
+        assert_eq!(pace.look(None), None);
+        assert_eq!(pace.look(Some(SLOW)), Some(long));
+        assert_eq!(pace.look(None), Some(long));
+        assert_eq!(pace.look(Some(Duration::from_millis(3))), None);
+        assert_eq!(pace.look(Some(long)), None);
+    }
+
+    #[test]
+    fn a_certificate_ends_soon_when_a_month_is_left() {
+        let (day, until) = (24 * 3_600_000_000, Duration::from_secs(100 * 24 * 3600));
+        let told = [70, 71, 100, 101].map(|at| hours_left(until, ENDS_SOON, at * day));
+        assert_eq!(told, [None, Some(29 * 24), Some(0), Some(0)]);
+    }
+}

@@ -1,0 +1,249 @@
+//! Who fell silent: the leader watches, and proposes what it sees as a replicated fact.
+//!
+//! A node is stale when nothing came from it for its TTL, and down after three. The time is the leader's monotonic
+//! clock since it saw the node's last push applied; a new leader gives every node a fresh full TTL. The proposal names
+//! the push since which nothing came, so that one that comes in between wins. While the group itself cannot take pushes,
+//! for want of a majority or of disk, nobody ages: silence would say nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+use tokio::time::Instant;
+use unum_catalog::{Hashed, Node, NodeStatus, Proposal, Silence, State, TTLS_UNTIL_DOWN};
+use unum_common::disk::DiskSpace;
+use unum_common::{clock, ticker};
+use unum_proto::model::NodeKey;
+use unum_raft::Group;
+
+/// Between two looks: a status is at most this late.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Silences of one command; more wait for the next look.
+const SILENCES_MAX: usize = 1_000;
+
+/// How long one proposal may take.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs as long as the replica; works while it leads.
+pub async fn run(group: Group, disk: DiskSpace) {
+    let mut watch = Watch::default();
+    loop {
+        ticker::next(LOOK_INTERVAL).await;
+        if !group.leads_with_majority() || disk.exhausted().is_some() {
+            watch = Watch::default();
+            continue;
+        }
+        let state = group.state_reader().newest();
+        if !watch.is_due(&state, Instant::now()) {
+            continue;
+        }
+        // A new leader looks at all of them, which may be a hundred thousand.
+        let mut looking = std::mem::take(&mut watch);
+        let looked = tokio::task::spawn_blocking(move || {
+            let silences = looking.look(&state, Instant::now());
+            (looking, silences)
+        });
+        let Ok((looked, silences)) = looked.await else { return };
+        watch = looked;
+        if silences.is_empty() {
+            continue;
+        }
+        let proposal = Proposal::silences(clock::now_us(), silences);
+        match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
+            Ok(Ok(_)) => {}
+            // Who could not propose this could not take pushes either.
+            Ok(Err(error)) => {
+                tracing::debug!(%error, "cannot update the status of unreachable nodes");
+                watch = Watch::default();
+            }
+            Err(_) => {
+                tracing::debug!("timed out updating the status of unreachable nodes");
+                watch = Watch::default();
+            }
+        }
+    }
+}
+
+/// When each node was last seen to push, by this leader. Only nodes that changed, or may have been silent for too long, are looked at.
+#[derive(Debug, Default)]
+struct Watch {
+    /// As they were at the last look.
+    nodes: OrdMap<NodeKey, Arc<Hashed<Node>>>,
+    seen: BTreeMap<NodeKey, Seen>,
+    /// When a node is to be looked at, whether it has changed or not: not later than it may be called something else.
+    due: BTreeSet<(Instant, NodeKey)>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Seen {
+    push: (u64, u64),
+    at: Instant,
+    /// Its place in [`Watch::due`].
+    due: Option<Instant>,
+}
+
+impl Watch {
+    /// Whether looking again may find anything.
+    fn is_due(&self, state: &State, now: Instant) -> bool {
+        !self.nodes.ptr_eq(&state.nodes) || self.due.first().is_some_and(|(due, _)| *due <= now)
+    }
+
+    /// Takes note of new pushes; returns the nodes whose status is to change.
+    fn look(&mut self, state: &State, now: Instant) -> Vec<Silence> {
+        let before = std::mem::replace(&mut self.nodes, state.nodes.clone());
+        for change in before.diff(&state.nodes) {
+            match change {
+                DiffItem::Add(key, node) | DiffItem::Update { new: (key, node), .. } => self.note(key, node, now),
+                DiffItem::Remove(key, _) => {
+                    if let Some(due) = self.seen.remove(key).and_then(|seen| seen.due) {
+                        self.due.remove(&(due, key.clone()));
+                    }
+                }
+            }
+        }
+        let mut silences = Vec::new();
+        while silences.len() < SILENCES_MAX
+            && let Some((due, key)) = self.due.pop_first()
+        {
+            if due > now {
+                self.due.insert((due, key));
+                break;
+            }
+            let (Some(seen), Some(node)) = (self.seen.get_mut(&key), state.nodes.get(&key)) else { continue };
+            seen.due = None;
+            let status = status(node, now - seen.at);
+            if status != node.status {
+                // Its change is seen when it is applied, and brings it back to those that are due.
+                silences.push(Silence { node: key, epoch: node.epoch, sequence: node.sequence, status });
+            } else {
+                self.plan(&key, node);
+            }
+        }
+        silences
+    }
+
+    /// A node is new, has pushed, or is called something else.
+    fn note(&mut self, key: &NodeKey, node: &Node, now: Instant) {
+        let push = (node.epoch, node.sequence);
+        match self.seen.get_mut(key) {
+            Some(seen) if seen.push == push => {}
+            Some(seen) => (seen.push, seen.at) = (push, now),
+            None => {
+                self.seen.insert(key.clone(), Seen { push, at: now, due: None });
+            }
+        }
+        self.plan(key, node);
+    }
+
+    /// Sees to it that a node is looked at in time. One that pushes stays where it is: it is looked at once in its TTL.
+    fn plan(&mut self, key: &NodeKey, node: &Node) {
+        let (Some(seen), Some(after)) = (self.seen.get_mut(key), changes_after(node)) else { return };
+        let due = seen.at + after;
+        if seen.due.is_some_and(|planned| planned <= due) {
+            return;
+        }
+        if let Some(planned) = seen.due.replace(due) {
+            self.due.remove(&(planned, key.clone()));
+        }
+        self.due.insert((due, key.clone()));
+    }
+}
+
+/// After how much silence a node is called something else; none if it never is.
+fn changes_after(node: &Node) -> Option<Duration> {
+    let ttl = Duration::from_millis(node.description.ttl_ms.into());
+    match node.status {
+        NodeStatus::Up => Some(ttl),
+        NodeStatus::Stale => Some(ttl * TTLS_UNTIL_DOWN),
+        NodeStatus::Down | NodeStatus::Removed => None,
+    }
+}
+
+/// What a node is called after so much silence. Silence alone never makes it better.
+fn status(node: &Node, silent: Duration) -> NodeStatus {
+    let ttl = Duration::from_millis(node.description.ttl_ms.into());
+    match node.status {
+        NodeStatus::Up | NodeStatus::Stale if silent >= ttl * TTLS_UNTIL_DOWN => NodeStatus::Down,
+        NodeStatus::Up if silent >= ttl => NodeStatus::Stale,
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::{Command, StampedPush};
+    use unum_proto::model::{NodeDescription, Push};
+
+    use super::*;
+
+    fn push(state: &mut State, sequence: u64) {
+        let mut node = NodeDescription::new(NodeKey::parse("tikv", "a").unwrap());
+        node.ttl_ms = 1_000;
+        let push = StampedPush::new(Push::new(node, 1, sequence, Vec::new()).unwrap());
+        state.apply(state.revision + 1, Command::Pushes { received_at_us: 0, pushes: vec![push] });
+    }
+
+    #[test]
+    fn a_silent_node_is_stale_then_down_and_a_push_or_a_new_leader_gives_it_its_time_again() {
+        let mut state = State::default();
+        let mut watch = Watch::default();
+        let start = Instant::now();
+        let look = |watch: &mut Watch, state: &mut State, at_ms: u64| {
+            let silences = watch.look(state, start + Duration::from_millis(at_ms));
+            let revision = state.revision + 1;
+            state.apply(revision, Command::Silences { at_us: 0, silences });
+            state.nodes.values().next().unwrap().status
+        };
+        push(&mut state, 1);
+        assert_eq!(look(&mut watch, &mut state, 0), NodeStatus::Up);
+        assert_eq!(look(&mut watch, &mut state, 999), NodeStatus::Up);
+        assert_eq!(look(&mut watch, &mut state, 1_000), NodeStatus::Stale);
+        assert_eq!(look(&mut watch, &mut state, 3_000), NodeStatus::Down);
+        push(&mut state, 2);
+        assert_eq!(look(&mut watch, &mut state, 3_001), NodeStatus::Up);
+        assert_eq!(
+            look(&mut Watch::default(), &mut state, 9_000),
+            NodeStatus::Up,
+            "a new leader has just begun to look"
+        );
+
+        // Nobody is looked at who has nothing new.
+        assert!(!watch.is_due(&state, start + Duration::from_millis(3_002)));
+
+        // A push that came after the look wins.
+        let late = watch.look(&state, start + Duration::from_millis(9_000));
+        assert_eq!(late.len(), 1);
+        push(&mut state, 3);
+        state.apply(state.revision + 1, Command::Silences { at_us: 0, silences: late });
+        assert_eq!(state.nodes.values().next().unwrap().status, NodeStatus::Up);
+    }
+
+    #[test]
+    fn of_many_that_are_silent_at_once_none_is_forgotten() {
+        let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+        let nodes = 2 * SILENCES_MAX + 1;
+        let pushes = (0..nodes).map(|number| {
+            let mut node = NodeDescription::new(NodeKey::parse("tikv", &format!("n{number}")).unwrap());
+            node.ttl_ms = 1_000 + number as u32 % 7;
+            StampedPush::new(Push::new(node, 1, 1, Vec::new()).unwrap())
+        });
+        state.apply(1, Command::Pushes { received_at_us: 0, pushes: pushes.collect() });
+        watch.look(&state, start);
+        let mut down = 0;
+        for (at_ms, expected) in [(2_000, NodeStatus::Stale), (9_000, NodeStatus::Down)] {
+            let mut found = 0;
+            while watch.is_due(&state, start + Duration::from_millis(at_ms)) {
+                let silences = watch.look(&state, start + Duration::from_millis(at_ms));
+                assert!(silences.len() <= SILENCES_MAX && silences.iter().all(|silence| silence.status == expected));
+                found += silences.len();
+                state.apply(state.revision + 1, Command::Silences { at_us: 0, silences });
+            }
+            assert_eq!(found, nodes);
+            down = state.nodes.values().filter(|node| node.status == NodeStatus::Down).count();
+        }
+        assert_eq!(down, nodes);
+    }
+}

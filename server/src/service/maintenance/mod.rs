@@ -1,0 +1,8 @@
+//! TODO
+
+pub mod defrag;
+pub mod health;
+pub mod liveness;
+pub mod node_gc;
+pub mod table_gc;
+pub mod upload_gc;

@@ -1,0 +1,94 @@
+//! Nodes that are down for long go, if a setting says so, or somebody asks: the leader looks for them.
+//!
+//! Whether a node is down, and since when, the catalog knows when that is applied: one that pushes meanwhile stays.
+
+use std::time::Duration;
+
+use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::{NodeStatus, Proposal, State};
+use unum_common::tunable::Tunable;
+use unum_common::{clock, ticker};
+use unum_proto::model::{NodeKey, NodeName, Principal};
+use unum_raft::{Group, ProposeError};
+
+use crate::service::builtin_tables::replica_named;
+
+/// Between two looks for replicas that left.
+const REPLICAS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Nodes of one command.
+const NODES_MAX: usize = 256;
+
+/// Runs as long as the replica; works while it leads. Who is down for that time goes; nobody, if it is 0.
+pub async fn run(group: Group, after: Tunable<Duration>) {
+    loop {
+        let down_for = ticker::next_for_kept(&after).await;
+        if !group.leads_with_majority() {
+            continue;
+        }
+        match reap(&group, &Principal::Anybody, None, down_for).await {
+            Ok(0) => {}
+            Ok(gone) => tracing::info!(gone, ?down_for, "removed nodes that were down longer than nodes.reap_after_ms"),
+            Err(error) => tracing::debug!(%error, "cannot remove nodes that were down longer than nodes.reap_after_ms"),
+        }
+    }
+}
+
+/// Runs as long as the replica; works while it leads. A replica that has left the group is no node any more, once it says nothing: nobody waits
+/// for what is to be changed there.
+pub async fn run_for_replicas(group: Group) {
+    loop {
+        ticker::next(REPLICAS_LOOK_INTERVAL).await;
+        if !group.leads_with_majority() {
+            continue;
+        }
+        let state = group.state_reader().newest();
+        let has_left = |key: &NodeKey| replica_named(&key.to_string()).is_some_and(|id| group.has_left(id));
+        let is_silent = |status: NodeStatus| matches!(status, NodeStatus::Stale | NodeStatus::Down);
+        let gone = state.nodes.iter().filter(|(key, node)| is_silent(node.status) && has_left(key));
+        for (node, _) in gone {
+            let removed =
+                Proposal::remove_node(clock::now_us(), node.clone()).by(&Principal::Anybody, &ActiveRoles::All);
+            match group.propose(&removed).await {
+                Ok(Ok(())) => tracing::info!(%node, "removed the node of a former member"),
+                Ok(Err(why)) => tracing::debug!(%node, why, "cannot remove the node of a former member"),
+                Err(error) => tracing::debug!(%node, %error, "cannot remove the node of a former member"),
+            }
+        }
+    }
+}
+
+/// Takes out all nodes, or those of a type, that are down for that time; says how many. Replicas of the group stay.
+///
+/// # Errors
+/// When this replica does not lead, or cannot write; some may be gone then.
+pub async fn reap(
+    group: &Group,
+    by: &Principal,
+    node_type: Option<&NodeName>,
+    down_for: Duration,
+) -> Result<u64, ProposeError> {
+    let at_us = clock::now_us();
+    let before_us = at_us.saturating_sub(i64::try_from(down_for.as_micros()).unwrap_or(i64::MAX));
+    let is_chosen = |key: &NodeKey| {
+        node_type.is_none_or(|chosen| key.node_type == *chosen)
+            && replica_named(&key.to_string())
+                .is_none_or(|replica| !group.has_member(replica) || group.has_left(replica))
+    };
+    let down = down_since(&group.state_reader().newest(), before_us, is_chosen);
+    let mut gone = 0;
+    for nodes in down.chunks(NODES_MAX) {
+        gone += u64::from(
+            group.propose(&Proposal::reap(at_us, before_us, nodes.to_vec()).by(by, &ActiveRoles::All)).await?,
+        );
+    }
+    Ok(gone)
+}
+
+fn down_since(state: &State, before_us: i64, is_chosen: impl Fn(&NodeKey) -> bool) -> Vec<NodeKey> {
+    let down = state
+        .nodes
+        .iter()
+        .filter(|(key, node)| node.status == NodeStatus::Down && node.status_since_us <= before_us && is_chosen(key));
+    down.map(|(key, _)| key.clone()).collect()
+}

@@ -1,0 +1,82 @@
+//! Tables that no node has rows in, and columns without a value, go after a time: the leader looks for them.
+//!
+//! What it sees is a proposal: whether it still is so when that is applied, and for how long, the catalog knows. What
+//! Unum's own publishers would bring again stays.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use unum_catalog::{Place, Proposal, State, Table};
+use unum_common::disk::DiskSpace;
+use unum_common::tunable::Tunable;
+use unum_common::{clock, ticker};
+use unum_proto::model::{ColumnName, TableName};
+use unum_raft::Group;
+
+use crate::service::builtin_tables;
+
+/// What is looked for. More waits for the next look.
+const PLACES_MAX: usize = 256;
+
+/// How long one proposal may take.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs as long as the replica; works while it leads. What is unused is kept for that time; for ever, if that is 0.
+pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
+    loop {
+        let keep = ticker::next_for_kept(&kept).await;
+        if !group.leads_with_majority() || disk.exhausted().is_some() {
+            continue;
+        }
+        let now_us = clock::now_us();
+        let before_us = now_us.saturating_sub(i64::try_from(keep.as_micros()).unwrap_or(i64::MAX));
+        let state = group.state_reader().newest();
+        // It reads all values of columns that may have none.
+        let looked = tokio::task::spawn_blocking(move || places(&state, before_us)).await;
+        let places = match looked {
+            Ok(places) if !places.is_empty() => places,
+            _ => continue,
+        };
+        let proposal = Proposal::sweep(now_us, before_us, places);
+        match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
+            Ok(Ok(0)) => {}
+            Ok(Ok(gone)) => tracing::info!(gone, ?keep, "dropped unused tables and columns"),
+            Ok(Err(error)) => tracing::debug!(%error, "cannot drop unused tables and columns"),
+            Err(_) => tracing::debug!("timed out dropping unused tables and columns"),
+        }
+    }
+}
+
+/// Where a sweep would change something: what is unused and was not known to be, or for long; what was, and is not any more.
+fn places(state: &State, before_us: i64) -> Vec<Place> {
+    let mut places = Vec::new();
+    for (name, table) in &state.tables {
+        let columns = table.schema.columns.iter().map(|column| Some(&column.name));
+        let of_table = std::iter::once(None).chain(columns);
+        places.extend(
+            of_table
+                .filter(|column| !builtin_tables::stays(name, *column))
+                .filter(|column| is_to_be_swept(state, name, table, *column, before_us))
+                .map(|column| Place { table: name.clone(), column: column.cloned() }),
+        );
+        if places.len() >= PLACES_MAX {
+            break;
+        }
+    }
+    places.truncate(PLACES_MAX);
+    places
+}
+
+fn is_to_be_swept(
+    state: &State,
+    name: &TableName,
+    table: &Arc<Table>,
+    column: Option<&ColumnName>,
+    before_us: i64,
+) -> bool {
+    match (state.unused_since_us(name, column), table.is_unused(column)) {
+        (Some(since), true) => since <= before_us && (column.is_none() || table.schema.columns.len() > 1),
+        (Some(_), false) | (None, true) => true,
+        (None, false) => false,
+    }
+}

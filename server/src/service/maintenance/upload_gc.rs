@@ -1,0 +1,102 @@
+//! Table snapshots whose last part does not come go: the leader watches.
+//!
+//! Parts cost memory and nobody sees them. When no further one came for [`WAIT`], by the leader's monotonic clock since it saw
+//! the last one, the rest will not come. Those of a publisher that is silent, or gave its name back, or lost it, go with
+//! that at once, in `apply`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unum_catalog::{Abandoned, Begun, Proposal, State};
+use unum_common::{clock, ticker};
+use unum_proto::model::{NodeKey, TableName};
+use unum_raft::Group;
+
+/// How long the next part is waited for.
+const WAIT: Duration = Duration::from_secs(60);
+
+/// Between two looks.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long one proposal may take.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs as long as the replica; works while it leads.
+pub async fn run(group: Group) {
+    let mut watch = Watch::default();
+    loop {
+        ticker::next(LOOK_INTERVAL).await;
+        if !group.leads_with_majority() {
+            watch = Watch::default();
+            continue;
+        }
+        let abandoned = watch.look(&group.state_reader().newest(), Instant::now());
+        if abandoned.is_empty() {
+            continue;
+        }
+        let proposal = Proposal::abandon(clock::now_us(), abandoned);
+        match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
+            Ok(Ok(gone)) => {
+                metrics::counter!("unum_unfinished_tables_dropped_total").increment(gone.into());
+                tracing::warn!(tables = gone, waited = ?WAIT, "discarded incomplete multipart table uploads");
+            }
+            Ok(Err(error)) => tracing::debug!(%error, "cannot discard incomplete multipart table uploads"),
+            Err(_) => tracing::debug!("timed out discarding incomplete multipart table uploads"),
+        }
+    }
+}
+
+/// How far each unfinished table was when this leader last saw it go on, and when that was.
+#[derive(Debug, Default)]
+struct Watch(BTreeMap<(NodeKey, TableName), (Begun, Instant)>);
+
+impl Watch {
+    /// Takes note of new parts; returns the tables whose next one did not come in time.
+    fn look(&mut self, state: &State, now: Instant) -> Vec<Abandoned> {
+        self.0.retain(|(node, table), _| state.unfinished(node, table).is_some());
+        let mut abandoned = Vec::new();
+        for (node, table, unfinished) in state.all_unfinished() {
+            let begun = unfinished.begun();
+            let seen = self.0.entry((node.clone(), table.clone())).or_insert_with(|| (begun.clone(), now));
+            if seen.0 != *begun {
+                *seen = (begun.clone(), now);
+            }
+            if now - seen.1 >= WAIT {
+                abandoned.push(Abandoned { node: node.clone(), table: table.clone(), begun: begun.clone() });
+            }
+        }
+        abandoned
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::{Command, Outcome, StampedPush};
+    use unum_proto::model::{DataType, NodeDescription, Part, Placement, Push, TableSchema, TableSnapshot};
+
+    use super::*;
+
+    fn part(state: &mut State, number: u32) {
+        let schema = TableSchema::of("t", &[("a", DataType::Int64, "")]).unwrap();
+        let placement = Placement { part: Some(Part { number, is_last: false }), added: None };
+        let table = TableSnapshot { placement, ..TableSnapshot::new(schema.into(), vec![vec![1i64.into()]], 0) };
+        let node = NodeDescription::new(NodeKey::parse("db", "1").unwrap());
+        let push = StampedPush::new(Push::new(node, 1, number.into(), vec![table]).unwrap());
+        state.apply(state.revision + 1, Command::Pushes { received_at_us: 0, pushes: vec![push] });
+    }
+
+    #[test]
+    fn parts_go_when_the_next_one_did_not_come_in_time() {
+        let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+        part(&mut state, 1);
+        assert!(watch.look(&state, start).is_empty());
+        part(&mut state, 2);
+        assert!(watch.look(&state, start + WAIT).is_empty(), "it went on");
+        assert!(Watch::default().look(&state, start + 9 * WAIT).is_empty(), "a new leader has just begun to look");
+        let abandoned = watch.look(&state, start + 2 * WAIT);
+        let outcome = state.apply(state.revision + 1, Command::Abandon { at_us: 0, abandoned }).outcome;
+        assert_eq!(outcome, Outcome::Swept { gone: 1 });
+        assert!(watch.look(&state, start + 9 * WAIT).is_empty() && watch.0.is_empty());
+    }
+}

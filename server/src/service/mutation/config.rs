@@ -1,0 +1,311 @@
+//! A change of the nodes' configuration: from a statement to one command.
+//!
+//! The nodes are found at one revision and the command names them, with the version of the configuration that it was
+//! found at: if that has moved at the commit, they are found again. What would be refused is refused before anything is
+//! written, on a draft of the state; that draft is also what DRY RUN shows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use arrow::array::{AsArray, RecordBatch};
+use tokio::time::Instant;
+use unum_catalog::config::{
+    Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish, Sealer, TargetState, config_row,
+    config_rows,
+};
+use unum_catalog::rbac::{Privilege, Rights, Scope};
+use unum_catalog::{NodeStatus, Proposal, State};
+use unum_common::clock;
+use unum_proto::model::{ChangeId, NodeKey, Principal};
+use unum_sql::configure::{Chosen, Configure, What, settings_read};
+use unum_sql::{Read, instance, nearest};
+
+use super::replica_settings::Own;
+use super::{Attempt, Author, PAUSE, TRIES_MAX};
+use crate::service::query::Error;
+
+const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
+
+/// A change that was made, or would be.
+pub struct Made {
+    /// The state to read it from.
+    pub state: Arc<State>,
+    /// The revision of the answer.
+    pub revision: u64,
+    /// Its id; in a draft the one that it would have.
+    pub change: ChangeId,
+    /// What its author should know.
+    pub warnings: Vec<String>,
+}
+
+fn refused(why: String) -> Error {
+    Error::ChangeRefused(why)
+}
+
+type ConfigCommand = Proposal<Result<ConfigDone, ConfigRefusal>>;
+
+/// Who can read a state: an UPDATE names its settings by a condition.
+pub trait ReadState: Sync {
+    /// All rows of a read.
+    fn read_all(&self, state: Arc<State>, read: Read) -> impl Future<Output = Result<Vec<RecordBatch>, Error>> + Send;
+}
+
+/// Makes the change of a statement, exactly once for its change key.
+pub async fn make(author: &Author<'_>, configure: &Configure, reader: &impl ReadState) -> Result<Made, Error> {
+    attempts(author, configure, reader).await.map_err(|error| author.tries.told(error))
+}
+
+async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl ReadState) -> Result<Made, Error> {
+    let group = author.group;
+    let change_key = author.change_key(configure.options.change_key.as_deref());
+    let mut last = String::from("no attempt was made");
+    for _ in 0..TRIES_MAX {
+        let state = group.read_barrier(author.deadline).await?;
+        if let Some(change) = state.config.by_change_key.get(&change_key) {
+            // An earlier attempt whose answer was lost.
+            author.was_made_before(&state);
+            let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
+            return Ok(Made { revision: state.revision, change: *change, state, warnings });
+        }
+        let (proposal, warnings) = proposal(author, configure, &change_key, &state, reader).await?;
+        let proposal = proposal.by(&author.asker.who, &author.roles());
+        let (draft, drafted) = state.draft(&proposal).map_err(unum_sql::Error::from)?;
+        let drafted = match drafted {
+            Ok(done) => done,
+            Err(ConfigRefusal::Refused(why)) => return Err(refused(why)),
+            // What was found is not there any more.
+            Err(ConfigRefusal::Moved) => {
+                MOVES.clone_into(&mut last);
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+        };
+        if configure.options.dry_run {
+            let revision = state.revision;
+            return Ok(Made { state: Arc::new(draft), revision, change: drafted.change, warnings });
+        }
+        match author.propose(proposal).await? {
+            Attempt::Made(ConfigDone { change, .. }) => {
+                let state = group.read_barrier(author.deadline).await?;
+                return Ok(Made { revision: state.revision, state, change, warnings });
+            }
+            Attempt::Refused(ConfigRefusal::Refused(why)) => return Err(refused(why)),
+            Attempt::Refused(ConfigRefusal::Moved) => MOVES.clone_into(&mut last),
+            Attempt::Unknown(why) => last = why,
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(Error::ChangeUnknown(last))
+}
+
+/// Waits until no node of a change is pending any more, or the time is over; what was made is told from the state then.
+pub async fn wait_for_nodes(author: &Author<'_>, made: &mut Made, until: Instant) {
+    while is_pending(&made.state, made.change) {
+        match author.group.wait_for_revision(made.state.revision + 1, until).await {
+            Ok(newer) => made.state = newer,
+            Err(_) => break,
+        }
+    }
+    made.revision = made.state.revision;
+}
+
+fn is_pending(state: &State, change: ChangeId) -> bool {
+    let targets = state.config.targets.get(&change).into_iter().flatten();
+    targets.into_iter().any(|(_, target)| target.state == TargetState::Pending)
+}
+
+/// What makes the change at this state.
+async fn proposal(
+    author: &Author<'_>,
+    configure: &Configure,
+    change_key: &str,
+    state: &Arc<State>,
+    reader: &impl ReadState,
+) -> Result<(ConfigCommand, Vec<String>), Error> {
+    let at_us = clock::now_us();
+    let step = |change, step| Ok((Proposal::step_config(at_us, change, step), Vec::new()));
+    let (wish, warnings) = match &configure.what {
+        What::Resume(change) => return step(*change, ConfigStep::Resume),
+        What::Cancel(change) => return step(*change, ConfigStep::Cancel),
+        What::Rollback(of) => (ConfigWish::Rollback { of: *of }, Vec::new()),
+        What::Set { chosen, assignments } => {
+            let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
+            let (assignments, warnings) = chosen_assignments((state, &rights), chosen, assignments)?;
+            (set(configure, assignments, state), warnings)
+        }
+        What::Update { condition, value } => {
+            let read = Read::from(settings_read(condition.as_deref())?);
+            let assignments = settings_by_key(reader.read_all(Arc::clone(state), read).await?, value)?;
+            (set(configure, assignments, state), Vec::new())
+        }
+    };
+    let sealer = Sealer { state, may_be_plain: author.asker.who == Principal::Anybody };
+    let is_secret = |Assignment { key, value, nodes }: &Assignment| {
+        value.plain().is_none_or(|value| sealer.is_secret(key, value, nodes))
+    };
+    // Where no setting is meant, nobody knows what the value is.
+    let has_secret = matches!(&wish, ConfigWish::Set { assignments, .. } if assignments.is_empty() || assignments.iter().any(is_secret));
+    let statement = if has_secret { configure.masked.clone() } else { configure.shown.clone() };
+    author.tries.handle.set_audited(&statement);
+    let wish = match wish {
+        ConfigWish::Set { assignments, seen, canaries, if_revision, enforce } => {
+            check_replicas(author.own, state, &assignments)?;
+            let assignments = sealer.seal(assignments).map_err(refused)?;
+            ConfigWish::Set { assignments, seen, canaries, if_revision, enforce }
+        }
+        rollback @ ConfigWish::Rollback { .. } => rollback,
+    };
+    let proposal = ConfigProposal {
+        change_key: change_key.to_owned(),
+        who: author.query.user.clone(),
+        host: author.asker.host.clone(),
+        statement,
+        wish,
+    };
+    Ok((Proposal::propose_config(at_us, proposal), warnings))
+}
+
+/// A setting that a replica would not take is refused for all: half a group with it is worse than none. So is one with which the group
+/// would have no leader.
+fn check_replicas(own: &Own, state: &State, assignments: &[Assignment]) -> Result<(), Error> {
+    let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
+    let replicas = state.nodes.iter().filter(|(key, node)| {
+        // One that is down for good has no part in it.
+        let is_there = matches!(node.status, NodeStatus::Up | NodeStatus::Stale);
+        key.node_type == own.node.node_type && (is_there || is_assigned(key))
+    });
+    let mut settings: BTreeMap<_, _> = replicas.map(|(replica, _)| (replica, next_settings(state, replica))).collect();
+    for (replica, settings) in settings.iter_mut().filter(|(replica, _)| is_assigned(replica)) {
+        // What is no number is refused for its type.
+        let of_replica = assignments.iter().filter(|assignment| assignment.nodes.contains(replica));
+        let wanted = of_replica.filter_map(|one| Some((one.key.as_str(), one.value.plain()?)));
+        let wanted = wanted.filter(|(_, value)| value.parse::<i128>().is_ok()).collect::<Vec<_>>();
+        (own.would_take)(settings, &wanted).map_err(|why| refused(format!("invalid setting for {replica}: {why}")))?;
+        settings.extend(wanted);
+    }
+    let of_replicas =
+        assignments.iter().filter(|assignment| assignment.nodes.iter().any(|node| settings.contains_key(node)));
+    let changed: Vec<_> = of_replicas.map(|assignment| assignment.key.as_str()).collect();
+    (own.go_together)(&settings, &changed).map_err(|why| refused(why.to_string()))
+}
+
+/// What a node has from its next start on, by key.
+fn next_settings<'a>(state: &'a State, node: &NodeKey) -> BTreeMap<&'a str, &'a str> {
+    let published = config_rows(state, node).unwrap_or_default();
+    let mut settings: BTreeMap<_, _> = published.iter().filter_map(|(key, row)| Some((*key, row.value?))).collect();
+    settings.extend(state.config.plain_desired(node));
+    settings
+}
+
+fn set(configure: &Configure, assignments: Vec<Assignment>, state: &State) -> ConfigWish {
+    let options = &configure.options;
+    let nodes: BTreeSet<&NodeKey> = assignments.iter().flat_map(|assignment| &assignment.nodes).collect();
+    ConfigWish::Set {
+        canaries: options.canary.map(|canary| canary.of(nodes.len())),
+        if_revision: options.if_revision,
+        enforce: options.enforce,
+        seen: state.config.version,
+        assignments,
+    }
+}
+
+/// Whether somebody may configure what he means.
+fn permit(rights: &Rights, chosen: &Chosen) -> Result<(), Error> {
+    let scope = match chosen {
+        Chosen::All => Scope::All,
+        Chosen::Type(name) => name.parse().map_or(Scope::All, Scope::Type),
+        // Only among those that he configures it is looked for.
+        Chosen::Node(_) if rights.configures_any() => return Ok(()),
+        Chosen::Node(_) => Scope::All,
+    };
+    let denied = rights.need(&Privilege::Config(scope), "configure these nodes");
+    denied.map_err(|denied| unum_sql::Error::from(denied).into())
+}
+
+/// The nodes that SET CONFIG chooses, by key: those of them that have it.
+fn chosen_assignments(
+    (state, rights): (&State, &Rights),
+    chosen: &Chosen,
+    wanted: &[(String, String)],
+) -> Result<(Vec<Assignment>, Vec<String>), Error> {
+    // Before anything is said of the nodes, their settings, or what is like them.
+    permit(rights, chosen)?;
+    let nodes = chosen_nodes((state, rights), chosen)?;
+    let mut warnings = Vec::new();
+    let mut assignments = Vec::with_capacity(wanted.len());
+    for (key, value) in wanted {
+        let has = |node: &&NodeKey| config_row(state, node, key).is_some();
+        let with_key: Vec<NodeKey> = nodes.iter().copied().filter(has).cloned().collect();
+        if with_key.is_empty() {
+            return Err(refused(no_key(state, &nodes, chosen, key)));
+        }
+        if with_key.len() < nodes.len() && *chosen != Chosen::All {
+            let without = nodes.len() - with_key.len();
+            warnings.push(format!("{without} of the {} nodes have no key {key} and were skipped", nodes.len()));
+        }
+        assignments.push(Assignment { key: key.clone(), value: value.as_str().into(), nodes: with_key });
+    }
+    Ok((assignments, warnings))
+}
+
+fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &Chosen) -> Result<Vec<&'a NodeKey>, Error> {
+    // Whose configuration he may not see does not hear that there is such a node. Of many that he names some may be others', and then it is
+    // refused for all.
+    let is_known = |key: &NodeKey| !matches!(chosen, Chosen::Node(_)) || rights.configures(key);
+    let known = || state.nodes.iter().filter(|(key, node)| node.status != NodeStatus::Removed && is_known(key));
+    let is_chosen = |key: &NodeKey, node: &unum_catalog::Node| match chosen {
+        Chosen::All => true,
+        Chosen::Type(name) => key.node_type.as_str() == name,
+        Chosen::Node(name) => key.id.as_str() == name || key.to_string() == *name || instance(node) == name,
+    };
+    let nodes: Vec<&NodeKey> = known().filter(|(key, node)| is_chosen(key, node)).map(|(key, _)| key).collect();
+    if !nodes.is_empty() {
+        return Ok(nodes);
+    }
+    let (what, name, names): (_, _, BTreeSet<&str>) = match chosen {
+        Chosen::All => return Err(refused("no nodes have pushed yet; see SELECT * FROM nodes".into())),
+        Chosen::Type(name) => ("node type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
+        Chosen::Node(name) => ("node", name, known().map(|(key, _)| key.id.as_str()).collect()),
+    };
+    let remedy = match nearest(name, names) {
+        Some(near) => format!("did you mean {near}?"),
+        None => "see SELECT node_type, id FROM nodes".to_owned(),
+    };
+    Err(refused(format!("unknown {what} {name}; {remedy}")))
+}
+
+fn no_key(state: &State, nodes: &[&NodeKey], chosen: &Chosen, key: &str) -> String {
+    let known: BTreeMap<&str, ()> = nodes
+        .iter()
+        .flat_map(|node| config_rows(state, node).unwrap_or_default().into_keys().map(|key| (key, ())))
+        .collect();
+    let of = match chosen {
+        Chosen::All => "all nodes".to_owned(),
+        Chosen::Type(name) => format!("nodes of type {name}"),
+        Chosen::Node(name) => format!("node {name}"),
+    };
+    let remedy = match (nearest(key, known.keys().copied()), known.is_empty()) {
+        (_, true) => "no configuration has been published".to_owned(),
+        (Some(near), false) => format!("did you mean {near}?"),
+        (None, false) => "see SHOW CONFIG".to_owned(),
+    };
+    format!("unknown config key {key} for {of}; {remedy}")
+}
+
+/// The settings of these rows (node type, node id and key), by key.
+fn settings_by_key(rows: Vec<RecordBatch>, value: &str) -> Result<Vec<Assignment>, Error> {
+    let mut by_key: BTreeMap<String, BTreeSet<NodeKey>> = BTreeMap::new();
+    for batch in rows {
+        let text = |column: usize, row: usize| batch.column(column).as_string::<i32>().value(row);
+        for row in 0..batch.num_rows() {
+            let node = NodeKey::parse(text(0, row), text(1, row)).map_err(|e| refused(e.to_string()))?;
+            by_key.entry(text(2, row).to_owned()).or_default().insert(node);
+        }
+    }
+    let assignment = |(key, nodes): (String, BTreeSet<NodeKey>)| Assignment {
+        key,
+        value: value.into(),
+        nodes: nodes.into_iter().collect(),
+    };
+    Ok(by_key.into_iter().map(assignment).collect())
+}

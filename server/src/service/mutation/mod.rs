@@ -1,0 +1,217 @@
+//! Statements that change something: from what they ask for to a command that is committed, exactly once for its change key.
+//!
+//! - [`config`]: the configuration of nodes.
+//! - [`catalog`]: everything else that is replicated.
+//!
+//! Both look at a fresh state first, and what would be refused is refused on a draft of it, before anything is written. An
+//! attempt whose outcome is not known is found by its change key, so they try again, some times and while the statement has time.
+
+pub mod catalog;
+pub mod config;
+pub mod replica_settings;
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::{Proposal, State};
+use unum_common::clock;
+use unum_common::text::hex;
+use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
+use unum_proto::model::secrets::is_secret_statement;
+use unum_proto::model::{FeatureLevel, Principal, Query};
+use unum_raft::{Group, ProposeError};
+
+use crate::service::audit;
+use crate::service::auth::principal::Asker;
+use crate::service::query::Error;
+use crate::service::query_log::QueryHandle;
+
+/// How often a change is tried again when it meets others, or nobody leads.
+const TRIES_MAX: u32 = 20;
+
+/// Between two tries.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Who makes a change, and by when.
+pub struct Author<'a> {
+    /// The group.
+    pub group: &'a Group,
+    /// The statement, with its client's change key.
+    pub query: &'a Query,
+    /// Whose it is.
+    pub asker: &'a Asker,
+    /// The replica that makes it.
+    pub own: &'a replica_settings::Own,
+    /// What its attempts came to.
+    pub tries: Tries<'a>,
+    /// When it has to be over.
+    pub deadline: Instant,
+}
+
+/// The attempts at a change.
+#[derive(Debug)]
+pub struct Tries<'a> {
+    handle: &'a QueryHandle,
+    /// Why the first one of which nothing is known was not answered: it may still be made.
+    unanswered: OnceLock<String>,
+}
+
+/// What an attempt came to.
+enum Attempt<T, R> {
+    /// It was made.
+    Made(T),
+    /// It was refused by the state that it met.
+    Refused(R),
+    /// That is not known: whoever tries again finds out by the change key.
+    Unknown(String),
+}
+
+impl Author<'_> {
+    /// The statement's own key, or the client's, or else one that no other statement has. It is one of this user and this statement: nobody
+    /// makes a change of another one pass for his.
+    fn change_key(&self, typed: Option<&str>) -> String {
+        match typed.unwrap_or(&self.query.change_key) {
+            "" => format!("query {} at {}", self.tries.handle.id, clock::now_us()),
+            key => own_key(key, &self.asker.who, self.query),
+        }
+    }
+
+    /// Which of his roles he makes use of.
+    fn roles(&self) -> ActiveRoles {
+        unum_sql::active_roles(&self.query.session)
+    }
+
+    /// An earlier attempt has made the change, and from feature level 2 on also its audit log entry.
+    fn was_made_before(&self, state: &State) {
+        self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
+    }
+
+    /// Asks Raft for it once.
+    async fn propose<T, R>(&self, proposal: Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
+        let handle = self.tries.handle;
+        let entry = audit::atomic_entry(self.group, &self.query.user, handle.address(), &handle.audited());
+        handle.set_audit_committed(entry.is_some());
+        let proposal = proposal.audited(entry);
+        handle.set_may_have_changed();
+        let proposed = tokio::time::timeout_at(self.deadline, self.group.propose_anywhere(&proposal)).await;
+        match proposed {
+            Ok(Ok(Ok(made))) => Ok(Attempt::Made(made)),
+            Ok(Ok(Err(refusal))) => {
+                self.tries.attempt_was_refused();
+                Ok(Attempt::Refused(refusal))
+            }
+            Ok(Err(ProposeError::Refused(why))) => {
+                self.tries.attempt_was_refused();
+                Err(Error::ChangeRefused(why))
+            }
+            Ok(Err(ProposeError::Denied(denied))) => {
+                self.tries.attempt_was_refused();
+                Err(unum_sql::Error::from(denied).into())
+            }
+            Ok(Err(error)) => {
+                let _ = self.tries.unanswered.set(error.to_string());
+                Ok(Attempt::Unknown(error.to_string()))
+            }
+            Err(_) => Err(Error::ChangeUnknown("the request timed out".into())),
+        }
+    }
+}
+
+/// What people know of a key, and what tells it from the same one of somebody else, or of another statement.
+fn own_key(key: &str, who: &Principal, query: &Query) -> String {
+    /// Half of the longest key that there may be, and a space less.
+    const SHOWN_CHARS: usize = CHANGE_KEY_CHARS_MAX / 2 - 1;
+    const DIGEST_BYTES: usize = CHANGE_KEY_CHARS_MAX / 4;
+    // What has a secret in it is not to be found out by trying: there the key alone tells one change from another.
+    let statement = match is_secret_statement(&query.sql) {
+        true => String::new(),
+        false => format!("{}\0{:?}", query.sql.trim(), query.parameters),
+    };
+    let digest = Sha256::digest(format!("{key}\0{who}\0{statement}"));
+    format!("{} {}", key.chars().take(SHOWN_CHARS).collect::<String>(), hex(&digest[..DIGEST_BYTES]))
+}
+
+impl<'a> Tries<'a> {
+    /// None yet.
+    pub fn of(handle: &'a QueryHandle) -> Self {
+        Self { handle, unanswered: OnceLock::new() }
+    }
+
+    fn attempt_was_refused(&self) {
+        if self.unanswered.get().is_none() {
+            self.handle.set_has_not_changed();
+        }
+    }
+
+    /// A refusal says that nothing was changed, and it cannot while an earlier attempt may still be made.
+    fn told(&self, error: Error) -> Error {
+        match (error, self.unanswered.get()) {
+            (error @ (Error::ChangeRefused(_) | Error::Sql(unum_sql::Error::Denied(_))), Some(unanswered)) => {
+                let why = format!("one attempt got no response ({unanswered}) and a retry was rejected ({error})");
+                Error::ChangeUnknown(why)
+            }
+            (error, _) => error,
+        }
+    }
+}
+
+// Names in earlier releases.
+#[doc(hidden)]
+pub use replica_settings as own;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use unum_common::tunable::Tunable;
+
+    use super::*;
+    use crate::service::query_log::{Options, QueryLog, Request};
+
+    #[test]
+    fn a_key_is_of_one_user_and_one_statement() {
+        let user = |name: &str| Principal::Known(unum_proto::model::Who::User(name.parse().unwrap()));
+        let key = |key: &str, who: &str, sql: &str| own_key(key, &user(who), &Query::new(sql.into(), 1_000).unwrap());
+        let own = key("deploy-1", "ann", "DROP TABLE t");
+        assert!(own.starts_with("deploy-1 ") && own.len() <= CHANGE_KEY_CHARS_MAX, "{own}");
+        assert_eq!(own, key("deploy-1", "ann", "DROP TABLE t "));
+        let guess = |password: &str| key("k", "ann", &format!("CREATE USER bob IDENTIFIED BY '{password}'"));
+        assert_eq!(guess("a"), guess("b"), "nobody finds out a password by it");
+        for other in [
+            key("deploy-1", "eve", "DROP TABLE t"),
+            key("deploy-1", "ann", "DROP TABLE u"),
+            key("deploy-2", "ann", "DROP TABLE t"),
+        ] {
+            assert_ne!(own, other);
+        }
+        assert_eq!(key(&"ä".repeat(CHANGE_KEY_CHARS_MAX), "ann", "SELECT 1").chars().count(), CHANGE_KEY_CHARS_MAX);
+    }
+
+    #[test]
+    fn a_refusal_behind_an_attempt_without_an_answer_is_of_unknown_outcome() {
+        let options = Options { queries_max: 9, memory_bytes_max: 9, slow_threshold: Duration::ZERO };
+        let log = QueryLog::new(3.into(), Tunable::new(options));
+        let request = Request {
+            who: Principal::Anybody,
+            user: String::new(),
+            host: String::new(),
+            schema: String::new(),
+            memory_bytes_max: 9,
+            connection: None,
+        };
+        let tracked = log.begin(request).unwrap();
+        let told = |unanswered: OnceLock<String>| {
+            tracked.query().set_may_have_changed();
+            let tries = Tries { handle: tracked.query(), unanswered };
+            tries.attempt_was_refused();
+            (tries.told(Error::ChangeRefused("no".into())), tracked.query().may_have_changed())
+        };
+        assert!(matches!(told(OnceLock::new()), (Error::ChangeRefused(_), false)));
+        let (error, may_have_changed) = told(OnceLock::from("lost".to_owned()));
+        assert!(matches!(&error, Error::ChangeUnknown(why) if why.contains("lost") && why.contains("no")), "{error}");
+        assert!(may_have_changed);
+    }
+}

@@ -1,0 +1,179 @@
+//! Looks after the queries that run: what they take of the process's memory, and threads that they do not give back.
+//!
+//! Operators ask for memory before they take it, and stop when a query has ended; most do. This is for the rest: what one takes
+//! besides shows in the memory of the process, and one that goes on after its end is named in the log.
+//!
+//! What somebody asked who is no user any more, or had another password, ends, too.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use unum_common::process;
+use unum_proto::model::QueryId;
+use unum_raft::StateReader;
+
+use super::thread_pool::Threads;
+use crate::service::query_log::{End, QueryHandle, QueryLog};
+
+/// Between two looks while queries run. In this time a thread fills some 50 MB.
+const INTERVAL: Duration = Duration::from_millis(25);
+
+/// How often it is looked whether there is still whoever asked.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a query that is over may have a thread before it is held.
+const LETS_GO: Duration = Duration::from_secs(1);
+
+/// A query is ended for its memory only if it has as much of what all may have: one part of so many.
+const SHARE_OF_LARGE: u64 = 16;
+
+/// What the process had at its least in such a time is not the queries'.
+const WINDOW: Duration = Duration::from_secs(30);
+
+/// How long a query that was ended for its memory has to give it back, before another one is ended.
+const GIVES_BACK: Duration = Duration::from_secs(1);
+
+/// Looks after queries from now on; `begun` says when there is one.
+pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader), begun: Arc<Notify>) {
+    let mut overseer = Overseer { log, least: Least::default(), seen: BTreeMap::new(), ended: None };
+    let mut looked = Instant::now();
+    loop {
+        begun.notified().await;
+        loop {
+            let at_work = threads.at_work();
+            // One that waits for its state, or for whoever reads it, may have a thread at any moment.
+            if at_work.is_empty() && overseer.log.is_idle() {
+                break;
+            }
+            let at_work = at_work.into_iter().map(|one| (one.job, one.thread)).collect::<Vec<_>>();
+            overseer.look(&at_work);
+            if looked.elapsed() >= RIGHTS_INTERVAL {
+                overseer.log.end_of_the_gone(&states.newest());
+                looked = Instant::now();
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
+struct Overseer {
+    log: QueryLog,
+    least: Least,
+    /// The queries that had threads at the last look.
+    seen: BTreeMap<QueryId, Seen>,
+    /// When the last one was ended for its memory.
+    ended: Option<Instant>,
+}
+
+/// A query that has threads.
+struct Seen {
+    query: Arc<QueryHandle>,
+    /// Pages that its threads took while it had them, as far as they were seen.
+    pages: u64,
+    /// What each thread had taken by then.
+    threads: BTreeMap<i32, u64>,
+    over_since: Option<Instant>,
+    is_held: bool,
+}
+
+impl Overseer {
+    fn look(&mut self, at_work: &[(Arc<QueryHandle>, Option<i32>)]) {
+        // Statements of one connection have the same id, one after the other.
+        let is_there = |seen: &Seen| at_work.iter().any(|(query, _)| Arc::ptr_eq(query, &seen.query));
+        let is_replaced = |seen: &Seen| {
+            at_work.iter().any(|(query, _)| query.id == seen.query.id && !Arc::ptr_eq(query, &seen.query))
+        };
+        self.seen.retain(|_, seen| is_there(seen) || (seen.query.end.get().is_none() && !is_replaced(seen)));
+        for (query, thread) in at_work {
+            let seen = self.seen.entry(query.id).or_insert_with(|| Seen::new(query));
+            if let Some((thread, pages)) = thread.and_then(|thread| Some((thread, process::pages_taken_by(thread)?))) {
+                seen.pages += seen.threads.insert(thread, pages).map_or(0, |before| pages.saturating_sub(before));
+            }
+        }
+        let threads_of = |id: &QueryId| at_work.iter().filter(|(query, _)| query.id == *id).count();
+        let mut held = 0;
+        for (id, seen) in &mut self.seen {
+            if seen.is_held() {
+                held += threads_of(id);
+            }
+        }
+        self.log.set_held(held);
+        self.look_at_memory();
+    }
+
+    /// Ends the largest query when all together took more than they may, whoever counted it.
+    fn look_at_memory(&mut self) {
+        let Some(bytes) = process::resident_bytes() else { return };
+        let taken = bytes.saturating_sub(self.least.with(bytes));
+        let max = self.log.memory().max() as u64;
+        // What is counted is bounded already; a quarter is for what nobody counts.
+        if taken <= max.saturating_add(max / 4) || self.ended.is_some_and(|at| at.elapsed() < GIVES_BACK) {
+            return;
+        }
+        // What has little is not why, and a command makes a change.
+        let is_why = |seen: &&Seen| seen.query.has_place() && seen.bytes() >= max / SHARE_OF_LARGE;
+        let running = self.seen.values().filter(|seen| seen.query.end.get().is_none()).filter(is_why);
+        let Some(largest) = running.max_by_key(|seen| seen.bytes()) else { return };
+        let query = &largest.query;
+        tracing::warn!(
+            query = %query.id,
+            statement = query.text(),
+            bytes = largest.bytes(),
+            taken,
+            "query memory limit exceeded; cancelling the largest query"
+        );
+        metrics::counter!("unum_queries_ended_for_memory_total").increment(1);
+        query.end.set(End::OverMemory(largest.bytes()));
+        self.ended = Some(Instant::now());
+    }
+}
+
+impl Seen {
+    fn new(query: &Arc<QueryHandle>) -> Self {
+        Self { query: Arc::clone(query), pages: 0, threads: BTreeMap::new(), over_since: None, is_held: false }
+    }
+
+    /// What it has taken, as well as that is known.
+    fn bytes(&self) -> u64 {
+        (self.pages * process::page_bytes()).max(self.query.memory.bytes() as u64)
+    }
+
+    /// Whether it has a thread for long after its end. It is told once.
+    fn is_held(&mut self) -> bool {
+        let Some(end) = self.query.end.get() else { return false };
+        let since = *self.over_since.get_or_insert_with(Instant::now);
+        if !self.is_held && since.elapsed() >= LETS_GO {
+            self.is_held = true;
+            metrics::counter!("unum_query_threads_held_total").increment(1);
+            let (query, statement) = (self.query.id, self.query.text());
+            tracing::warn!(%query, %end, statement, "a cancelled query is still blocking its thread; starting a replacement thread");
+        }
+        self.is_held
+    }
+}
+
+/// The least that there was within some time.
+#[derive(Default)]
+struct Least {
+    /// Since when `now` is measured.
+    since: Option<Instant>,
+    before: Option<u64>,
+    now: Option<u64>,
+}
+
+impl Least {
+    /// With this one.
+    fn with(&mut self, bytes: u64) -> u64 {
+        let age = self.since.map(|since| since.elapsed());
+        if age.is_none_or(|age| age >= WINDOW) {
+            // What was there before a pause says nothing: what came meanwhile is not the queries'.
+            let before = self.now.filter(|_| age.is_some_and(|age| age < 2 * WINDOW));
+            (self.since, self.before, self.now) = (Some(Instant::now()), before, None);
+        }
+        let now = self.now.map_or(bytes, |now| now.min(bytes));
+        self.now = Some(now);
+        self.before.map_or(now, |before| before.min(now))
+    }
+}

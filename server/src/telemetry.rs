@@ -1,0 +1,130 @@
+//! Logs and metrics of the process.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use tracing_subscriber::EnvFilter;
+use unum_common::ticker;
+use unum_host::log_writer::LogLines;
+
+/// Upper bounds of the buckets of a time, from a quarter of a millisecond up to an election and more.
+const SECONDS_BUCKETS: [f64; 13] =
+    [0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
+
+/// Between two times of putting measurements into buckets.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What the process says of itself. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Telemetry {
+    /// Its metrics.
+    pub metrics: PrometheusHandle,
+    /// Its log.
+    pub log: LogLines,
+}
+
+/// How logs look.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LogFormat {
+    /// Human-readable text.
+    #[default]
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// Sends the process's logs there. `filter` is as in `RUST_LOG`: `info`, `unum_server=debug,openraft=warn`.
+pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
+    let filter = EnvFilter::try_new(filter).map_err(|e| format!("the log filter {filter:?} is not valid: {e}"))?;
+    let builder =
+        tracing_subscriber::fmt().with_env_filter(filter).with_ansi(std::io::stderr().is_terminal()).with_writer(log);
+    match format {
+        LogFormat::Text => builder.try_init(),
+        LogFormat::Json => builder.json().try_init(),
+    }
+    .map_err(|e| format!("logging is already initialized: {e}"))
+}
+
+/// Every metric, with what it is.
+const METRICS: &[(&str, &str)] = &[
+    ("process_cpu_seconds_total", "CPU time used by the process, in seconds"),
+    ("process_max_fds", "Limit on open file descriptors, including connections"),
+    ("process_open_fds", "Number of open file descriptors"),
+    ("process_resident_memory_bytes", "Resident memory of the process, in bytes"),
+    ("process_threads", "Number of threads in the process"),
+    ("unum_audit_lines_lost_total", "Audit entries that could not be written to the --audit-log destination"),
+    ("unum_audited_total", "Audited operations, by outcome"),
+    ("unum_catalog_bytes", "Size of the data in the catalog, in bytes"),
+    ("unum_connections_refused_total", "Connections rejected because a connection limit was reached"),
+    ("unum_alarms", "Active alarms on this replica, by name; see docs/MONITORING.md"),
+    ("unum_stores_written_anew_total", "Store compactions performed to reclaim disk space"),
+    ("unum_disk_exhausted", "1 if pushes are rejected because free disk space is below the reserve, otherwise 0"),
+    ("unum_disk_free_bytes", "Free space on the data directory's file system, in bytes"),
+    ("unum_disk_used_bytes", "Size of the data directory, in bytes"),
+    ("unum_disk_written_bytes_total", "Bytes written to disk by the process, as reported by the kernel"),
+    ("unum_has_leader", "1 if this replica knows the current leader, otherwise 0"),
+    ("unum_illegal_entries_total", "Raft log entries ignored because they held an invalid command"),
+    ("unum_lag_entries", "Raft log entries by which this replica lags the leader"),
+    ("unum_leader_changes_total", "Leader changes observed by this replica"),
+    ("unum_log_bytes", "Size of the retained Raft log entries, in bytes"),
+    ("unum_log_lines_lost_total", "Log lines dropped because the log output was blocked"),
+    ("unum_nodes", "Number of nodes in the catalog"),
+    ("unum_plans_total", "Statements, by whether the plan was newly built (now) or cached (before)"),
+    ("unum_push_batches_total", "Push batches proposed by this replica, one Raft log entry each"),
+    ("unum_pushes_late_total", "Pushes rejected because they timed out in the queue"),
+    ("unum_pushes_refused_total", "Rejected pushes, by reason"),
+    ("unum_pushes_repeated_total", "Unchanged pushes acknowledged without a Raft log entry"),
+    ("unum_pushes_total", "Pushes proposed by this replica"),
+    ("unum_queries_ended_for_memory_total", "Queries cancelled because sql.queries_memory_bytes_max was exceeded"),
+    ("unum_queries_total", "Queries received, by whether execution started"),
+    ("unum_query_errors_total", "Failed queries, by gRPC status code"),
+    ("unum_query_threads_held_total", "Times that a query did not release its thread in time"),
+    ("unum_raft_is_leader", "1 if this replica is the leader, otherwise 0"),
+    ("unum_raft_snapshots_asked_total", "Raft snapshot builds started"),
+    ("unum_raft_snapshots_installed_total", "Raft snapshots received from a leader and installed"),
+    ("unum_raft_term", "Current Raft term of this replica"),
+    ("unum_read_barrier_seconds", "Time that linearizable reads waited at the read barrier, in seconds"),
+    ("unum_read_barriers_total", "Reads confirmed by the read barrier"),
+    ("unum_read_indexes_total", "Read barrier rounds confirmed by this replica as leader, by confirmation method"),
+    ("unum_read_rounds_total", "Read barrier rounds run by this replica"),
+    ("unum_replica_messages_refused_total", "Peer messages rejected as invalid"),
+    ("unum_revision", "Index of the last Raft log entry applied by this replica"),
+    ("unum_slow_queries_total", "Queries that reached sql.slow_query_threshold_ms"),
+    ("unum_storage_sync_seconds", "Disk sync latency, in seconds"),
+    ("unum_storage_write_seconds", "Store write latency, in seconds"),
+    ("unum_tables", "Number of tables in the catalog"),
+    ("unum_unapplied_entries", "Entries in this replica's Raft log that are not yet applied"),
+    (
+        "unum_unfinished_tables_dropped_total",
+        "Multipart table uploads discarded because the remaining parts did not arrive",
+    ),
+];
+
+/// Installs the process's metrics recorder, once; returns what renders it as Prometheus text.
+pub fn init_metrics() -> Result<PrometheusHandle, String> {
+    let metrics = recorder()?;
+    for (name, what) in METRICS {
+        // Only the name counts for what is shown.
+        metrics::describe_gauge!(*name, *what);
+    }
+    Ok(metrics)
+}
+
+fn recorder() -> Result<PrometheusHandle, String> {
+    PrometheusBuilder::new()
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS_BUCKETS)
+        .map_err(|e| format!("invalid histogram buckets: {e}"))?
+        .install_recorder()
+        .map_err(|e| format!("metrics are already initialized: {e}"))
+}
+
+/// Puts what was measured into its buckets, for ever. Nothing else does while nobody asks for the metrics, and every
+/// single measurement is kept until then.
+pub async fn keep_up(metrics: PrometheusHandle) {
+    loop {
+        ticker::next(UPKEEP_INTERVAL).await;
+        metrics.run_upkeep();
+    }
+}

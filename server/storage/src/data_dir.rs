@@ -1,0 +1,396 @@
+//! A replica's directory: its lock, its format version, whose it is.
+//!
+//! `<dir>/LOCK` is held by the running process. `<dir>/sled/` is sled's, `<dir>/high-water` the mark beside it, `<dir>/store-key` the key of one that is encrypted. The
+//! identity is written once: a directory of another cluster or replica is refused, as is a format that this build does
+//! not know.
+
+use std::collections::BTreeMap;
+use std::fs::{File, TryLockError};
+use std::io::Write as _;
+use std::num::NonZeroU64;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use unum_proto::model::{ClusterId, FeatureLevel, ReplicaId};
+
+use crate::encrypted::EncryptedEngine;
+use crate::engine::{Engine, Error, Tree};
+use crate::store_key::StoreKey;
+use crate::{Batch, Durability, SledEngine, Store, format, high_water, keys, record};
+
+/// A data directory: drawn once, so that it is told from another one that the same replica had before it was wiped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StoreId(NonZeroU64);
+
+impl StoreId {
+    fn draw() -> Self {
+        Self(rand::random())
+    }
+
+    /// As records and messages have it; none for 0, which stands for a directory that is not known.
+    pub fn from_u64(id: u64) -> Option<Self> {
+        NonZeroU64::new(id).map(Self)
+    }
+
+    /// As records and messages have it.
+    pub fn get(self) -> u64 {
+        self.0.get()
+    }
+}
+
+/// Whose directory it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Identity {
+    /// The cluster.
+    pub cluster_id: ClusterId,
+    /// The replica.
+    pub replica: ReplicaId,
+    /// This directory.
+    pub store_id: StoreId,
+}
+
+/// Where a directory is: a copy of it is elsewhere, whatever its path. A machine's snapshot is not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Place {
+    /// Of the file that is locked.
+    inode: u64,
+    /// When that file was made, where the file system knows it: an inode that is free is given out again.
+    made_ns: u64,
+}
+
+impl Place {
+    /// As its record has it.
+    pub fn to_bytes(self) -> Vec<u8> {
+        [self.inode, self.made_ns].map(u64::to_le_bytes).concat()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (&[inode, made_ns], []) = bytes.as_chunks::<8>() else { return None };
+        Some(Self { inode: u64::from_le_bytes(inode), made_ns: u64::from_le_bytes(made_ns) })
+    }
+
+    /// Whether that is the same. Not every system says at any time when a file was made.
+    fn is(self, other: Self) -> bool {
+        self.inode == other.inode && (self.made_ns == other.made_ns || self.made_ns == 0 || other.made_ns == 0)
+    }
+}
+
+/// An open, locked directory.
+#[derive(Debug)]
+pub struct DataDir {
+    /// Where the log is, and all else.
+    pub store: Store,
+    path: PathBuf,
+    identity: Option<Identity>,
+    place: Place,
+    /// Held until the directory is closed.
+    _lock: File,
+}
+
+impl DataDir {
+    /// Opens the directory, or makes it if it is missing: with a key file it is encrypted.
+    pub async fn open(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
+        Self::open_with(path, key_file, format::SUPPORTED, |path, key_file| {
+            StoreKey::to_use(path, SledEngine::is_new(path)?, key_file)
+        })
+        .await
+    }
+
+    /// Opens one that is only looked at. The key file opens those that are encrypted.
+    pub async fn open_to_read(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
+        Self::open_with(path, key_file, format::SUPPORTED, StoreKey::to_read).await
+    }
+
+    /// Copies a directory of format 1 to `copy` and opens that, because opening sled writes to it.
+    pub async fn open_copy_of_format_1(original: &Path, copy: &Path) -> Result<Self, Error> {
+        let lock = File::open(original.join("LOCK"));
+        if lock.as_ref().is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))) {
+            return Err(Error::InUse(format!("{} is in use; stop its replica first", original.display())));
+        }
+        let copied =
+            ["sled", high_water::FILE].iter().try_for_each(|name| copy_tree(&original.join(name), &copy.join(name)));
+        copied.map_err(|e| refused(original, format!("cannot copy it to {} (set by TMPDIR): {e}", copy.display())))?;
+        Self::open_with(copy, None, 1..=1, StoreKey::to_read).await
+    }
+
+    async fn open_with(
+        path: &Path,
+        key_file: Option<&Path>,
+        formats: RangeInclusive<u32>,
+        store_key: impl FnOnce(&Path, Option<&Path>) -> Result<Option<StoreKey>, Error> + Send + 'static,
+    ) -> Result<Self, Error> {
+        std::fs::create_dir_all(path)
+            .map_err(|e| Error::Refused(format!("cannot create the data directory {}: {e}", path.display())))?;
+        // What nodes say of themselves is nobody else's; where it is not ours to set, somebody has seen to that.
+        let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
+        let lock = lock(path)?;
+        let (opened, key_file) = (path.to_owned(), key_file.map(Path::to_owned));
+        let engine = move || -> Result<Arc<dyn Engine>, Error> {
+            let store_key = store_key(&opened, key_file.as_deref())?;
+            let engine = SledEngine::open(&opened)?;
+            Ok(match store_key {
+                Some(store_key) => Arc::new(EncryptedEngine::new(engine, store_key)),
+                None => Arc::new(engine),
+            })
+        };
+        let engine = tokio::task::spawn_blocking(engine)
+            .await
+            .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
+        let store = Store::start(engine)?;
+        let identity = read_identity(&store, path, formats)?;
+        let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {e}")))?;
+        let made = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let made_ns = made.map_or(0, |made| u64::try_from(made.as_nanos()).unwrap_or(0));
+        let place = Place { inode: file.ino(), made_ns };
+        Ok(Self { store, path: path.to_owned(), identity, place, _lock: lock })
+    }
+
+    /// Whose directory it is; none if it is new.
+    pub fn identity(&self) -> Option<Identity> {
+        self.identity
+    }
+
+    /// The same for a replica that is started with it.
+    ///
+    /// # Errors
+    /// When it is another one's.
+    pub fn identity_of(&self, replica: ReplicaId) -> Result<Option<Identity>, Error> {
+        match self.identity {
+            Some(found) if found.replica != replica => Err(refused(
+                &self.path,
+                format!(
+                    "it belongs to replica {}, but --id is {replica}; use --id {0} or choose another --data-dir",
+                    found.replica,
+                ),
+            )),
+            own => Ok(own),
+        }
+    }
+
+    /// Makes a new directory that replica's of that cluster, for good. If it founds the cluster, it names the first voters: the group begins
+    /// with them at the next start, whenever that is.
+    pub async fn claim(
+        &mut self,
+        cluster_id: ClusterId,
+        replica: ReplicaId,
+        founders: &BTreeMap<ReplicaId, String>,
+        initial_level: Option<FeatureLevel>,
+    ) -> Result<Identity, Error> {
+        let identity = Identity { cluster_id, replica, store_id: StoreId::draw() };
+        let mut batch = Batch::default();
+        // A restored state may have raised it already.
+        let version = format::read(&self.store)?.unwrap_or(*format::SUPPORTED.start());
+        batch.put(keys::FORMAT.to_vec(), version.to_le_bytes().to_vec());
+        if let Some(level) = initial_level {
+            batch.put(keys::INITIAL_LEVEL.to_vec(), level.get().to_le_bytes().to_vec());
+        }
+        batch.put(keys::IDENTITY.to_vec(), encode_identity(identity));
+        batch.put(keys::PLACE.to_vec(), self.place.to_bytes());
+        if !founders.is_empty() {
+            let founders = postcard::to_stdvec(founders)
+                .map_err(|e| Error::Refused(format!("cannot encode the initial members: {e}")))?;
+            batch.put(keys::FOUNDERS.to_vec(), founders);
+        }
+        self.store.write_as(Tree::Meta, batch, Durability::Synced).await?;
+        self.identity = Some(identity);
+        Ok(identity)
+    }
+
+    /// Records that this replica's cluster replaces `predecessor`, whose members it will fence.
+    pub async fn supersede(&self, predecessor: ClusterId) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        batch.put(keys::PREDECESSOR.to_vec(), predecessor.get().to_le_bytes().to_vec());
+        self.store.write_as(Tree::Meta, batch, Durability::Synced).await
+    }
+
+    /// The directory's format version; none if it is new.
+    pub fn format(&self) -> Result<Option<u32>, Error> {
+        format::read(&self.store)
+    }
+
+    /// The feature level that the cluster starts at, if this replica bootstrapped it.
+    pub fn initial_level(&self) -> Result<Option<FeatureLevel>, Error> {
+        Ok(format::number(&self.store, keys::INITIAL_LEVEL)?.map(FeatureLevel::new))
+    }
+
+    /// Where it is now, if it was copied there.
+    pub fn copied_to(&self) -> Result<Option<Place>, Error> {
+        let kept = self.store.get(Tree::Meta, keys::PLACE)?.and_then(|bytes| Place::from_bytes(&bytes));
+        Ok(kept.is_some_and(|kept| !kept.is(self.place)).then_some(self.place))
+    }
+
+    /// The first voters, where this replica founded its group.
+    pub fn founders(&self) -> Result<BTreeMap<ReplicaId, String>, Error> {
+        let Some(bytes) = self.store.get(Tree::Meta, keys::FOUNDERS)? else { return Ok(BTreeMap::new()) };
+        postcard::from_bytes(&bytes).map_err(|e| Error::Corrupt(format!("cannot decode the initial members: {e}")))
+    }
+
+    /// Whoever served only those who showed who they are goes on so.
+    ///
+    /// # Errors
+    /// When it did, and is to serve all from now on.
+    pub async fn keep_secured(&self, is_secured: bool) -> Result<(), Error> {
+        match (self.store.get(Tree::Meta, keys::SECURED)?, is_secured) {
+            (Some(_), false) => Err(refused(
+                &self.path,
+                "it was used with authentication enabled; start the replica with --certs as before".into(),
+            )),
+            (None, true) => {
+                let mut batch = Batch::default();
+                batch.put(keys::SECURED.to_vec(), vec![1]);
+                self.store.write_as(Tree::Meta, batch, Durability::Synced).await
+            }
+            (Some(_), true) | (None, false) => Ok(()),
+        }
+    }
+
+    /// Whether its replica served only those who showed who they are.
+    pub fn is_secured(&self) -> Result<bool, Error> {
+        Ok(self.store.get(Tree::Meta, keys::SECURED)?.is_some())
+    }
+
+    /// Makes all that was written durable and gives the directory up.
+    pub async fn close(self) -> Result<(), Error> {
+        self.store.close().await
+    }
+}
+
+fn refused(path: &Path, why: String) -> Error {
+    Error::Refused(format!("cannot use the data directory {}: {why}", path.display()))
+}
+
+/// Copies contents but not permissions: the original may be read-only.
+fn copy_tree(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.is_dir() {
+        return std::io::copy(&mut File::open(from)?, &mut File::create(to)?).map(drop);
+    }
+    std::fs::create_dir(to)?;
+    from.read_dir()?.try_for_each(|entry| entry.and_then(|entry| copy_tree(&entry.path(), &to.join(entry.file_name()))))
+}
+
+fn lock(path: &Path) -> Result<File, Error> {
+    let refused = |why: String| refused(path, why);
+    let mut file = File::options()
+        .create(true)
+        .truncate(false)
+        .read(true)
+        .write(true)
+        .open(path.join("LOCK"))
+        .map_err(|e| refused(format!("LOCK: {e}")))?;
+    match file.try_lock() {
+        Ok(()) => {}
+        Err(TryLockError::WouldBlock) => {
+            let holder = std::fs::read_to_string(path.join("LOCK")).unwrap_or_default();
+            let holder = holder.trim();
+            return Err(Error::InUse(format!(
+                "cannot use the data directory {}: it is in use by process {holder}; stop that process or choose another --data-dir",
+                path.display()
+            )));
+        }
+        Err(TryLockError::Error(e)) => return Err(refused(format!("LOCK: {e}"))),
+    }
+    // For the message above only; the lock itself is the kernel's.
+    file.set_len(0)
+        .and_then(|()| writeln!(file, "{}", std::process::id()))
+        .map_err(|e| refused(format!("LOCK: {e}")))?;
+    Ok(file)
+}
+
+/// The identity in a store of a known format; none in one that is new.
+fn read_identity(store: &Store, path: &Path, formats: RangeInclusive<u32>) -> Result<Option<Identity>, Error> {
+    let Some(version) = format::read(store)? else {
+        return match store.high_water().is_none() && store.is_empty()? {
+            true => Ok(None),
+            false => Err(Error::Corrupt("the format version is missing from a non-empty store".into())),
+        };
+    };
+    if !formats.contains(&version) {
+        return Err(refused(
+            path,
+            format!(
+                "it has format version {version}, but this unumd supports {} to {}; run the version that wrote it \
+                 (docs/UPGRADES.md)",
+                format::SUPPORTED.start(),
+                format::SUPPORTED.end(),
+            ),
+        ));
+    }
+    let bytes = store.get(Tree::Meta, keys::IDENTITY)?;
+    let bytes = bytes.ok_or_else(|| Error::Corrupt("the identity is missing".into()))?;
+    decode_identity(&bytes).map(Some).ok_or_else(|| Error::Corrupt("cannot decode the identity".into()))
+}
+
+fn encode_identity(identity: Identity) -> Vec<u8> {
+    [identity.cluster_id.get(), identity.replica.into(), identity.store_id.get()].map(u64::to_le_bytes).concat()
+}
+
+fn decode_identity(bytes: &[u8]) -> Option<Identity> {
+    let (numbers, []) = bytes.as_chunks::<8>() else { return None };
+    let &[cluster_id, replica, store_id] = numbers else { return None };
+    let number = u64::from_le_bytes;
+    let (cluster_id, store_id) = (ClusterId::from_u64(number(cluster_id))?, StoreId::from_u64(number(store_id))?);
+    Some(Identity { cluster_id, replica: number(replica).into(), store_id })
+}
+
+const _: () = assert!(record::RECORD_BYTES_MAX > 4 * unum_proto::model::limits::PUSH_BYTES_MAX);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn open(path: &Path, replica: u64) -> Result<(DataDir, Identity), Error> {
+        let mut dir = DataDir::open(path, None).await?;
+        let identity = match dir.identity_of(replica.into())? {
+            Some(identity) => identity,
+            None => dir.claim(ClusterId::from_u64(7).unwrap(), replica.into(), &founders(), None).await?,
+        };
+        Ok((dir, identity))
+    }
+
+    fn founders() -> BTreeMap<ReplicaId, String> {
+        BTreeMap::from([(1.into(), "a:1".to_owned()), (2.into(), "b:1".to_owned())])
+    }
+
+    async fn refusal(path: &Path, replica: u64) -> String {
+        match open(path, replica).await {
+            Err(Error::Refused(why) | Error::InUse(why)) => why,
+            other => panic!("{other:?} instead of a refusal"),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_directory_in_use_or_of_others_is_refused_and_opens_again_for_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let (held, first) = open(dir.path(), 1).await.unwrap();
+        let in_use = refusal(dir.path(), 1).await;
+        assert!(in_use.contains(&format!("in use by process {}", std::process::id())), "{in_use}");
+        drop(held);
+        assert!(refusal(dir.path(), 2).await.contains("belongs to replica 1"));
+        let (again, identity) = open(dir.path(), 1).await.unwrap();
+        assert_eq!((identity, again.founders().unwrap()), (first, founders()));
+        let other = tempfile::tempdir().unwrap();
+        assert_ne!(open(other.path(), 1).await.unwrap().1.store_id, first.store_id);
+    }
+
+    #[tokio::test]
+    async fn an_unknown_format_is_refused_and_a_missing_one_is_corrupt() {
+        let dir = tempfile::tempdir().unwrap();
+        let (held, _) = open(dir.path(), 1).await.unwrap();
+        let mut batch = Batch::default();
+        batch.put(keys::FORMAT.to_vec(), 9u32.to_le_bytes().to_vec());
+        held.store.write_as(Tree::Meta, batch, Durability::Synced).await.unwrap();
+        drop(held);
+        assert!(refusal(dir.path(), 1).await.contains("format version 9, but this unumd supports 4"));
+
+        let dir = tempfile::tempdir().unwrap();
+        let (held, _) = open(dir.path(), 1).await.unwrap();
+        let mut batch = Batch::default();
+        batch.remove(keys::FORMAT.to_vec());
+        held.store.write_as(Tree::Meta, batch, Durability::Synced).await.unwrap();
+        drop(held);
+        assert!(matches!(open(dir.path(), 1).await, Err(Error::Corrupt(_))));
+    }
+}

@@ -1,0 +1,196 @@
+//! An engine whose values are encrypted: AES-256-GCM, over the key and the tree that a value belongs to.
+//!
+//! Keys are not: they are numbers of log entries and names of records (`keys`), and have nothing that anybody sent. What takes a value's place
+//! does not open, but for an older value of the same key: who can write the disk can set it back.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::ArcSwap;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::rand::{Random, SystemRandom};
+
+use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
+use crate::store_key::StoreKey;
+
+const SALT_BYTES: usize = 16;
+const TAG_BYTES: usize = 16;
+
+/// By so much a value is longer than what is in it.
+pub const ADDED_BYTES: usize = SALT_BYTES + NONCE_LEN + TAG_BYTES;
+
+/// Values that one key encrypts: each has a nonce that was drawn, and of so many no two are the same.
+const VALUES_A_KEY: u32 = 1 << 30;
+
+/// Keys that are kept besides the one that is written with. There is one for each start.
+const KEYS_MAX: usize = 256;
+
+/// An engine that writes to another one.
+#[derive(Debug)]
+pub struct EncryptedEngine<E> {
+    inner: E,
+    store_key: StoreKey,
+    random: SystemRandom,
+    /// What is written with.
+    current: ArcSwap<ValueKey>,
+    /// What was read with.
+    known: Mutex<HashMap<[u8; SALT_BYTES], Arc<ValueKey>>>,
+}
+
+/// A key for some of the values, made of the store's.
+#[derive(Debug)]
+struct ValueKey {
+    salt: [u8; SALT_BYTES],
+    key: LessSafeKey,
+    used: AtomicU32,
+}
+
+impl ValueKey {
+    fn of(store_key: &StoreKey, salt: [u8; SALT_BYTES]) -> Self {
+        let secret = Salt::new(HKDF_SHA256, &salt).extract(store_key.bytes());
+        let made = secret.expand(&[b"unum store v1"], &AES_256_GCM).map(UnboundKey::from);
+        let key = LessSafeKey::new(made.expect("a key is far shorter than what HKDF makes"));
+        Self { salt, key, used: AtomicU32::new(0) }
+    }
+
+    fn drawn(store_key: &StoreKey) -> Self {
+        Self::of(store_key, rand::random())
+    }
+}
+
+/// What a value belongs to.
+fn place(tree: Tree, key: &[u8]) -> Aad<Vec<u8>> {
+    Aad::from([&[tree as u8], key].concat())
+}
+
+impl<E: Engine> EncryptedEngine<E> {
+    /// An engine over another one that has nothing else.
+    pub fn new(inner: E, store_key: StoreKey) -> Self {
+        let current = ArcSwap::from_pointee(ValueKey::drawn(&store_key));
+        Self { inner, store_key, random: SystemRandom::new(), current, known: Mutex::default() }
+    }
+
+    fn sealed(&self, tree: Tree, key: &[u8], mut value: Vec<u8>) -> Result<Vec<u8>, Error> {
+        let mut with = self.current.load();
+        if with.used.fetch_add(1, Ordering::Relaxed) >= VALUES_A_KEY {
+            self.current.store(Arc::new(ValueKey::drawn(&self.store_key)));
+            with = self.current.load();
+        }
+        // Of the system: whoever goes on from a machine's snapshot draws others.
+        let nonce = ring::rand::generate::<[u8; NONCE_LEN]>(&self.random).map(Random::expose);
+        let nonce = nonce.map_err(|_| Error::Io("the system random number generator failed".into()))?;
+        let sealed =
+            with.key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), place(tree, key), &mut value);
+        sealed.map_err(|_| Error::Io(format!("a value of {} bytes cannot be encrypted", value.len())))?;
+        Ok([&with.salt[..], &nonce, &value].concat())
+    }
+
+    fn opened(&self, tree: Tree, key: &[u8], value: &[u8]) -> Result<Vec<u8>, Error> {
+        let opened = || {
+            let (salt, value) = value.split_first_chunk()?;
+            let (nonce, value) = value.split_first_chunk()?;
+            let mut value = value.to_vec();
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let bytes = self.key_of(*salt).key.open_in_place(nonce, place(tree, key), &mut value).ok()?.len();
+            value.truncate(bytes);
+            Some(value)
+        };
+        opened().ok_or_else(|| Error::Corrupt(format!("record {}: decryption failed", key.escape_ascii())))
+    }
+
+    fn key_of(&self, salt: [u8; SALT_BYTES]) -> Arc<ValueKey> {
+        let current = self.current.load_full();
+        if current.salt == salt {
+            return current;
+        }
+        // Nothing panics while it is held.
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.len() >= KEYS_MAX {
+            known.clear();
+        }
+        Arc::clone(known.entry(salt).or_insert_with(|| Arc::new(ValueKey::of(&self.store_key, salt))))
+    }
+}
+
+impl<E: Engine> Engine for EncryptedEngine<E> {
+    fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.inner.get(tree, key)?.map(|value| self.opened(tree, key, &value)).transpose()
+    }
+
+    fn scan(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Pairs, Error> {
+        let pairs = self.inner.scan(tree, from, to)?.into_iter();
+        pairs.map(|(key, value)| self.opened(tree, &key, &value).map(|value| (key, value))).collect()
+    }
+
+    fn keys(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+        self.inner.keys(tree, from, to)
+    }
+
+    fn write(&self, tree: Tree, writes: Vec<Write>) -> Result<(), Error> {
+        let sealed = |(key, value): Write| {
+            let value = value.map(|value| self.sealed(tree, &key, value)).transpose()?;
+            Ok((key, value))
+        };
+        self.inner.write(tree, writes.into_iter().map(sealed).collect::<Result<_, Error>>()?)
+    }
+
+    fn sync(&self) -> Result<(), Error> {
+        self.inner.sync()
+    }
+
+    /// As they are: what is copied stays encrypted.
+    fn write_anew(&self, bytes: usize) -> Result<Anew, Error> {
+        self.inner.write_anew(bytes)
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.inner.disk_bytes()
+    }
+
+    fn high_water(&self) -> Option<Vec<u8>> {
+        self.inner.high_water()
+    }
+
+    fn set_high_water(&self, mark: &[u8], durable: bool) -> Result<(), Error> {
+        self.inner.set_high_water(mark, durable)
+    }
+
+    fn sync_high_water(&self) -> Result<(), Error> {
+        self.inner.sync_high_water()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MemoryEngine;
+
+    #[test]
+    fn a_value_opens_where_it_was_written_and_nowhere_else() {
+        let store_key = StoreKey::drawn();
+        let engine = EncryptedEngine::new(MemoryEngine::default(), store_key.clone());
+        let put = |engine: &EncryptedEngine<MemoryEngine>, key: &[u8], value: &[u8]| {
+            engine.write(Tree::Log, vec![(key.to_vec(), Some(value.to_vec()))]).unwrap();
+        };
+        put(&engine, b"a", b"canary");
+        put(&engine, b"b", b"");
+        let raw = engine.inner.get(Tree::Log, b"a").unwrap().unwrap();
+        assert_eq!(raw.len(), 6 + ADDED_BYTES);
+        assert!(memchr::memmem::find(&raw, b"canary").is_none());
+        // As a start reads it, and another one.
+        let inner = std::mem::take(&mut { engine }.inner);
+        let again = EncryptedEngine::new(inner, store_key);
+        put(&again, b"c", b"new");
+        let all: Pairs =
+            [(&b"a"[..], &b"canary"[..]), (b"b", b""), (b"c", b"new")].map(|(k, v)| (k.to_vec(), v.to_vec())).into();
+        assert_eq!(again.scan(Tree::Log, b"a", b"d").unwrap(), all);
+        again.inner.write(Tree::Log, vec![(b"b".to_vec(), Some(raw.clone()))]).unwrap();
+        again.inner.write(Tree::Meta, vec![(b"a".to_vec(), Some(raw.clone()))]).unwrap();
+        again.inner.write(Tree::Log, vec![(b"a".to_vec(), Some(raw[..40].to_vec()))]).unwrap();
+        for (tree, key) in [(Tree::Log, b"b"), (Tree::Meta, b"a"), (Tree::Log, b"a")] {
+            assert!(matches!(again.get(tree, key), Err(Error::Corrupt(_))), "{tree:?}");
+        }
+    }
+}

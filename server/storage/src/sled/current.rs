@@ -1,0 +1,121 @@
+//! Which directory has the store that is in use.
+//!
+//! `sled` is the first. One that is written anew (`successor`) has a number behind it, and the file `current` names it from the moment on at
+//! which it takes over: the file is renamed into its place, so that it names the old one or the new one.
+
+use std::fs::File;
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use super::db::{io, sync_dir};
+use crate::engine::Error;
+
+const FIRST: &str = "sled";
+const FILE: &str = "current";
+const WRITTEN: &str = "current.new";
+
+/// The number of a store's directory; none for what is none.
+fn number(name: &str) -> Option<u64> {
+    match name.strip_prefix(FIRST)? {
+        "" => Some(0),
+        rest => rest.strip_prefix('.')?.parse().ok().filter(|number| *number > 0),
+    }
+}
+
+fn stores(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
+    let mut stores = Vec::new();
+    for entry in std::fs::read_dir(dir).map_err(|e| io(dir, &e))? {
+        let entry = entry.map_err(|e| io(dir, &e))?;
+        stores.extend(entry.file_name().to_str().and_then(number).map(|number| (number, entry.path())));
+    }
+    Ok(stores)
+}
+
+/// Whether there is no store.
+pub fn is_none(dir: &Path) -> Result<bool, Error> {
+    Ok(stores(dir)?.is_empty())
+}
+
+/// The directory of the store that is in use, or will be. Others, which a crash left behind, are removed.
+pub fn find(dir: &Path) -> Result<PathBuf, Error> {
+    let (path, stores) = (dir.join(FILE), stores(dir)?);
+    let is_there = |number: u64| stores.iter().any(|(known, _)| *known == number);
+    let current = match std::fs::read_to_string(&path) {
+        // A name that was cut off could be another one.
+        Ok(name) => name.strip_suffix('\n').and_then(number).filter(|number| is_there(*number)).ok_or_else(|| {
+            Error::Corrupt(format!("{} refers to store {name:?}, which does not exist", path.display()))
+        })?,
+        Err(error) if error.kind() == ErrorKind::NotFound && (stores.is_empty() || is_there(0)) => 0,
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err(Error::Corrupt(format!(
+                "{} is missing; this file identifies the current store",
+                path.display()
+            )));
+        }
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            return Err(Error::Corrupt(format!("{}: {error}", path.display())));
+        }
+        Err(error) => return Err(io(&path, &error)),
+    };
+    for (_, left) in stores.iter().filter(|(number, _)| *number != current) {
+        std::fs::remove_dir_all(left).map_err(|e| io(left, &e))?;
+    }
+    Ok(stores.into_iter().find(|(number, _)| *number == current).map_or_else(|| dir.join(FIRST), |(_, path)| path))
+}
+
+/// A directory for a new store.
+pub fn next(dir: &Path) -> Result<PathBuf, Error> {
+    let last = stores(dir)?.into_iter().map(|(number, _)| number).max();
+    Ok(dir.join(format!("{FIRST}.{}", last.unwrap_or(0) + 1)))
+}
+
+/// Writes the name of a store, which is not yet the one in use.
+pub fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
+    let path = dir.join(WRITTEN);
+    let name = store.file_name().unwrap_or_default().to_string_lossy();
+    let written = File::create(&path).and_then(|mut file| {
+        writeln!(file, "{name}")?;
+        file.sync_all()
+    });
+    written.map_err(|e| io(&path, &e))?;
+    sync_dir(dir)
+}
+
+/// From now on it is the one in use, after a loss of power, too.
+pub fn take_over(dir: &Path) -> Result<(), Error> {
+    let path = dir.join(FILE);
+    std::fs::rename(dir.join(WRITTEN), &path).map_err(|e| io(&path, &e))?;
+    sync_dir(dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_store_in_use_is_found_and_others_go() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, make) = (dir.path(), |name: &str| std::fs::create_dir(dir.path().join(name)).unwrap());
+        assert_eq!(find(dir).unwrap(), dir.join("sled"));
+        make("sled");
+        make("sled.1");
+        assert_eq!(find(dir).unwrap(), dir.join("sled"), "it was not finished");
+        assert!(!dir.join("sled.1").exists());
+        let new = next(dir).unwrap();
+        make("sled.1");
+        assert_eq!(new, dir.join("sled.1"));
+        prepare(dir, &new).unwrap();
+        take_over(dir).unwrap();
+        assert_eq!(next(dir).unwrap(), dir.join("sled.2"));
+        assert_eq!(find(dir).unwrap(), new);
+        assert!(!dir.join("sled").exists());
+
+        let is_corrupt = || matches!(find(dir), Err(Error::Corrupt(_)));
+        for damaged in ["sled.2\n", "sled.1", "sled\n", "", "x\n"] {
+            std::fs::write(dir.join(FILE), damaged).unwrap();
+            assert!(is_corrupt(), "{damaged:?}");
+        }
+        std::fs::remove_file(dir.join(FILE)).unwrap();
+        assert!(is_corrupt() && new.exists(), "nothing is removed that may be the store");
+    }
+}

@@ -1,0 +1,216 @@
+//! The trees in one directory of sled.
+
+use std::fs::File;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use unum_common::fault_injection::{Bug, planted};
+
+use crate::engine::{Error, Pairs, Tree, Write};
+
+/// Pages that sled keeps in memory. Reads of the catalog are served from the state, not from here.
+const CACHE_BYTES: usize = 16 * 1024 * 1024;
+
+/// sled looks what it keeps of each 256th of its pages when that was asked for 64 times, however large the pages are. So a large value is asked
+/// for as often as it would be if it were as many small ones, or a raft snapshot that was written or read once would stay in memory whole.
+const ASKED_FOR_CACHE: usize = 256 * 64;
+
+/// How long a lock of sled's is waited for, and between two tries.
+const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+const LOCK_POLL: Duration = Duration::from_millis(5);
+
+/// sled's name for its one log file.
+const DB_FILE: &str = "db";
+
+type Trees = (sled::Db, [sled::Tree; 3]);
+
+/// An open directory.
+#[derive(Debug)]
+pub struct SledDb {
+    pub dir: PathBuf,
+    trees: [sled::Tree; 3],
+    db: sled::Db,
+    /// sled's log file, opened again for [`File::sync_data`].
+    file: File,
+}
+
+impl SledDb {
+    /// Opens or makes the trees in a directory, with what they have on the medium.
+    pub fn open(dir: PathBuf) -> Result<Self, Error> {
+        std::fs::create_dir_all(&dir).map_err(|e| io(&dir, &e))?;
+        remove_half_made_snapshots(&dir)?;
+        let (db, trees) = open_or_set_snapshots_aside(&dir)?;
+        let path = dir.join(DB_FILE);
+        let file = File::open(&path).map_err(|e| io(&path, &e))?;
+        let opened = Self { dir, trees, db, file };
+        opened.sync()?;
+        // The directory's own entries: without them a new file can be gone after a loss of power.
+        sync_dir(&opened.dir)?;
+        Ok(opened)
+    }
+
+    pub fn tree(&self, tree: Tree) -> &sled::Tree {
+        &self.trees[tree as usize]
+    }
+
+    pub fn scan(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Pairs, Error> {
+        let pairs: Pairs = self.tree(tree).range(from..to).map(pair).collect::<Result<_, _>>().map_err(from_sled)?;
+        self.settle(tree, pairs.iter().map(|(key, value)| (key, value.len())))?;
+        Ok(pairs)
+    }
+
+    pub fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let value = self.tree(tree).get(key).map_err(from_sled)?.map(|value| value.to_vec());
+        self.settle(tree, value.iter().map(|value| (key, value.len())))?;
+        Ok(value)
+    }
+
+    /// Lets sled's cache count values by their size.
+    fn settle<K: AsRef<[u8]>>(&self, tree: Tree, values: impl Iterator<Item = (K, usize)>) -> Result<(), Error> {
+        for (key, bytes) in values {
+            for _ in 0..bytes * ASKED_FOR_CACHE / CACHE_BYTES {
+                self.tree(tree).get(&key).map_err(from_sled)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What a tree has after that key, up to so many bytes, but one pair at least.
+    pub fn after(&self, tree: Tree, key: Option<&[u8]>, bytes: usize) -> Result<Pairs, Error> {
+        let from = key.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut left = Some(bytes);
+        let fits = |pair: &Result<(Vec<u8>, Vec<u8>), _>| {
+            let had = left;
+            let more = pair.as_ref().map_or(0, |(key, value): &(Vec<u8>, Vec<u8>)| key.len() + value.len());
+            left = left.and_then(|left| left.checked_sub(more));
+            had.is_some()
+        };
+        let range = self.tree(tree).range::<&[u8], _>((from, Bound::Unbounded));
+        let pairs: Pairs = range.map(pair).take_while(fits).collect::<Result<_, _>>().map_err(from_sled)?;
+        self.settle(tree, pairs.iter().map(|(key, value)| (key, value.len())))?;
+        Ok(pairs)
+    }
+
+    pub fn write(&self, tree: Tree, writes: impl IntoIterator<Item = Write>) -> Result<(), Error> {
+        let (mut batch, mut large) = (sled::Batch::default(), Vec::new());
+        for (key, value) in writes {
+            match value {
+                Some(value) => {
+                    if value.len() * ASKED_FOR_CACHE >= CACHE_BYTES {
+                        large.push((key.clone(), value.len()));
+                    }
+                    batch.insert(key, value);
+                }
+                None => batch.remove(key),
+            }
+        }
+        self.tree(tree).apply_batch(batch).map_err(from_sled)?;
+        self.settle(tree, large.into_iter())
+    }
+
+    pub fn sync(&self) -> Result<(), Error> {
+        self.db.flush().map_err(from_sled)?;
+        if planted(Bug::AckBeforeSync) {
+            return Ok(());
+        }
+        self.file.sync_data().map_err(|e| Error::Io(format!("sync of {DB_FILE}: {e}")))
+    }
+
+    /// Closes it and removes its directory. sled's own threads write there until they give its lock up.
+    pub fn remove(self) -> Result<(), Error> {
+        let Self { dir, trees, db, file } = self;
+        drop((trees, db));
+        let started = Instant::now();
+        while file.try_lock().is_err() && started.elapsed() < LOCK_PATIENCE {
+            std::thread::sleep(LOCK_POLL);
+        }
+        std::fs::remove_dir_all(&dir).map_err(|e| io(&dir, &e))
+    }
+}
+
+fn pair(pair: Result<(sled::IVec, sled::IVec), sled::Error>) -> Result<(Vec<u8>, Vec<u8>), sled::Error> {
+    pair.map(|(key, value)| (key.to_vec(), value.to_vec()))
+}
+
+/// The entries of a directory are on the medium when it returns.
+pub fn sync_dir(dir: &Path) -> Result<(), Error> {
+    File::open(dir).and_then(|open| open.sync_all()).map_err(|e| io(dir, &e))
+}
+
+/// sled can panic over its own page-table snapshot. The log has everything that is in it, so it is set aside and the
+/// opening tried once more; what the log itself lacks is found by those who read the trees.
+fn open_or_set_snapshots_aside(dir: &Path) -> Result<Trees, Error> {
+    let open = || {
+        std::panic::catch_unwind(|| open_db(dir))
+            .unwrap_or_else(|_| Err(Error::Corrupt(format!("sled panicked while it opened {}", dir.display()))))
+    };
+    match open() {
+        Err(Error::Corrupt(why)) if set_snapshots_aside(dir)? => {
+            tracing::warn!(why, "cannot open sled; retrying with its page-table snapshots set aside");
+            open()
+        }
+        opened => opened,
+    }
+}
+
+/// Whether there were any.
+fn set_snapshots_aside(dir: &Path) -> Result<bool, Error> {
+    let snapshots = files(dir, |name| name.starts_with("snap."))?;
+    for path in &snapshots {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        std::fs::rename(path, path.with_file_name(format!("aside.{name}"))).map_err(|e| io(path, &e))?;
+    }
+    Ok(!snapshots.is_empty())
+}
+
+/// sled's own threads give its lock up a moment after its last handle has gone, which a restart within one process
+/// can overtake. Other processes are kept away by the directory's own lock, before this.
+fn open_db(dir: &Path) -> Result<Trees, Error> {
+    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES as u64).flush_every_ms(None);
+    let started = Instant::now();
+    let db = loop {
+        match config.open() {
+            Err(error) if is_locked(&error) && started.elapsed() < LOCK_PATIENCE => std::thread::sleep(LOCK_POLL),
+            opened => break opened.map_err(from_sled)?,
+        }
+    };
+    let tree = |name: &str| db.open_tree(name).map_err(from_sled);
+    let trees = [tree("log")?, tree("catalog")?, tree("meta")?];
+    Ok((db, trees))
+}
+
+/// sled has no kind of its own for this error.
+fn is_locked(error: &sled::Error) -> bool {
+    matches!(error, sled::Error::Io(io) if io.to_string().starts_with("could not acquire lock"))
+}
+
+/// A crash while sled writes its page-table snapshot leaves a half-made one, which the next open would take for
+/// the newest. The log has everything it had.
+fn remove_half_made_snapshots(dir: &Path) -> Result<(), Error> {
+    for path in files(dir, |name| name.ends_with(".generating"))? {
+        tracing::warn!(path = %path.display(), "removing an incomplete sled snapshot");
+        std::fs::remove_file(&path).map_err(|e| io(&path, &e))?;
+    }
+    Ok(())
+}
+
+fn files(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, Error> {
+    let entries = std::fs::read_dir(dir).map_err(|e| io(dir, &e))?;
+    let paths = entries.map(|entry| Ok(entry.map_err(|e| io(dir, &e))?.path())).collect::<Result<Vec<_>, Error>>()?;
+    let named = |path: &PathBuf| path.file_name().is_some_and(|name| wanted(&name.to_string_lossy()));
+    Ok(paths.into_iter().filter(named).collect())
+}
+
+pub fn io(path: &Path, error: &std::io::Error) -> Error {
+    Error::Io(format!("{}: {error}", path.display()))
+}
+
+pub fn from_sled(error: sled::Error) -> Error {
+    match error {
+        sled::Error::Corruption { .. } | sled::Error::ReportableBug(_) => Error::Corrupt(error.to_string()),
+        // Every build so far has written the same: it is not another version's, it is damaged.
+        sled::Error::Unsupported(why) => Error::Corrupt(format!("sled's configuration file: {why}")),
+        other => Error::Io(other.to_string()),
+    }
+}

@@ -1,0 +1,65 @@
+//! A new store that takes the place of the one in use, when it has all that is there: sled gives no disk back.
+//!
+//! One thread writes, and copies between its writes. What is written meanwhile goes to both, as far as it was copied before; the rest
+//! comes with the copy.
+
+use std::path::PathBuf;
+
+use super::db::SledDb;
+use crate::engine::{Error, Pairs, Tree, Write};
+
+/// In this order.
+const TREES: [Tree; 3] = [Tree::Log, Tree::Catalog, Tree::Meta];
+
+/// Bytes between two syncs: the last one, for which all wait, has little left to do.
+const UNSYNCED_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// A store that does not have all yet.
+#[derive(Debug)]
+pub struct Defragmenter {
+    pub opened: SledDb,
+    /// The tree that is copied, by its place in [`TREES`], and the last key that was: all up to there is here.
+    at: (usize, Option<Vec<u8>>),
+    unsynced_bytes: usize,
+}
+
+impl Defragmenter {
+    pub fn begin(dir: PathBuf) -> Result<Self, Error> {
+        Ok(Self { opened: SledDb::open(dir)?, at: (0, None), unsynced_bytes: 0 })
+    }
+
+    fn has(&self, tree: Tree, key: &[u8]) -> bool {
+        let (at, last) = &self.at;
+        let place = TREES.iter().position(|known| *known == tree).unwrap_or(0);
+        place < *at || (place == *at && last.as_deref().is_some_and(|last| key <= last))
+    }
+
+    /// What was written to the store in use.
+    pub fn follow(&self, tree: Tree, writes: &[Write]) -> Result<(), Error> {
+        let here: Vec<_> = writes.iter().filter(|(key, _)| self.has(tree, key)).cloned().collect();
+        if here.is_empty() { Ok(()) } else { self.opened.write(tree, here) }
+    }
+
+    /// What comes next of the store in use; none when it has all.
+    pub fn wants(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
+        let (at, last) = &self.at;
+        TREES.get(*at).map(|tree| from.after(*tree, last.as_deref(), bytes)).transpose()
+    }
+
+    /// Takes that.
+    pub fn take(&mut self, pairs: Pairs) -> Result<(), Error> {
+        let (at, _) = self.at;
+        let Some((last, _)) = pairs.last() else {
+            self.at = (at + 1, None);
+            return Ok(());
+        };
+        self.at = (at, Some(last.clone()));
+        self.unsynced_bytes += pairs.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        self.opened.write(TREES[at], pairs.into_iter().map(|(key, value)| (key, Some(value))))?;
+        if self.unsynced_bytes >= UNSYNCED_BYTES_MAX {
+            self.unsynced_bytes = 0;
+            self.opened.sync()?;
+        }
+        Ok(())
+    }
+}

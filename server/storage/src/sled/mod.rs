@@ -1,0 +1,225 @@
+//! The engine on sled 0.34.
+//!
+//! What was measured and why each rule stands: `docs/design/storage.md`. In short: sled's `flush` does not
+//! reach the medium on Linux, so it is followed by a `sync_data` of sled's own file; sled's background flusher is
+//! off; nobody calls `flush_async`.
+//!
+//! Without that flusher, sled only truncates free segments at the end of its file. So a store is
+//! periodically rewritten beside the one in use (`successor`), and takes its place
+//! when a file names it (`current`).
+
+mod current;
+mod db;
+mod defrag;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use unum_common::disk;
+use unum_common::fault_injection::{Bug, planted};
+
+use self::db::{SledDb, from_sled, sync_dir};
+use self::defrag::Defragmenter;
+use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
+use crate::high_water::HighWaterFile;
+
+/// Between two looks whether anybody still reads a store that was replaced.
+const READ_POLL: Duration = Duration::from_millis(5);
+
+/// Trees in a directory.
+#[derive(Debug)]
+pub struct SledEngine {
+    dir: PathBuf,
+    /// What is read and written.
+    current: ArcSwap<SledDb>,
+    /// What will take its place.
+    successor: Mutex<Next>,
+    high_water: HighWaterFile,
+}
+
+/// The store that is written anew.
+#[derive(Debug, Default)]
+enum Next {
+    /// There is none.
+    #[default]
+    None,
+    /// It does not have all yet.
+    Copied(Box<Defragmenter>),
+    /// It was given up, and nobody has heard so.
+    GivenUp,
+}
+
+impl SledEngine {
+    /// Whether a directory has no store yet, whatever else is in it: a file system has its own.
+    pub fn is_new(dir: &Path) -> Result<bool, Error> {
+        current::is_none(dir)
+    }
+
+    /// Opens or creates the trees under `dir`, which nobody else may use.
+    pub fn open(dir: &Path) -> Result<Self, Error> {
+        let store = current::find(dir)?;
+        let high_water = HighWaterFile::open(&dir.join(crate::high_water::FILE))?;
+        let opened = SledDb::open(store)?;
+        sync_dir(dir)?;
+        let current = ArcSwap::from_pointee(opened);
+        Ok(Self { dir: dir.to_owned(), current, successor: Mutex::default(), high_water })
+    }
+
+    fn successor(&self) -> MutexGuard<'_, Next> {
+        // One that a panic left behind is given up at the next start.
+        self.successor.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies some more; whether something is left. What goes wrong there is no loss.
+    fn copy(&self, new: &mut Defragmenter, bytes: usize) -> Result<bool, Error> {
+        if let Some(pairs) = new.wants(&self.current.load(), bytes)? {
+            return new.take(pairs).map(|()| true);
+        }
+        if !planted(Bug::SwapUnsynced) {
+            new.opened.sync()?;
+        }
+        current::prepare(&self.dir, &new.opened.dir).map(|()| false)
+    }
+}
+
+/// Removes a store, as soon as nobody reads it any more.
+fn remove(mut store: Arc<SledDb>) {
+    let remove = move || loop {
+        match Arc::try_unwrap(store) {
+            Ok(unread) => break unread.remove(),
+            Err(read) => store = read,
+        }
+        std::thread::sleep(READ_POLL);
+    };
+    // The next start removes what is left.
+    let removing = std::thread::Builder::new().name("unum-old-store".into()).spawn(move || {
+        if let Err(error) = remove() {
+            tracing::warn!(%error, "cannot remove an obsolete store after compaction");
+        }
+    });
+    if let Err(error) = removing {
+        tracing::warn!(%error, "cannot remove an obsolete store after compaction");
+    }
+}
+
+impl Engine for SledEngine {
+    fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.current.load_full().get(tree, key)
+    }
+
+    fn scan(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Pairs, Error> {
+        self.current.load_full().scan(tree, from, to)
+    }
+
+    fn keys(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+        let current = self.current.load_full();
+        let keys = current.tree(tree).range(from..to).keys().map(|key| key.map(|key| key.to_vec()));
+        keys.collect::<Result<_, _>>().map_err(from_sled)
+    }
+
+    fn write(&self, tree: Tree, writes: Vec<Write>) -> Result<(), Error> {
+        let mut next = self.successor();
+        if let Next::Copied(new) = &*next
+            && let Err(error) = new.follow(tree, &writes)
+        {
+            give_up(std::mem::replace(&mut next, Next::GivenUp), &error);
+        }
+        drop(next);
+        self.current.load().write(tree, writes)
+    }
+
+    fn sync(&self) -> Result<(), Error> {
+        self.current.load().sync()
+    }
+
+    fn write_anew(&self, bytes: usize) -> Result<Anew, Error> {
+        let mut next = self.successor();
+        let mut new = match std::mem::take(&mut *next) {
+            Next::GivenUp => return Ok(Anew::GivenUp),
+            Next::Copied(new) => new,
+            Next::None => match current::next(&self.dir).and_then(Defragmenter::begin) {
+                Ok(new) => Box::new(new),
+                Err(error) => {
+                    give_up(Next::None, &error);
+                    return Ok(Anew::GivenUp);
+                }
+            },
+        };
+        match self.copy(&mut new, bytes) {
+            Ok(true) => {
+                *next = Next::Copied(new);
+                Ok(Anew::GoesOn)
+            }
+            Ok(false) => {
+                // If this fails it is not known which one a start will find. Both have the same now, but not after the next write.
+                current::take_over(&self.dir)?;
+                remove(self.current.swap(Arc::new(new.opened)));
+                Ok(Anew::Done)
+            }
+            Err(error) => {
+                give_up(Next::Copied(new), &error);
+                Ok(Anew::GivenUp)
+            }
+        }
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        disk::used_bytes(&self.current.load().dir)
+    }
+
+    fn high_water(&self) -> Option<Vec<u8>> {
+        self.high_water.read()
+    }
+
+    fn set_high_water(&self, mark: &[u8], durable: bool) -> Result<(), Error> {
+        self.high_water.write(mark, durable)
+    }
+
+    fn sync_high_water(&self) -> Result<(), Error> {
+        self.high_water.sync()
+    }
+}
+
+fn give_up(successor: Next, error: &Error) {
+    tracing::warn!(%error, "store compaction failed; no disk space was reclaimed");
+    if let Next::Copied(new) = successor {
+        remove(Arc::new(new.opened));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_half_made_snapshot_is_removed_before_it_is_taken_for_the_newest() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |engine: &SledEngine, value: &[u8]| {
+            engine.write(Tree::Meta, vec![(b"k".to_vec(), Some(value.to_vec()))]).unwrap();
+            engine.sync().unwrap();
+        };
+        write(&SledEngine::open(dir.path()).unwrap(), b"kept");
+        let half_made = dir.path().join("sled/snap.0000000000FFFFFF.generating");
+        std::fs::write(&half_made, [0xff; 100]).unwrap();
+        let engine = SledEngine::open(dir.path()).unwrap();
+        assert_eq!(engine.get(Tree::Meta, b"k").unwrap().unwrap(), b"kept");
+        assert!(!half_made.exists());
+    }
+
+    #[test]
+    fn record_parts_never_become_unsynced_blob_files() {
+        let blobs_after = |value_bytes: usize| {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = SledEngine::open(dir.path()).unwrap();
+            let writes = (0..500u32).map(|key| (key.to_be_bytes().to_vec(), Some(vec![7; value_bytes])));
+            engine.write(Tree::Log, writes.collect()).unwrap();
+            engine.sync().unwrap();
+            std::fs::read_dir(dir.path().join("sled/blobs")).unwrap().count()
+        };
+        // With room for the header and the encryption tag.
+        assert_eq!(blobs_after(crate::record::PAYLOAD_BYTES_MAX + 128), 0);
+        assert!(blobs_after(32 * 1024) > 0);
+    }
+}

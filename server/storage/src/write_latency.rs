@@ -1,0 +1,61 @@
+//! How long the rounds of the writer take, for somebody who looks now and then.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// Of one writer. Times are in milliseconds, and one more: 0 is none.
+#[derive(Debug)]
+pub struct WriteLatency {
+    first: Instant,
+    /// When the round began that goes on.
+    began: AtomicU64,
+    /// The longest that ended since the last look.
+    longest: AtomicU64,
+}
+
+impl WriteLatency {
+    pub fn new() -> Self {
+        Self { first: Instant::now(), began: AtomicU64::new(0), longest: AtomicU64::new(0) }
+    }
+
+    fn now(&self) -> u64 {
+        self.first.elapsed().as_millis() as u64 + 1
+    }
+
+    pub fn begin(&self) {
+        self.began.store(self.now(), Ordering::Relaxed);
+    }
+
+    pub fn end(&self) {
+        let began = self.began.swap(0, Ordering::Relaxed);
+        self.longest.fetch_max(self.now() - began + 1, Ordering::Relaxed);
+    }
+
+    /// The longest round since the last look, one that still goes on included; none if there was none.
+    pub fn look(&self) -> Option<Duration> {
+        let ended = self.longest.swap(0, Ordering::Relaxed).checked_sub(1);
+        let goes_on = match self.began.load(Ordering::Relaxed) {
+            0 => None,
+            began => Some(self.now().saturating_sub(began)),
+        };
+        ended.max(goes_on).map(Duration::from_millis)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_is_seen_once_when_it_has_ended_and_each_time_before() {
+        let pace = WriteLatency::new();
+        assert_eq!(pace.look(), None);
+        pace.begin();
+        std::thread::sleep(Duration::from_millis(20));
+        let (first, second) = (pace.look().unwrap(), pace.look().unwrap());
+        assert!(Duration::from_millis(19) <= first && first <= second);
+        pace.end();
+        assert!(pace.look().unwrap() >= second);
+        assert_eq!(pace.look(), None);
+    }
+}

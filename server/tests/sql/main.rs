@@ -1,0 +1,11 @@
+//! SQL tests against an in-memory catalog.
+
+// Test helpers may unwrap, like the tests themselves.
+#![allow(clippy::unwrap_used)]
+
+mod fixture;
+mod grants;
+mod harness;
+mod slt;
+mod statements;
+mod tables_doc;
