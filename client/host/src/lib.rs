@@ -2,6 +2,7 @@
 
 pub mod collect;
 mod dispatch;
+pub mod log_filter;
 pub mod log_writer;
 pub mod memory;
 pub mod process;

@@ -127,7 +127,8 @@ impl Write for EscapedLines {
 async fn start(program: Program) -> ExitCode {
     let done = |()| ExitCode::SUCCESS;
     let command = Cli::parse().command;
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = std::env::var(EnvFilter::DEFAULT_ENV).ok().map(|filter| unum_host::log_filter::expand(&filter));
+    let filter = filter.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new("info"));
     // An agent goes on whoever reads its log. Of everything else the log is a part of what is read.
     let log = match command {
         Command::Agent(_) => match LogLines::to(EscapedLines(std::io::stderr())) {

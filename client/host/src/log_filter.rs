@@ -1,0 +1,57 @@
+//! Log filters, including those that name the crates and top-level modules of earlier releases.
+
+/// Former and current log targets.
+const MOVED: [(&str, &str); 12] = [
+    ("unum_server::base", "unum_common"),
+    ("unum_server::storage", "unum_storage"),
+    ("unum_server::catalog", "unum_catalog"),
+    ("unum_server::consensus", "unum_raft"),
+    ("unum_server::sql", "unum_sql"),
+    ("unum_client", "unum_sdk"),
+    ("unum_client", "unum_host"),
+    ("unum_client", "unum_agent"),
+    ("unum_client::rows", "unum_agent::parsers"),
+    ("unum_client::repl", "unum_repl"),
+    ("unum_server::node", "unum_server::replica"),
+    ("unum::agent", "unum_agent::runtime"),
+];
+
+/// Extends a filter in `RUST_LOG` syntax, so that `unum_server=debug` also covers `unum_raft` and the other layers.
+pub fn expand(filter: &str) -> String {
+    let mut directives: Vec<_> =
+        filter.split(',').map(|text| text.split_at(text.find(['=', '[']).unwrap_or(text.len()))).collect();
+    // Of two directives for one target the last wins, so the more specific ones go last.
+    directives.sort_by_key(|(target, _)| target.len());
+    let mut expanded = String::new();
+    for (target, level) in directives {
+        for (old, new) in MOVED {
+            if let Some(submodule) = target.strip_prefix(old) {
+                expanded += &format!("{new}{submodule}{level},");
+            } else if old.starts_with(target) && !new.starts_with(target) {
+                expanded += &format!("{new}{level},");
+            }
+        }
+    }
+    expanded + filter
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+    use tracing_subscriber::filter::Targets;
+
+    #[test]
+    fn former_targets_keep_their_meaning() {
+        for (filter, target, enabled) in [
+            ("info,unum_server=debug", "unum_raft::group", true),
+            ("info,unum_server=debug", "unum_sdk::retry", false),
+            ("unum_server::sql=warn,unum_server=debug", "unum_sql::engine", false),
+            ("unum_raft=warn,unum_server=debug", "unum_raft::group", false),
+            ("unum_client::sources", "unum_agent::sources::mysql", true),
+            ("unum=debug", "unum_storage::store", true),
+        ] {
+            let targets: Targets = super::expand(filter).parse().unwrap();
+            assert_eq!(targets.would_enable(target, &Level::DEBUG), enabled, "{filter}: {target}");
+        }
+    }
+}
