@@ -34,7 +34,7 @@ use unum_common::disk::DiskSpace;
 use unum_common::fault_injection::{Bug, planted};
 use unum_common::rate_limit::RateLimiter;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{NodeKey, Push, PushOutcome, PushRetry, RetryReason};
+use unum_proto::model::{Invalid, NodeKey, Principal, Push, PushOutcome, PushRetry, RetryReason};
 use unum_raft::transport::PeerError;
 use unum_raft::{Group, Leader, ProposeError, Route};
 
@@ -42,6 +42,7 @@ pub use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
 use self::queue::{BATCH_PUSHES, Entrance, Queue, Waiting};
 use self::unchanged::{UnchangedPushes, Written};
+use crate::service::auth::principal::speaks_for;
 use crate::service::builtin_tables::conformed;
 use crate::service::ingest::quota::{Limits, Quotas};
 
@@ -109,7 +110,33 @@ impl IngestService {
         self.limits.clone()
     }
 
-    /// Takes in one push from that address; returns when it is decided, or not known to be.
+    /// Authorizes and ingests a client's push. An invalid push is an outcome, so that its stream stays open.
+    ///
+    /// # Errors
+    /// When the client may not push for that node, or this replica cannot tell.
+    pub async fn push_as(
+        &self,
+        who: &Principal,
+        push: Result<Push, Invalid>,
+        address: &str,
+    ) -> Result<Outcome, ProposeError> {
+        let outcome = match push {
+            Ok(push) => {
+                speaks_for(&self.group, who, &push.node.key).await?;
+                self.push(push, address).await
+            }
+            Err(invalid) => Ok(PushOutcome::Refused { message: invalid.to_string() }),
+        };
+        let reason = match &outcome {
+            Ok(PushOutcome::Accepted { .. } | PushOutcome::RowsNeeded) => return Ok(outcome),
+            Ok(PushOutcome::Refused { .. }) => "Refused".to_owned(),
+            Err(retry) => format!("{:?}", retry.reason),
+        };
+        metrics::counter!("unum_pushes_refused_total", "reason" => reason).increment(1);
+        Ok(outcome)
+    }
+
+    /// Ingests a push without authorization. Frontends use [`Self::push_as`].
     pub async fn push(&self, push: Push, address: &str) -> Outcome {
         let mut outcome = self.submit(push, address).await?;
         match &mut outcome {

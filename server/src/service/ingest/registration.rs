@@ -39,6 +39,18 @@ impl PublisherService {
         speaks_for(&self.group, who, node).await
     }
 
+    /// Authorizes a client, then calls [`Self::register`].
+    pub async fn register_as(&self, who: &Principal, registration: Registration) -> Result<Registered, ProposeError> {
+        self.permit(who, &registration.node).await?;
+        self.register(registration).await
+    }
+
+    /// Authorizes a client, then calls [`Self::release`].
+    pub async fn release_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
+        self.permit(who, &node).await?;
+        self.release(node, epoch).await
+    }
+
     /// Gives a name to a publisher: the epoch of its pushes, or who holds the name.
     pub async fn register(&self, registration: Registration) -> Result<Registered, ProposeError> {
         let now_us = clock::now_us();

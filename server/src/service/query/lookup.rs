@@ -79,10 +79,9 @@ impl Replica {
         handle: &QueryHandle,
         limit: &TimeLimit,
     ) -> Result<Arc<State>, Error> {
-        self.log.let_wait(handle)?;
         let state = tokio::select! {
             biased;
-            state = self.fresh_state(query, handle, limit) => state?,
+            state = self.wait_for_state(query, handle, limit) => state?,
             error = cut_short(handle, limit) => return Err(error),
         };
         handle.set_stage("planning");

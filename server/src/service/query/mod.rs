@@ -4,6 +4,7 @@
 //! A caller that goes away ends its query, and so do KILL and the deadline, also while the caller reads nothing. The
 //! caller is told at once; the operators end where they next yield, ask for memory or hand over rows.
 
+mod lifecycle;
 mod live;
 mod lookup;
 mod replica;

@@ -67,13 +67,6 @@ impl Replica {
         self.audit.note(Entry { user, address, statement: handle.audited(), outcome });
     }
 
-    /// The same of one that is answered where it came in, if whoever asked may not have it.
-    pub(super) fn note_denied(&self, query: &Query, handle: &QueryHandle, error: &Error) {
-        if error.is_denied() {
-            self.note(query, handle, Outcome::Refused(error.to_string()));
-        }
-    }
-
     /// A query of somebody, for the log.
     pub(super) fn request(&self, query: &Query, asker: &Asker) -> Request {
         Request {

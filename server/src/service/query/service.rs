@@ -11,17 +11,17 @@ use unum_raft::Group;
 use unum_raft::transport::Kill;
 use unum_sql::Asked;
 
+use super::lifecycle::Wants;
 use super::lookup::{Answer, Tried};
 use super::replica::Replica;
 use super::result::{Described, EVENTS_AHEAD_MAX, EventSource, ResultStream};
-use super::task::{QueryTask, Wants};
+use super::task::QueryTask;
 use super::thread_pool::Threads;
-use super::time_limit::TimeLimit;
 use super::{Error, watchdog};
 use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Asker;
 use crate::service::mutation::replica_settings::Own;
-use crate::service::query_log::{End, OpenConnection, QueryLog};
+use crate::service::query_log::{OpenConnection, QueryLog};
 
 /// Answers queries on one replica.
 #[derive(Debug)]
@@ -88,50 +88,34 @@ impl QueryService {
 
     /// The same for a lookup, and nothing else: whatever is none is left as it came.
     pub async fn look_up(&self, query: Query, asker: &Asker) -> Result<Answer, Error> {
-        let (started, replica) = (Instant::now(), &self.replica);
+        let replica = &self.replica;
         let lookup = match replica.engine.lookup(&query.sql, &query.parameters, &query.session) {
             Asked::Lookup(lookup) => lookup,
             Asked::Other => return Ok(Answer::Other),
             Asked::Unknown => return Ok(Answer::NotNow),
         };
-        let tracked = replica.log.begin(replica.request(&query, asker))?;
-        let (handle, limit) = (Arc::clone(tracked.query()), TimeLimit::new(started, &query));
-        handle.set_lookup(&query.sql, &lookup);
-        let answer = replica.find((&query, asker), &lookup, &handle, &limit).await;
-        match &answer {
-            Ok(Answer::Found(_)) => tracked.finish(),
-            Ok(Answer::Other | Answer::NotNow) => tracked.withdraw(),
-            Err(error) => {
-                replica.note_denied(&query, &handle, error);
-                handle.end.set(End::Failed(error.to_string()));
-            }
+        let (tracked, limit) = replica.admit(&query, asker)?;
+        tracked.query().set_lookup(&query.sql, &lookup);
+        let answer = replica.find((&query, asker), &lookup, tracked.query(), &limit).await;
+        if matches!(answer, Ok(Answer::Other | Answer::NotNow)) {
+            // The client sends it again as an ordinary query, and it is counted then.
+            tracked.withdraw();
+            return answer;
         }
-        // What is sent back is counted where it runs.
-        if !matches!(answer, Ok(Answer::Other | Answer::NotNow)) {
-            count(answer.is_ok());
-        }
-        answer
+        count(answer.is_ok());
+        replica.complete(&query, tracked, Wants::Rows, answer)
     }
 
     async fn begin(&self, query: Query, asker: Asker, wants: Wants) -> Result<ResultStream, Error> {
-        let (started, replica) = (Instant::now(), &self.replica);
-        let limit = Arc::new(TimeLimit::new(started, &query));
-        let tracked = replica.log.begin(replica.request(&query, &asker))?;
-        let handle = Arc::clone(tracked.query());
+        let replica = &self.replica;
+        let (tracked, limit) = replica.admit(&query, &asker)?;
+        let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
         let known = match replica.look_up((&query, &asker), &handle, &limit).await {
-            Ok(Tried::Answered(head, parts)) => {
-                match wants {
-                    Wants::Rows => tracked.finish(),
-                    Wants::Columns => tracked.withdraw(),
-                }
-                return Ok(ResultStream::whole(head, parts, limit));
-            }
             Ok(Tried::ToRun(known)) => known,
-            Err(error) => {
-                replica.note_denied(&query, &handle, &error);
-                handle.end.set(End::Failed(error.to_string()));
-                return Err(error);
+            Ok(Tried::Answered(head, parts)) => {
+                return replica.complete(&query, tracked, wants, Ok(ResultStream::whole(head, parts, limit)));
             }
+            Err(error) => return replica.complete(&query, tracked, wants, Err(error)),
         };
         let (sender, events) = mpsc::channel(EVENTS_AHEAD_MAX);
         let running = unum_sql::running::Running::new(handle.end.token().clone());

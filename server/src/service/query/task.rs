@@ -20,11 +20,12 @@ use unum_raft::transport::Kill;
 use unum_sql::configure::{Configure, outcome_read};
 use unum_sql::{Action, Command, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
+use super::lifecycle::{Wants, fail};
 use super::lookup::Known;
 use super::replica::Replica;
-use super::result::{Event, Head, Part, said_of};
+use super::result::{Event, Head, Part};
 use super::thread_pool::{Running, Threads};
-use super::time_limit::{TimeLimit, error_of};
+use super::time_limit::TimeLimit;
 use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
 use crate::service::auth::principal::{Asker, granted};
@@ -42,15 +43,6 @@ const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 /// The warning for a password that is set while authentication is disabled.
 const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster, so the password has no effect and \
     every client has full access; start the replicas with --certs to enable authentication (see docs/SECURITY.md)";
-
-/// What its caller wants of a statement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wants {
-    /// That it is run.
-    Rows,
-    /// The columns that it would answer with.
-    Columns,
-}
 
 /// One query on its way.
 pub(super) struct QueryTask {
@@ -109,7 +101,7 @@ impl QueryTask {
                         self.note(Err(&error));
                     }
                 }
-                self.failed(tracked, error).await;
+                self.send_error(fail(tracked, error)).await;
             }
         }
     }
@@ -133,15 +125,13 @@ impl QueryTask {
                 Action::Command(_) => self.act(prepared).await,
             },
         };
-        if self.wants == Wants::Columns && ran.is_ok() {
-            // It is counted when it is run.
-            return tracked.withdraw();
-        }
-        if let Err(error) = ran {
-            if reads && error.is_denied() {
-                self.note(Err(&error));
-            }
-            self.failed(tracked, error).await;
+        let result = match reads {
+            true => self.replica.complete(&self.query, tracked, self.wants, ran),
+            // Changes are audited above, whatever their outcome.
+            false => ran.map_err(|error| fail(tracked, error)),
+        };
+        if let Err(error) = result {
+            self.send_error(error).await;
         }
     }
 
@@ -156,19 +146,8 @@ impl QueryTask {
         self.replica.note(&self.query, &self.handle, outcome);
     }
 
-    async fn failed(self, tracked: Tracked, error: Error) {
-        // An operator that gets no more memory does not know why.
-        let error = match self.handle.end.get() {
-            Some(end @ (End::Killed | End::Deadline(_) | End::Interrupted(_) | End::OverMemory(_))) => {
-                error_of(end, self.handle.id)
-            }
-            _ => error,
-        };
-        let error = said_of(&self.handle, error);
-        self.handle.set_stage("ending");
-        self.handle.end.set(End::Failed(error.to_string()));
-        // Over before its caller hears of it: who asks next does not find it in processlist.
-        drop(tracked);
+    async fn send_error(self, error: Error) {
+        // The client may have disconnected.
         let _ = self.sender.send(Err(error)).await;
     }
 
@@ -198,13 +177,19 @@ impl QueryTask {
         Ok(granted(&self.replica.group, &self.asker.who, |state| self.asker.rights(state, &roles)).await?)
     }
 
+    /// The state to read. Only queries count against the limit of waiting statements.
+    async fn state_for(&self, is_query: bool) -> Result<Arc<State>, Error> {
+        let Self { replica, query, handle, limit, .. } = self;
+        match is_query {
+            true => replica.wait_for_state(query, handle, limit).await,
+            false => replica.fresh_state(query, handle, limit).await,
+        }
+    }
+
     /// Plans it, and says which columns it would answer with.
     async fn describe(&self, prepared: &Prepared) -> Result<(), Error> {
         let Action::Read(read) = &prepared.action else { return self.done(Vec::new(), None).await };
-        if read.is_query() {
-            self.replica.log.let_wait(&self.handle)?;
-        }
-        let state = self.replica.fresh_state(&self.query, &self.handle, &self.limit).await?;
+        let state = self.state_for(read.is_query()).await?;
         if read.is_query() {
             self.replica.log.let_run(&self.handle)?;
         }
@@ -218,10 +203,7 @@ impl QueryTask {
     async fn act(&self, prepared: Prepared) -> Result<(), Error> {
         match prepared.action {
             Action::Read(read) => {
-                if read.is_query() {
-                    self.replica.log.let_wait(&self.handle)?;
-                }
-                let state = self.replica.fresh_state(&self.query, &self.handle, &self.limit).await?;
+                let state = self.state_for(read.is_query()).await?;
                 self.read_at(state, &read).await
             }
             Action::Command(Command::Nothing { why, session }) => {
@@ -234,8 +216,7 @@ impl QueryTask {
                         // What reads nothing is known without a majority.
                         let state = match evaluated.reads_tables {
                             true => {
-                                self.replica.log.let_wait(&self.handle)?;
-                                let state = self.replica.fresh_state(&self.query, &self.handle, &self.limit).await?;
+                                let state = self.state_for(true).await?;
                                 self.replica.log.let_run(&self.handle)?;
                                 state
                             }

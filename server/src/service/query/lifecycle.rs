@@ -1,0 +1,89 @@
+//! The steps that every statement shares, whether it is answered inline as a lookup or runs on the thread pool.
+//!
+//! A read is [admitted](Replica::admit), [waits for its state](Replica::wait_for_state), is authorized by
+//! [`Replica::view`], and is [completed](Replica::complete).
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use unum_catalog::State;
+use unum_proto::model::Query;
+
+use super::Error;
+use super::replica::Replica;
+use super::result::said_of;
+use super::time_limit::{TimeLimit, error_of};
+use crate::service::audit::Outcome;
+use crate::service::auth::principal::Asker;
+use crate::service::query_log::{End, QueryHandle, Tracked};
+
+/// What the caller wants from a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wants {
+    /// Run it.
+    Rows,
+    /// Only describe its result columns.
+    Columns,
+}
+
+impl Replica {
+    /// Starts a statement's time limit and lists it in `processlist`, unless too many are listed.
+    pub(super) fn admit(&self, query: &Query, asker: &Asker) -> Result<(Tracked, TimeLimit), Error> {
+        let limit = TimeLimit::new(Instant::now(), query);
+        Ok((self.log.begin(self.request(query, asker))?, limit))
+    }
+
+    /// Takes a slot among the waiting queries, then waits for a state as fresh as the query requires.
+    pub(super) async fn wait_for_state(
+        &self,
+        query: &Query,
+        handle: &QueryHandle,
+        limit: &TimeLimit,
+    ) -> Result<Arc<State>, Error> {
+        self.log.let_wait(handle)?;
+        self.fresh_state(query, handle, limit).await
+    }
+
+    /// Records how a read ended, and audits a denial. Returns the result for the client.
+    pub(super) fn complete<T>(
+        &self,
+        query: &Query,
+        tracked: Tracked,
+        wants: Wants,
+        result: Result<T, Error>,
+    ) -> Result<T, Error> {
+        match (result, wants) {
+            (Ok(value), Wants::Rows) => {
+                tracked.finish();
+                Ok(value)
+            }
+            // A described statement is counted when it runs.
+            (Ok(value), Wants::Columns) => {
+                tracked.withdraw();
+                Ok(value)
+            }
+            (Err(error), _) => {
+                if error.is_denied() {
+                    self.note(query, tracked.query(), Outcome::Refused(error.to_string()));
+                }
+                Err(fail(tracked, error))
+            }
+        }
+    }
+}
+
+/// Records a failure and returns the error for the client. The statement has left `processlist` by then.
+pub(super) fn fail(tracked: Tracked, error: Error) -> Error {
+    let handle = tracked.query();
+    // A cancelled operator only sees that it gets no more memory, so the cause comes from the handle.
+    let error = match handle.end.get() {
+        Some(end @ (End::Killed | End::Deadline(_) | End::Interrupted(_) | End::OverMemory(_))) => {
+            error_of(end, handle.id)
+        }
+        _ => error,
+    };
+    let error = said_of(handle, error);
+    handle.set_stage("ending");
+    handle.end.set(End::Failed(error.to_string()));
+    error
+}
