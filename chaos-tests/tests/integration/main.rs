@@ -30,6 +30,7 @@ mod prompt;
 mod queries;
 mod robustness;
 mod rollback;
+mod sdk;
 mod service;
 mod setup;
 mod slow_link;

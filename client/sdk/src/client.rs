@@ -1,6 +1,7 @@
 //! The client.
 
 use std::io::Write;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use unum_proto::model::{
 };
 
 use crate::backup::{Header, Writer};
+use crate::error_code::{ErrorCode, QueryError};
 use crate::result::QueryResult;
 use crate::retry::{Attempt, Repeat, Time};
 use crate::session::Session;
@@ -110,25 +112,37 @@ impl Client {
         sql: &str,
         parameters: impl IntoIterator<Item = Value>,
     ) -> Result<QueryResult, Error> {
+        Ok(self.execute(sql, parameters).await?)
+    }
+
+    /// Like [`Client::query_with`], but the error has an [`ErrorCode`].
+    ///
+    /// # Errors
+    /// The same failures as [`Client::query_with`]. The `?` operator converts a [`QueryError`] to an [`Error`].
+    pub async fn execute(
+        &self,
+        sql: &str,
+        parameters: impl IntoIterator<Item = Value>,
+    ) -> Result<QueryResult, QueryError> {
         let session = self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let result = self.execute(sql, parameters.into_iter().collect(), session.clone()).await?;
+        let result = self.send_statement(sql, parameters.into_iter().collect(), session.clone()).await?;
         // No replica remembers a session: what a statement changed of it goes with the next one.
         self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).apply(&session, &result.footer);
         Ok(result.into())
     }
 
-    /// Runs a statement that is none of the session's: it neither knows it nor changes it.
+    /// Runs a statement without reading or changing the SQL session.
     #[doc(hidden)]
     pub async fn query_aside(&self, sql: &str) -> Result<QueryResult, Error> {
-        Ok(self.execute(sql, Vec::new(), SqlSession::default()).await?.into())
+        Ok(self.send_statement(sql, Vec::new(), SqlSession::default()).await?.into())
     }
 
-    async fn execute(
+    async fn send_statement(
         &self,
         sql: &str,
         parameters: Vec<Value>,
         session: SqlSession,
-    ) -> Result<transport::RawResult, Error> {
+    ) -> Result<transport::RawResult, QueryError> {
         let query = &Query {
             // Only a replica knows whether the statement changes something. If it does, it is done once for this key, however
             // often it is sent.
@@ -138,11 +152,15 @@ impl Client {
             session,
             user: self.user.clone(),
             parameters,
-            ..Query::new(sql.to_owned(), 0)?
+            ..Query::new(sql.to_owned(), 0)
+                .map_err(|too_long| QueryError { code: ErrorCode::LimitExceeded, error: too_long.into() })?
         };
-        let attempt = |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time).await };
+        let number = &AtomicU32::new(0);
+        let attempt =
+            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time, number).await };
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
-        let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await?;
+        let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await;
+        let result = result.map_err(|error| QueryError::new(error, number.load(Ordering::Relaxed)))?;
         self.session.saw(result.header.revision);
         Ok(result)
     }

@@ -8,6 +8,7 @@ mod client;
 pub mod compression;
 pub mod config;
 mod error;
+mod error_code;
 mod publisher;
 #[doc(hidden)]
 pub mod result;
@@ -21,6 +22,7 @@ pub use certs::reload::keep_up;
 pub use certs::store::{Newcomer, keep_renewed};
 pub use client::Client;
 pub use error::Error;
+pub use error_code::{ErrorCode, QueryError};
 pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
 pub use result::{Found, FromValue, QueryResult, Row};
 pub use table::Table;

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 use unum_proto::model::limits::{LOOKUP_BYTES_MAX, MESSAGE_BYTES_MAX};
 use unum_proto::model::{Cells, DataType, Query, ResultFooter};
+use unum_proto::net::error_number;
 use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{FoundRows, LookUpReply, LookUpRequest, QueryRequest, SentBack};
@@ -279,7 +280,10 @@ async fn replies(
                 Ok(Reply::Found(Box::new(found), columns))
             }
             Some(Outcome::SentBack(why)) => Ok(Reply::SentBack(SentBack::try_from(why).unwrap_or_default())),
-            Some(Outcome::Failure(failure)) => Err(Status::new(Code::from_i32(failure.code), failure.message)),
+            Some(Outcome::Failure(failure)) => Err(error_number::attach(
+                Status::new(Code::from_i32(failure.code), failure.message),
+                failure.error_number,
+            )),
             None => Ok(Reply::SentBack(SentBack::Unspecified)),
         };
         let asked = lock(&waiting.by_id).as_mut().ok().and_then(|by_id| by_id.remove(&id));

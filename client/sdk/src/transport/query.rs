@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::num::NonZeroU64;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use tokio::time::Instant;
 use tonic::Streaming;
 use unum_proto::model::limits::{MESSAGE_BYTES_MAX, WAIT_MS_MAX};
 use unum_proto::model::{Query, ResultFooter, ResultHeader};
+use unum_proto::net::error_number;
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{QueryReply, QueryRequest};
 
@@ -44,11 +46,24 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(30);
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Runs a query at one endpoint: the result must begin within the share of time, and then has all the rest of it.
-pub(crate) async fn execute(endpoint: &Endpoint, query: &Query, time: Time) -> Result<RawResult, Attempt> {
-    match run(endpoint, query, time).await {
+///
+/// `number` is set to the MySQL error number of this attempt, or 0.
+pub(crate) async fn execute(
+    endpoint: &Endpoint,
+    query: &Query,
+    time: Time,
+    number: &AtomicU32,
+) -> Result<RawResult, Attempt> {
+    number.store(0, Ordering::Relaxed);
+    match run(endpoint, query, time, number).await {
         Err(Attempt::Unknown(why)) if is_dead(&endpoint.addr).await => Err(Attempt::Died(why)),
         done => done,
     }
+}
+
+fn failed(endpoint: &Endpoint, status: &tonic::Status, number: &AtomicU32) -> Attempt {
+    number.store(error_number::of(status), Ordering::Relaxed);
+    to_attempt_at_statement(&endpoint.addr, status)
 }
 
 /// Whether the process is gone, and not only the way to it.
@@ -73,7 +88,7 @@ async fn is_dead(addr: &str) -> bool {
     tokio::time::timeout(REFUSAL_WAIT, refused).await.unwrap_or(false)
 }
 
-async fn run(endpoint: &Endpoint, query: &Query, time: Time) -> Result<RawResult, Attempt> {
+async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32) -> Result<RawResult, Attempt> {
     let Endpoint { channel, schemas, lookups, .. } = endpoint;
     let started = Instant::now();
     // What a replica died under is told so.
@@ -87,29 +102,34 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time) -> Result<RawResult
     };
     match answer {
         Answer::Found(result) => return Ok(*result),
-        Answer::Failed(status) => return Err(to_attempt_at_statement(&endpoint.addr, &status)),
+        Answer::Failed(status) => return Err(failed(endpoint, &status, number)),
         Answer::SentBack => {}
     }
     let left = |time: Duration| time.saturating_sub(started.elapsed()).max(TIME_MIN);
     let memory_bytes_max = time.after_death.then_some(MEMORY_AFTER_DEATH);
     let query = Query { timeout: left(time.rest), memory_bytes_max, ..query.clone() };
-    let begun = tokio::time::timeout(left(time.share) + GRACE, begin(endpoint, QueryRequest::from(&query))).await;
+    let begun =
+        tokio::time::timeout(left(time.share) + GRACE, begin(endpoint, QueryRequest::from(&query), number)).await;
     let replies = begun.unwrap_or_else(|_| Err(late(time.share)))?;
     // WAIT asks for more time than its caller gives it; no other statement may.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
     let mut receiver = Receiver { endpoint, replies, deadline: started + time.rest + GRACE, may_wait };
-    match receiver.receive().await {
+    match receiver.receive(number).await {
         Some(received) => received,
         None => Err(late(receiver.deadline - started - GRACE)),
     }
 }
 
 /// Comes back when the replica has a fresh state and a plan.
-async fn begin(endpoint: &Endpoint, request: QueryRequest) -> Result<Streaming<QueryReply>, Attempt> {
+async fn begin(
+    endpoint: &Endpoint,
+    request: QueryRequest,
+    number: &AtomicU32,
+) -> Result<Streaming<QueryReply>, Attempt> {
     let mut client = QueryClient::new(endpoint.channel.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let begun = client.execute(request).await.map_err(|status| to_attempt_at_statement(&endpoint.addr, &status))?;
+    let begun = client.execute(request).await.map_err(|status| failed(endpoint, &status, number))?;
     Ok(begun.into_inner())
 }
 
@@ -124,7 +144,7 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     /// All of the result; none if it is not there in time.
-    async fn receive(&mut self) -> Option<Result<RawResult, Attempt>> {
+    async fn receive(&mut self, number: &AtomicU32) -> Option<Result<RawResult, Attempt>> {
         let mut parts = Parts::default();
         loop {
             // Where there is always another reply, the timeout below never looks at the time.
@@ -140,7 +160,7 @@ impl Receiver<'_> {
                         self.endpoint.addr
                     ))));
                 }
-                Err(status) => return Some(Err(to_attempt_at_statement(&self.endpoint.addr, &status))),
+                Err(status) => return Some(Err(failed(self.endpoint, &status, number))),
             };
             // The statement asks for more time than its caller gave it: WAIT.
             if reply.extra_time_ms > 0 && std::mem::take(&mut self.may_wait) {

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 use unum_proto::model::Query;
 use unum_proto::model::limits::LOOKUP_BYTES_MAX;
+use unum_proto::net::error_number;
 use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, SentBack};
 
@@ -60,9 +61,11 @@ pub(super) fn replies(
             Ok(Answer::Found(found)) => Outcome::Found(columns.found(found, &schemas)?),
             Ok(Answer::Other) => Outcome::SentBack(SentBack::OfAnotherKind.into()),
             Ok(Answer::NotNow) => Outcome::SentBack(SentBack::Unspecified.into()),
-            Err(failed) => {
-                Outcome::Failure(Failure { code: failed.code().into(), message: failed.message().to_owned() })
-            }
+            Err(failed) => Outcome::Failure(Failure {
+                code: failed.code().into(),
+                message: failed.message().to_owned(),
+                error_number: error_number::of(&failed),
+            }),
         };
         Ok(LookUpReply { id, outcome: Some(outcome) })
     });

@@ -11,10 +11,12 @@ use hyper::header::{HeaderName, HeaderValue};
 use tonic::{Code, Status};
 use unum_common::log_throttle::LogThrottle;
 use unum_proto::model::Invalid;
+use unum_proto::net::error_number;
 use unum_raft::transport::error::InboundError;
 use unum_raft::transport::stop;
 use unum_raft::{BarrierError, ProposeError};
 
+use crate::frontend::mysql::error::number_and_state;
 use crate::service::auth::login::LogInError;
 use crate::service::cluster::init;
 use crate::service::query;
@@ -97,7 +99,7 @@ pub fn from_query(error: query::Error) -> Status {
         tracing::error!(%error, "query failed");
     }
     metrics::counter!("unum_query_errors_total", "code" => format!("{code:?}")).increment(1);
-    Status::new(code, error.to_string())
+    error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into())
 }
 
 /// A read that is not confirmed, whatever it is for.

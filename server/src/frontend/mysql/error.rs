@@ -122,25 +122,30 @@ impl From<LogInError> for Failure {
 impl From<query::Error> for Failure {
     fn from(error: query::Error) -> Self {
         static LOG: LogThrottle = LogThrottle::new();
-        let (code, state) = match &error {
-            query::Error::Sql(error) => of_statement(error),
-            query::Error::Deadline(_) | query::Error::Interrupted(_) => (3024, GENERAL),
-            query::Error::Killed(_) | query::Error::Gone | query::Error::ChangeEnded(_) => (1317, b"70100"),
-            query::Error::NoQuery(_) => (1094, GENERAL),
-            query::Error::OverMemory(_) => (1041, GENERAL),
-            query::Error::TooMany(_) => (1226, SYNTAX),
-            query::Error::Stopping { .. } => (1053, CONNECTION),
-            query::Error::Barrier(_)
-            | query::Error::ChangeUnknown(_)
-            | query::Error::ChangeRefused(_)
-            | query::Error::KillFailed { .. } => (1105, GENERAL),
-        };
+        let (code, state) = number_and_state(&error);
         if let query::Error::Sql(unum_sql::Error::Internal(_)) = &error
             && let Some(before) = LOG.now()
         {
             tracing::error!(%error, before, "query failed");
         }
         Self::new(code, state, error.to_string())
+    }
+}
+
+/// The MySQL error number and SQLSTATE of a failed statement, for every protocol.
+pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) {
+    match error {
+        query::Error::Sql(error) => of_statement(error),
+        query::Error::Deadline(_) | query::Error::Interrupted(_) => (3024, GENERAL),
+        query::Error::Killed(_) | query::Error::Gone | query::Error::ChangeEnded(_) => (1317, b"70100"),
+        query::Error::NoQuery(_) => (1094, GENERAL),
+        query::Error::OverMemory(_) => (1041, GENERAL),
+        query::Error::TooMany(_) => (1226, SYNTAX),
+        query::Error::Stopping { .. } => (1053, CONNECTION),
+        query::Error::Barrier(_)
+        | query::Error::ChangeUnknown(_)
+        | query::Error::ChangeRefused(_)
+        | query::Error::KillFailed { .. } => (1105, GENERAL),
     }
 }
 
