@@ -37,6 +37,8 @@ pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::{QueryMemory, SharedMemory};
 pub use limits::Limits;
 pub use mysql::{running, warnings};
+#[doc(hidden)]
+pub use optimizer::workarounds::disable_workaround;
 pub use plan::origins::{Origin, Origins};
 pub use prepared::{Action, Prepared, Read};
 pub use statement::{Command, StatementText, configure, heads, with_values, would_change};

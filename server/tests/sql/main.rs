@@ -9,3 +9,4 @@ mod harness;
 mod slt;
 mod statements;
 mod tables_doc;
+mod workarounds;

@@ -33,7 +33,7 @@ use crate::optimizer::workarounds::merge_order::RestoreMergeOrder;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
 use crate::optimizer::workarounds::outer_join_constants::MaskOuterJoinConstants;
 use crate::optimizer::workarounds::{
-    filter_projection, global_aggregate_filter, group_keys, sort_expressions, window_monotonicity,
+    filter_projection, global_aggregate_filter, group_keys, is_enabled, sort_expressions, window_monotonicity,
 };
 use crate::statement::{ColumnNames, KeptUnder, Select};
 use crate::syntax::Fingerprint;
@@ -204,17 +204,19 @@ async fn physical(
 
 /// DataFusion's rules, and ours around them: its last check comes last.
 fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> =
-        vec![Arc::new(MaskOuterJoinConstants), Arc::new(MaskAggregateConstraints)];
+    let workaround = |name, rule: Arc<dyn PhysicalOptimizerRule + Send + Sync>| is_enabled(name).then_some(rule);
+    let mut rules = Vec::new();
+    rules.extend(workaround("outer_join_constants", Arc::new(MaskOuterJoinConstants)));
+    rules.extend(workaround("aggregate_constraints", Arc::new(MaskAggregateConstraints)));
     for rule in PhysicalOptimizer::new().rules {
         if rule.name() == filter_projection::BEFORE {
-            rules.push(Arc::new(SplitFilterProjection));
+            rules.extend(workaround("filter_projection", Arc::new(SplitFilterProjection)));
         }
         rules.push(rule);
     }
     let check = rules.pop();
-    rules.push(Arc::new(AddMissingSort));
-    rules.push(Arc::new(RestoreMergeOrder));
+    rules.extend(workaround("missing_sort", Arc::new(AddMissingSort)));
+    rules.extend(workaround("merge_order", Arc::new(RestoreMergeOrder)));
     rules.push(Arc::new(CooperativeJoins));
     rules.extend(check);
     rules
@@ -237,14 +239,15 @@ fn columns_of(view: &View, schema: &str, name: &ObjectName) -> Option<Vec<(Strin
 
 /// A plan that DataFusion can optimize: MySQL's operators are lowered, subqueries that are asked for each row have theirs.
 fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::Result<LogicalPlan> {
+    let workaround = |name, rewrite: fn(LogicalPlan) -> _| if is_enabled(name) { rewrite } else { Ok };
     group_keys::unmark(logical)
         .and_then(|logical| lowering.plan(logical))
         .and_then(lower::shown)
         .and_then(apply::extract)
-        .and_then(global_aggregate_filter::say)
-        .and_then(group_keys::keep)
-        .and_then(sort_expressions::name)
-        .and_then(window_monotonicity::forget)
+        .and_then(workaround("global_aggregate_filter", global_aggregate_filter::rewrite))
+        .and_then(workaround("group_keys", group_keys::rewrite))
+        .and_then(workaround("sort_expressions", sort_expressions::rewrite))
+        .and_then(workaround("window_monotonicity", window_monotonicity::rewrite))
 }
 
 /// Lowers plans of the session's statement.

@@ -19,11 +19,12 @@ use crate::mysql::conversion::SIGNED;
 use crate::mysql::operator::Binary;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Number, Value, leading_number};
+use crate::optimizer::workarounds::is_enabled;
 
 /// `left op right`. What has no column stands on the right: DataFusion takes `2 = v` and `v = 2` for two conditions that
 /// cannot both hold (docs/design/sql.md).
 pub fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
-    let is_turned = left.column_refs().is_empty() && !right.column_refs().is_empty();
+    let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.turned(), left) } else { (left, op, right) };
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (left, right) = known(left, right, schema)?;
@@ -61,7 +62,7 @@ pub fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result
 /// `left <=> right`. Between columns it is two equalities of values that are never NULL: DataFusion mixes up joins by `=` and
 /// by `IS NOT DISTINCT FROM` when it puts several into one (docs/design/sql.md).
 fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
-    if left.column_refs().is_empty() || right.column_refs().is_empty() {
+    if !is_enabled("null_safe_join") || left.column_refs().is_empty() || right.column_refs().is_empty() {
         return Ok(binary_expr(left, Native::IsNotDistinctFrom, right));
     }
     let none = columns::literal(&Value::text(String::new()), common).map(literal)?;

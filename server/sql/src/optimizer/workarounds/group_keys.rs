@@ -6,7 +6,7 @@
 //! (docs/design/sql.md).
 //!
 //! Two things mend that. Such a column comes to the aggregate by a function that gives back what it gets, through which
-//! nothing is known of it ([`keep`]). And what DataFusion adds to GROUP BY before anything can be changed stands behind a
+//! nothing is known of it ([`rewrite`]). And what DataFusion adds to GROUP BY before anything can be changed stands behind a
 //! mark, and goes ([`mark`], [`unmark`]).
 
 use std::collections::HashSet;
@@ -125,7 +125,7 @@ fn has_mistaken_groups(plan: &LogicalPlan) -> bool {
 }
 
 /// The plan with keys of which nothing is known where rows come of a join of groups.
-pub fn keep(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let kept = plan.transform_up_with_subqueries(|plan| {
         let (input, keys): (_, HashSet<Column>) = match &plan {
             LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() => {

@@ -1,4 +1,7 @@
-//! TODO
+//! Workarounds for defects in DataFusion's optimizer, one per file.
+//!
+//! `docs/design/sql.md` describes the defects. `server/tests/sql/workarounds.tsv` has a query for each one that goes wrong
+//! without its workaround, so a test fails once DataFusion no longer needs it.
 
 pub(crate) mod aggregate_constraints;
 pub(crate) mod filter_projection;
@@ -10,3 +13,19 @@ pub(crate) mod outer_join_constants;
 pub(crate) mod property_mask;
 pub(crate) mod sort_expressions;
 pub(crate) mod window_monotonicity;
+
+use std::cell::RefCell;
+
+thread_local! {
+    static DISABLED: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// For tests: disables one workaround in the engines that this thread creates and runs.
+pub fn disable_workaround(name: Option<&str>) {
+    DISABLED.set(name.map(str::to_owned));
+}
+
+/// Whether a workaround applies, which is always true outside tests.
+pub(crate) fn is_enabled(name: &str) -> bool {
+    DISABLED.with_borrow(|disabled| disabled.as_deref() != Some(name))
+}
