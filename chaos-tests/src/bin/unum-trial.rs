@@ -179,7 +179,7 @@ fn main() -> anyhow::Result<ExitCode> {
             say(&format!("{name}: {} passed, {} failed, {} skipped", tally.passed, tally.failed, tally.skipped))?;
             Ok(match tally {
                 _ if tally.broken => ExitCode::from(PROMISE_BROKEN),
-                _ if tally.failed > 0 => ExitCode::FAILURE,
+                _ if tally.failed > 0 || (tally.passed == 0 && tally.skipped > 0) => ExitCode::FAILURE,
                 _ => ExitCode::SUCCESS,
             })
         }

@@ -21,9 +21,27 @@ pub fn tell(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Set by CI, where a missing prerequisite is a failure.
+const FORBID_SKIPS: &str = "UNUM_FORBID_SKIPS";
+
+/// The reasons for which CI may skip something.
+pub(crate) const ALLOWED_SKIPS: [&str; 1] = [
+    // The package has binary wheels for only some platforms. Its pure Python driver is always tested.
+    "MySQL Connector/Python C Extension not available",
+];
+
+/// Whether a test or trial may be skipped for this reason.
+pub fn may_skip(why: &str) -> bool {
+    std::env::var_os(FORBID_SKIPS).is_none() || ALLOWED_SKIPS.iter().any(|allowed| why.contains(allowed))
+}
+
 /// Reports that the current test, or a part of it, is skipped. The line is visible even when the test passes.
+///
+/// # Panics
+/// In CI, unless the reason is on the allowlist.
 pub fn skip(why: &str) {
     tell(&format!("not run: {}: {why}", std::thread::current().name().unwrap_or("a test")));
+    assert!(may_skip(why), "a prerequisite is missing and {FORBID_SKIPS} is set: {why}");
 }
 
 /// Runs a command that probes for a test's prerequisites, and reports a skip if it is missing or fails.

@@ -9,10 +9,10 @@ pub(super) const TRIAL: Trial = Trial {
     name: "planted",
     about: "bugs that are planted in a build of the server are found",
     cases: &[
-        case!(slice 60 without_a_bug_none_is_found),
-        case!(slice 90 skip_barrier),
+        case!(long 60 without_a_bug_none_is_found),
+        case!(long 90 skip_barrier),
         case!(long 90 reuse_round),
-        case!(slice 90 half_push),
+        case!(long 90 half_push),
         case!(long 90 stamp_relay),
         case!(long 90 accept_old_epoch),
         case!(long 90 drop_dedup),

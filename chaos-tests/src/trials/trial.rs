@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
+use crate::harness::host::may_skip;
 use crate::violation::BROKEN;
 
 /// Cases that have something in common.
@@ -102,7 +103,7 @@ impl Trial {
                     tally.passed += 1;
                     say(&format!("ok: {name} ({took:.1} s, seed {seed})"));
                 }
-                Err(why) if why.is::<NotRun>() => {
+                Err(why) if why.is::<NotRun>() && may_skip(&why.to_string()) => {
                     tally.skipped += 1;
                     say(&format!("not run: {name}: {why}"));
                 }
@@ -152,7 +153,7 @@ mod tests {
         std::future::pending().await
     }
     async fn lacks(_: u64) -> anyhow::Result<()> {
-        cannot_run(Some("it needs root".to_owned()))
+        cannot_run(Some(crate::harness::host::ALLOWED_SKIPS[0].to_owned()))
     }
 
     async fn panics(_: u64) -> anyhow::Result<()> {

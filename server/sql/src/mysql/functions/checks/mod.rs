@@ -1,8 +1,7 @@
-//! Calls of functions with what MariaDB 10.11 answers to them: `*.tsv`, a call, a type and a value a line.
+//! Function calls and the results that MariaDB 10.11 returns. Each line of a `.tsv` file has a call, a type and a value.
 //!
-//! A line with a fourth column is one where MySQL 8.4 differs from MariaDB, or a limit of ours that is meant; that column
-//! says which. Bytes are shown as hexadecimal digits. The fraction of a second is compared without zeros at its end: this
-//! server's types have 0, 3 or 6 digits.
+//! A fourth column explains a case where MySQL 8.4 differs from MariaDB or Unum has a deliberate limit. Bytes are in
+//! hexadecimal. Trailing zeros of fractional seconds are ignored, because Unum's types have 0, 3 or 6 digits.
 
 mod evaluate;
 
@@ -38,19 +37,4 @@ fn functions_are_as_the_judge_has_them() {
         }
     }
     assert!(wrong.is_empty(), "{} calls:\n{}", wrong.len(), wrong.join("\n"));
-}
-
-/// Shows calls read from the file that an environment variable names, for making the tables.
-#[test]
-fn calls_of_a_file_are_shown() {
-    let Some(file) = std::env::var_os("CALLS") else { return };
-    let calls = std::fs::read_to_string(&file).unwrap();
-    let shown: Vec<String> = calls
-        .lines()
-        .map(|call| {
-            let (type_name, value) = evaluate(call);
-            format!("{call}\t{type_name}\t{value}\n")
-        })
-        .collect();
-    std::fs::write(std::env::var_os("SHOWN").unwrap(), shown.concat()).unwrap();
 }
