@@ -5,10 +5,10 @@
 
 use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// One operation of one client.
@@ -157,17 +157,17 @@ impl Recorder {
 
     /// Takes down an operation that is over for its client.
     pub fn add(&self, operation: Operation) {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
+        self.operations.lock().push(operation);
     }
 
     /// The least of what `look` finds in the operations so far.
     pub fn least<T: Ord>(&self, look: impl FnMut(&Operation) -> Option<T>) -> Option<T> {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(look).min()
+        self.operations.lock().iter().filter_map(look).min()
     }
 
     /// All operations, in the order in which they began.
     pub fn operations(&self) -> Vec<Operation> {
-        let mut all = self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut all = self.operations.lock().clone();
         all.sort_by_key(|operation| operation.begin_us);
         all
     }

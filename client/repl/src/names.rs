@@ -1,9 +1,10 @@
 //! The names of the live catalog, for completion.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use unum_sdk::Client;
 
 /// Names are asked for again when they are used after this time.
@@ -39,21 +40,21 @@ impl LiveNames {
 
     /// What is known.
     pub fn get(&self) -> Arc<Names> {
-        Arc::clone(&self.known.lock().unwrap_or_else(PoisonError::into_inner).0)
+        Arc::clone(&self.known.lock().0)
     }
 
     /// Asks for the names if they are old. Without an answer the old ones stay: completion is a help, no promise.
     pub async fn refresh(&self) {
         let fresh = |asked: &Instant| asked.elapsed() < FRESH_FOR;
         {
-            let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.known.lock();
             if known.1.as_ref().is_some_and(fresh) {
                 return;
             }
             known.1 = Some(Instant::now());
         }
         if let Some(names) = fetch(&self.client).await {
-            self.known.lock().unwrap_or_else(PoisonError::into_inner).0 = Arc::new(names);
+            self.known.lock().0 = Arc::new(names);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Log lines that somebody else could make many of: one now and then, and how many there would have been.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Between two lines.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -24,7 +25,7 @@ impl LogThrottle {
 
     /// If a line may be logged now: how many were left out since the last one.
     pub fn now(&self) -> Option<u64> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if state.last.is_some_and(|last| last.elapsed() < INTERVAL) {
             state.left_out += 1;
             return None;
@@ -46,7 +47,7 @@ mod tests {
     fn the_first_of_many_is_logged() {
         let seldom = LogThrottle::new();
         assert_eq!([seldom.now(), seldom.now(), seldom.now()], [Some(0), None, None]);
-        seldom.0.lock().unwrap().last = None;
+        seldom.0.lock().last = None;
         assert_eq!(seldom.now(), Some(2));
     }
 }

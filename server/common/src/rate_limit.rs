@@ -1,8 +1,9 @@
 //! How often each of many may do something.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Those that are remembered. More at a time are served, and nobody counts how often.
 const KNOWN_MAX: usize = 100_000;
@@ -28,8 +29,7 @@ impl RateLimiter {
     /// Counts one time; or says when there is the next one.
     pub fn take(&self, who: &str, per_second: u32, now: Instant) -> Result<(), Duration> {
         let per_second = f64::from(per_second);
-        // Nothing panics while it is held.
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         if let Some(left) = known.get_mut(who) {
             let times = left.now(per_second, now);
             if times < 1.0 {

@@ -13,12 +13,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_task::{Builder, FallibleTask, Runnable};
 use futures::FutureExt;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::process::{Pid, setpriority_process};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -230,8 +231,7 @@ impl<J> Lane<J> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue<J>> {
-        // Nothing panics while it is held.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 
@@ -357,7 +357,7 @@ fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>
             return;
         }
         queue.idle += 1;
-        queue = lane.work.wait(queue).unwrap_or_else(PoisonError::into_inner);
+        lane.work.wait(&mut queue);
         queue.idle -= 1;
     }
 }

@@ -1,12 +1,13 @@
 //! What a replica, or whoever has its address, answers a client. It is a result or an error.
 
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use arrow::array::{Int64Array, RecordBatch, StringArray};
 use arrow::ipc::writer::StreamWriter;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -41,7 +42,7 @@ struct Said {
 
 impl Replies {
     fn said(&self) -> MutexGuard<'_, Said> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
@@ -124,7 +125,7 @@ impl Served {
 pub fn asked(ask: impl AsyncFnOnce(&Served)) {
     static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("a runtime"));
     static SERVED: Mutex<Option<Served>> = Mutex::new(None);
-    let mut served = SERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut served = SERVED.lock();
     RUNTIME.block_on(async {
         // Whoever may change the group may leave it without a majority: then there is a new one.
         if let Some(lost) = served.take_if(|served| !served.group.leads()) {

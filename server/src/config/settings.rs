@@ -3,8 +3,9 @@
 //! A value that was set by SQL is in the catalog, and goes before the file at the next start, too.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use unum_proto::model::{Invalid, NodeKey};
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigType};
 
@@ -154,7 +155,7 @@ impl Settings {
 
     /// Sets one.
     pub fn set(&self, key: &str, value: &str) -> ConfigOutcome {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.lock();
         let Running { options, next } = &mut *running;
         let rejected = |invalid: Invalid| ConfigOutcome::Rejected(invalid.to_string());
         match find(key) {
@@ -186,7 +187,7 @@ impl Settings {
     /// When its values do not go together: nothing has changed then.
     pub fn reload(&self, file: &File, wanted: &[(String, String)]) -> Result<Vec<&'static str>, Invalid> {
         file.check()?;
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.lock();
         let next = if running.options.is_safe { file.clone() } else { with_wanted(file, wanted) };
         let (before, after) = (values(&running.options.file), values(&next));
         let of = |values: &[(String, String)], key: &str| {
@@ -207,7 +208,7 @@ impl Settings {
 
     /// As the replica publishes them.
     pub fn entries(&self) -> Vec<ConfigEntry> {
-        let running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = self.0.lock();
         let defaults = values(&File::default());
         let entry = |(key, value): (String, String)| {
             let known = find(&key).ok();

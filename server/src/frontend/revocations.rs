@@ -1,8 +1,9 @@
 //! Closes connections within about a second after their certificate is revoked or expires.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use unum_proto::model::Who;
 use unum_proto::pki::tls::Validity;
 use unum_raft::Group;
@@ -36,8 +37,7 @@ impl Revocations {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Shown>> {
-        // Nothing panics while it is held.
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shown.lock()
     }
 
     /// Somebody has shown a certificate that was made then; says whether it counts.

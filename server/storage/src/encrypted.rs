@@ -4,10 +4,11 @@
 //! does not open, but for an older value of the same key: who can write the disk can set it back.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
 use ring::rand::{Random, SystemRandom};
@@ -105,8 +106,7 @@ impl<E: Engine> EncryptedEngine<E> {
         if current.salt == salt {
             return current;
         }
-        // Nothing panics while it is held.
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if known.len() >= KEYS_MAX {
             known.clear();
         }

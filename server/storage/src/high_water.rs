@@ -10,8 +10,9 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::Error;
 
@@ -81,9 +82,8 @@ impl HighWaterFile {
         self.lock().sync()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Open> {
-        // A panic between two fields loses at most the newest mark, which is the older one's successor.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Open> {
+        self.0.lock()
     }
 }
 

@@ -1,7 +1,8 @@
 //! The engine in memory: for tests, and as the model that sled is held to.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
 
@@ -15,7 +16,7 @@ pub struct MemoryEngine {
 impl MemoryEngine {
     fn tree(&self, tree: Tree) -> MutexGuard<'_, BTreeMap<Vec<u8>, Vec<u8>>> {
         // A poisoned lock is a panic elsewhere between two whole operations: the maps are intact.
-        self.trees[tree as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.trees[tree as usize].lock()
     }
 }
 
@@ -60,11 +61,11 @@ impl Engine for MemoryEngine {
     }
 
     fn high_water(&self) -> Option<Vec<u8>> {
-        self.high_water.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.high_water.lock().clone()
     }
 
     fn set_high_water(&self, mark: &[u8], _durable: bool) -> Result<(), Error> {
-        *self.high_water.lock().unwrap_or_else(PoisonError::into_inner) = Some(mark.to_vec());
+        *self.high_water.lock() = Some(mark.to_vec());
         Ok(())
     }
 

@@ -4,9 +4,10 @@
 //! once if anybody asked for it, then answers all: a group commit. The first failure is the last write: what the disk holds is
 //! not known any more, so every later write gets the same error and the replica stops.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::engine::{Anew, Engine, Error, Pairs, Tree};
@@ -78,8 +79,7 @@ struct Shared {
 
 impl Shared {
     fn anew(&self) -> MutexGuard<'_, Vec<oneshot::Sender<bool>>> {
-        // Nothing panics while it is held.
-        self.anew.lock().unwrap_or_else(PoisonError::into_inner)
+        self.anew.lock()
     }
 
     /// Writes the store anew for a while, if somebody wants that; whether it goes on.

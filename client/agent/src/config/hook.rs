@@ -21,6 +21,7 @@ const REJECTED: i32 = 2;
 const NEEDS_RESTART: i32 = 3;
 
 /// How long the command may take.
+#[deprecated(note = "Unum does not use it; pass your own timeout")]
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
 /// Bytes of its standard output that are read.

@@ -3,7 +3,6 @@
 //! A follower reports to the leader; without a leader to any other member, because it may have been removed while it
 //! was away. No replica ends because one other says so: it asks the others, and heeds most of them.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -218,7 +217,7 @@ impl Group {
 
     /// Where this replica is, until the group has had it: what somebody says by hand later goes before it.
     fn advertised(&self) -> Option<Address> {
-        let mut advertise = self.advertise.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut advertise = self.advertise.lock();
         let known = self.roster.members().into_iter().find(|member| member.replica == self.replica());
         if known.is_some_and(|own| advertise.as_ref().is_some_and(|addr| addr.to_string() == own.addr)) {
             *advertise = None;

@@ -6,8 +6,8 @@
 //! replica can show them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use unum_proto::model::ReplicaId;
 
 use super::alarm::Alarm;
@@ -47,7 +47,7 @@ pub struct ProgressTable {
 impl ProgressTable {
     /// This replica's state has that hash at that revision.
     pub fn remember(&self, revision: u64, state_hash: u64) {
-        let mut hashes = lock(&self.hashes);
+        let mut hashes = self.hashes.lock();
         if hashes.len() == REMEMBERED_MAX {
             hashes.pop_front();
         }
@@ -59,12 +59,12 @@ impl ProgressTable {
 
     /// Takes a report in.
     pub fn report(&self, progress: Progress) {
-        lock(&self.reports).insert(progress.replica, progress);
+        self.reports.lock().insert(progress.replica, progress);
     }
 
     /// How a replica's state differs from this one's own at the same revision, if that is remembered.
     pub fn difference(&self, progress: &Progress) -> Option<String> {
-        let hashes = lock(&self.hashes);
+        let hashes = self.hashes.lock();
         let position = hashes.binary_search_by_key(&progress.revision, |(revision, _)| *revision).ok()?;
         let (revision, own) = hashes[position];
         (own != progress.state_hash).then(|| {
@@ -77,18 +77,13 @@ impl ProgressTable {
 
     /// Takes over what the leader knows of all.
     pub fn replace(&self, all: Vec<Progress>) {
-        *lock(&self.reports) = all.into_iter().map(|progress| (progress.replica, progress)).collect();
+        *self.reports.lock() = all.into_iter().map(|progress| (progress.replica, progress)).collect();
     }
 
     /// The newest report of each replica.
     pub fn all(&self) -> Vec<Progress> {
-        lock(&self.reports).values().cloned().collect()
+        self.reports.lock().values().cloned().collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every critical section is one insertion: a panic leaves nothing half done.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

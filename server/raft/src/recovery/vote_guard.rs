@@ -6,9 +6,10 @@
 //! What they remember is a moment old. Whose directory was copied may have had all entries that they have themselves.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::raft::VoteRequest;
+use parking_lot::{Mutex, MutexGuard};
 use unum_proto::model::ReplicaId;
 
 use crate::recovery::durable_state::DurableState;
@@ -156,8 +157,7 @@ impl VoteGuard {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while it is held.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

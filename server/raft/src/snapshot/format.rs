@@ -5,8 +5,9 @@
 
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use unum_catalog::{Record, RecordKey, State};
 use unum_common::scratch_file::ScratchFile;
@@ -116,13 +117,13 @@ impl Content {
         if state.revision != revision {
             return Err(invalid(format!("the state is at revision {}, expected {revision}", state.revision)));
         }
-        *content.read.lock().unwrap_or_else(PoisonError::into_inner) = Some(state);
+        *content.read.lock() = Some(state);
         Ok(content)
     }
 
     /// The state.
     pub fn state(&self) -> io::Result<State> {
-        let read = self.read.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let read = self.read.lock().take();
         read.map_or_else(|| self.decode(u64::MAX), Ok)
     }
 

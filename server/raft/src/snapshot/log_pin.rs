@@ -1,9 +1,10 @@
 //! Raft snapshots on their way: the log after them has to be there when they have arrived, or they were sent for nothing.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -70,8 +71,7 @@ impl LogPins {
     }
 
     fn lock(&self) -> MutexGuard<'_, Transfers> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

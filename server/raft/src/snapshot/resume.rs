@@ -1,9 +1,10 @@
 //! A raft snapshot on its way here. If it breaks off, the next transfer goes on where it ended.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use unum_common::scratch_file::ScratchFile;
 use unum_proto::model::ReplicaId;
@@ -79,7 +80,6 @@ impl PartialSnapshot {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Part>> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -6,8 +6,9 @@
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::State;
 use unum_common::fault_injection::{Bug, planted};
 use unum_storage::{Batch, Durability, Error, Store, Tree, format, keys};
@@ -45,8 +46,7 @@ impl SavedSnapshot {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Newest>> {
-        // Nothing panics while it is held.
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock()
     }
 
     /// The newest one.

@@ -1,9 +1,10 @@
 //! What replicas say to each other before they are a group.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tonic::transport::Channel;
 use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId, ReplicaStatus};
 use unum_proto::wire::admin_client::AdminClient;
@@ -77,8 +78,7 @@ impl FounderClient {
     }
 
     fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
-        // Nothing panics while it is held.
-        let mut known = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.by_address.lock();
         if let Some(channel) = known.get(addr) {
             return Ok(channel.clone());
         }

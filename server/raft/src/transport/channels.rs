@@ -4,9 +4,10 @@
 //! that the replica had, or that the operator named.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tonic::transport::Channel;
 use unum_proto::model::ReplicaId;
@@ -187,7 +188,7 @@ impl Channels {
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
         // Every critical section leaves the fields consistent, also when it panics.
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 }
 

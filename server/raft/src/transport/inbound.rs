@@ -1,11 +1,12 @@
 //! The receiving side of what replicas say to each other. `frontend` hands it the wire's messages.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use unum_proto::model::{ClusterId, ReplicaId};
 use unum_proto::wire::{OwnsReply, OwnsRequest, RaftMessage};
@@ -87,8 +88,7 @@ impl Inbound {
 
     /// Whether the leader has spoken within that time.
     pub(crate) fn hears_leader(&self, within: Duration) -> bool {
-        // Nothing panics while it is held.
-        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let heard = *self.heard.lock();
         heard.is_some_and(|at| at.elapsed() < within)
     }
 
@@ -308,7 +308,7 @@ impl Inbound {
         }
         self.check_leader(from, &request.vote).await?;
         if !is_old {
-            *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.heard.lock() = Some(Instant::now());
         }
         self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.append_entries(request).await }).await)
     }

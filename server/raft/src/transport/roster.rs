@@ -5,10 +5,11 @@
 //! founded the group with it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::BasicNode;
 use openraft::async_runtime::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use unum_proto::model::ReplicaId;
 use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
@@ -138,6 +139,6 @@ impl Roster {
     }
 
     fn vouched(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, Member>> {
-        self.vouched.lock().unwrap_or_else(PoisonError::into_inner)
+        self.vouched.lock()
     }
 }

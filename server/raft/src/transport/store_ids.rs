@@ -9,10 +9,11 @@
 //! It keeps, too, what each said that it has on its disk: one whose directory is put back to what it was hears so when it comes back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use unum_proto::model::{ClusterId, ReplicaId};
@@ -125,12 +126,12 @@ impl Peers {
 
     /// Records that two processes run as `replica`.
     pub fn saw_duplicate(&self, replica: ReplicaId) {
-        *self.duplicate.lock().unwrap_or_else(PoisonError::into_inner) = Some((replica, Instant::now()));
+        *self.duplicate.lock() = Some((replica, Instant::now()));
     }
 
     /// The replica of which a clone was seen recently.
     pub fn duplicate(&self) -> Option<ReplicaId> {
-        let (replica, seen) = (*self.duplicate.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (replica, seen) = (*self.duplicate.lock())?;
         (seen.elapsed() < DUPLICATE_ALARM_LASTS).then_some(replica)
     }
 
@@ -281,7 +282,7 @@ impl Peers {
 
     /// Somebody says that this replica must not go on. Those count who say so when they are asked.
     pub fn doubt(&self) {
-        *self.doubted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.doubted.lock() = Some(Instant::now());
     }
 
     /// This replica must not go on: it knows so itself.
@@ -324,7 +325,7 @@ impl Peers {
 
     /// Whether any peer recently reported that this replica must stop.
     pub fn is_doubted(&self) -> bool {
-        let doubted = *self.doubted.lock().unwrap_or_else(PoisonError::into_inner);
+        let doubted = *self.doubted.lock();
         let told = self.words.borrow().values().map(|(_, at)| *at).max();
         doubted.max(told).is_some_and(|at| at.elapsed() < DOUBT_LASTS)
     }
@@ -376,16 +377,16 @@ impl Peers {
         stop
     }
 
-    fn all_had(&self) -> std::sync::MutexGuard<'_, BTreeMap<ReplicaId, DurableState>> {
-        self.had.lock().unwrap_or_else(PoisonError::into_inner)
+    fn all_had(&self) -> parking_lot::MutexGuard<'_, BTreeMap<ReplicaId, DurableState>> {
+        self.had.lock()
     }
 
-    fn refused(&self) -> std::sync::MutexGuard<'_, BTreeSet<(ReplicaId, StoreId)>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+    fn refused(&self) -> parking_lot::MutexGuard<'_, BTreeSet<(ReplicaId, StoreId)>> {
+        self.refused.lock()
     }
 
-    fn known(&self) -> std::sync::MutexGuard<'_, BTreeMap<ReplicaId, StoreId>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn known(&self) -> parking_lot::MutexGuard<'_, BTreeMap<ReplicaId, StoreId>> {
+        self.known.lock()
     }
 }
 

@@ -2,8 +2,6 @@
 //!
 //! What is told while a [statement runs](super::running) is [`taken`] at its end. It keeps the first [`SESSION_WARNINGS_MAX`] and does not count the rest.
 
-use std::sync::PoisonError;
-
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
 use super::running::{self, Running};
@@ -23,7 +21,7 @@ const SHOWN_MAX: usize = 64;
 
 /// What the statement that runs has told so far; it is not told again.
 pub fn taken() -> Vec<String> {
-    let take = |running: &Running| std::mem::take(&mut *running.told.lock().unwrap_or_else(PoisonError::into_inner));
+    let take = |running: &Running| std::mem::take(&mut *running.told.lock());
     running::with(take).unwrap_or_default().into_iter().collect()
 }
 
@@ -38,7 +36,7 @@ pub fn code(warning: &str) -> i64 {
 
 fn tell(warning: impl FnOnce() -> String) {
     let add = |running: &Running| {
-        let mut told = running.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = running.told.lock();
         if told.len() < SESSION_WARNINGS_MAX {
             told.insert(warning());
         }

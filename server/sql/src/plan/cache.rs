@@ -1,10 +1,11 @@
 //! The plan cache: the plans of a replica, by fingerprint.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::plan::Plan;
 use crate::statement::KeptUnder;
@@ -51,8 +52,7 @@ impl Default for PlanCache {
 
 impl PlanCache {
     fn lock(&self) -> MutexGuard<'_, LruCache<Arc<str>, Entry>> {
-        // Nothing panics while it is held, and what it guards is whole between two calls.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The plan of a statement.

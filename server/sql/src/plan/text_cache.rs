@@ -1,9 +1,10 @@
 //! Statements with parameters by their text: who asks the same again with other values is not read word by word.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 use unum_proto::model::Value;
 
 use crate::syntax::{Fingerprint, Template};
@@ -48,7 +49,6 @@ impl TextCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, LruCache<String, Arc<Template>>> {
-        // Nothing panics while it is held, and what it guards is whole between two calls.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

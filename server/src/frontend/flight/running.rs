@@ -1,8 +1,9 @@
 //! The statements whose rows are being read, for who wants to end one.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -43,8 +44,7 @@ impl Running {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, Ticket>> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! result's rows: here results of one plan share it, as they share their [`SchemaRef`].
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -15,6 +15,7 @@ use arrow::ipc::writer::{
 };
 use bytes::Bytes;
 use lru::LruCache;
+use parking_lot::Mutex;
 use tonic::Status;
 
 use crate::frontend::utc::in_utc;
@@ -46,8 +47,7 @@ impl EncodedSchemas {
     pub(super) fn get(&self, schema: &SchemaRef) -> Result<Bytes, Status> {
         // What is kept holds its schema: no other one has its address meanwhile.
         let identity = Arc::as_ptr(schema).addr();
-        // Nothing panics while it is held.
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         if let Some((_, bytes)) = lock().get(&identity) {
             return Ok(bytes.clone());
         }

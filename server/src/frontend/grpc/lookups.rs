@@ -4,7 +4,7 @@
 //! times what a lookup does.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -169,11 +170,6 @@ impl Asking {
     }
 }
 
-fn lock(watched: &Mutex<Watched>) -> MutexGuard<'_, Watched> {
-    // A panic while it is held ends the stream.
-    watched.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Replies {
     fn watched(replies: ReplyStream) -> Self {
         let watched = Arc::new(Mutex::new(Watched { replies: Some(replies), asking: Asking::default() }));
@@ -186,7 +182,7 @@ async fn watch(watched: Weak<Mutex<Watched>>) {
     loop {
         tokio::time::sleep(LOOK_INTERVAL).await;
         let Some(watched) = watched.upgrade() else { return };
-        let mut watched = lock(&watched);
+        let mut watched = watched.lock();
         if watched.asking.is_over(Instant::now()) {
             watched.replies = None;
             return;
@@ -198,7 +194,7 @@ impl Stream for Replies {
     type Item = Result<LookUpReply, Status>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut watched = lock(&self.0);
+        let mut watched = self.0.lock();
         let Some(replies) = &mut watched.replies else {
             let why = format!("the client read no reply for {} s", TAKES_NOTHING_TIMEOUT.as_secs());
             return Poll::Ready(Some(Err(Status::deadline_exceeded(why))));

@@ -2,10 +2,11 @@
 //! nobody counts.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::Stream;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -16,8 +17,7 @@ type Reply<T> = Result<T, Status>;
 type Waiting<T> = Arc<Mutex<mpsc::Receiver<Reply<T>>>>;
 
 fn lock<T>(waiting: &Waiting<T>) -> MutexGuard<'_, mpsc::Receiver<Reply<T>>> {
-    // Nothing panics while it is held.
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    waiting.lock()
 }
 
 /// Where replies are put.

@@ -6,13 +6,14 @@
 //! Every answer of [`response`] has to go through [`filled`], and none may be compressed.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use hyper::body::Frame;
+use parking_lot::{Mutex, MutexGuard};
 use tonic::body::Body;
 use tonic::{Response, Status};
 use unum_proto::wire::QueryReply;
@@ -32,8 +33,7 @@ struct Rows(Arc<Mutex<Option<Bytes>>>);
 
 impl Rows {
     fn lock(&self) -> MutexGuard<'_, Option<Bytes>> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -7,9 +7,10 @@
 pub mod sink;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use unum_catalog::Proposal;
 /// The table.
 pub use unum_catalog::rbac::AUDIT_TABLE as TABLE;
@@ -213,11 +214,6 @@ struct Waiting {
     since: Option<Instant>,
 }
 
-fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
-    // Nothing panics while it is held.
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl AuditLog {
     /// An empty one, with a copy of all that comes.
     pub fn new(copy: Option<AuditSink>) -> Self {
@@ -267,7 +263,7 @@ impl AuditLog {
         let by_itself = is_done
             || (by_itself_per_second > 0
                 && self.0.rates.take(&format!("{outcome} {address}"), by_itself_per_second, now).is_ok());
-        let mut waiting = lock(&self.0.waiting);
+        let mut waiting = self.0.waiting.lock();
         // Rejections must leave room for changes.
         if by_itself && waiting.rows.len() < if is_done { WAITING_MAX } else { WAITING_MAX / 2 } {
             waiting.rows.push(row(at_us, 1, &entry));
@@ -290,7 +286,7 @@ impl AuditLog {
     /// # Errors
     /// None that is expected: the table is legal.
     pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
-        let mut waiting = lock(&self.0.waiting);
+        let mut waiting = self.0.waiting.lock();
         if waiting.rows.len() < WAITING_MAX / 2
             && waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL)
         {
@@ -309,7 +305,7 @@ impl AuditLog {
 
     /// So many of them are published.
     pub fn published(&self, count: usize) {
-        lock(&self.0.waiting).rows.drain(..count);
+        self.0.waiting.lock().rows.drain(..count);
     }
 }
 
@@ -335,7 +331,7 @@ mod tests {
         assert!(count < 20, "{count}");
         let last = table.rows.last().unwrap();
         assert_eq!(last[1..4], ["alice".into(), "10.0.0.2".into(), Value::from("DROP TABLE cluster_t")]);
-        lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        log.0.waiting.lock().since = Instant::now().checked_sub(TOGETHER_INTERVAL);
         let (table, all) = log.waiting().unwrap().unwrap();
         let times = table.rows.iter().map(|row| if let Value::UInt64(times) = row[6] { times } else { 0 });
         assert_eq!((times.sum::<u64>(), all), (1_001, count + DISTINCT_PER_ADDRESS_MAX + 1));
@@ -348,7 +344,7 @@ mod tests {
         let log = AuditLog::new(None);
         (0..80).for_each(|_| log.note(Entry { outcome: Outcome::Done, ..entry("root", "GRANT admin TO u") }));
         ["a", "b", "a"].into_iter().for_each(|user| log.note_of_stranger(entry(user, "log in")));
-        lock(&log.0.waiting).since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        log.0.waiting.lock().since = Instant::now().checked_sub(TOGETHER_INTERVAL);
         let rows = log.waiting().unwrap().unwrap().0.rows;
         let times =
             |user: &str| rows.iter().filter(|row| row[1] == user.into()).map(|row| row[6].clone()).collect::<Vec<_>>();

@@ -5,9 +5,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -128,7 +129,7 @@ impl LogInService {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
         let Claims { user, since, .. } = this.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
-        lock(&this.remembered).insert(user.clone(), (since, remembered));
+        this.remembered.lock().insert(user.clone(), (since, remembered));
         Ok(Principal::LoggedIn { user, since })
     }
 
@@ -144,7 +145,7 @@ impl LogInService {
         }
         let who = self.log_in_here(user, password, address).await?;
         if let Principal::LoggedIn { since, .. } = &who {
-            let mut before = lock(&this.before);
+            let mut before = this.before.lock();
             if before.len() >= KNOWN_MAX {
                 before.clear();
             }
@@ -167,7 +168,7 @@ impl LogInService {
         let is_his = match &account.password {
             Some(Verifier::Native(known)) => scramble.is_of_native(known),
             // Who has never been here has to say it. So has whoever is wrong: nobody hears by that which users there are.
-            Some(Verifier::Sha2(_)) => match lock(&this.remembered).get(&user) {
+            Some(Verifier::Sha2(_)) => match this.remembered.lock().get(&user) {
                 Some((since, known)) if *since == account.since && scramble.is_of_sha2(known) => true,
                 _ => return Ok(None),
             },
@@ -192,13 +193,13 @@ impl LogInService {
     /// Why it is good for nothing.
     pub fn whose(&self, token: &str) -> Result<Principal, String> {
         let this = &self.0;
-        let known = lock(&this.known).get(token).cloned();
+        let known = this.known.lock().get(token).cloned();
         let (claims, signers) = match (known, &this.certificates) {
             (Some(known), _) => known,
             (None, Some(certificates)) => {
                 let vouched: (Claims, Vec<Shown>) =
                     certificates.vouched(token).map_err(|invalid| invalid.to_string())?;
-                let mut known = lock(&this.known);
+                let mut known = this.known.lock();
                 if known.len() >= KNOWN_MAX {
                     known.clear();
                 }
@@ -244,11 +245,6 @@ pub(crate) fn network_of(address: &str) -> String {
     }
 }
 
-fn lock<T>(known: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it is held.
-    known.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A mismatch with stale accounts does not prove that the password is wrong: the client should try another replica.
 fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
     no_quorum.map_or(LogInError::Wrong, LogInError::Barrier)
@@ -267,7 +263,7 @@ impl Inner {
 
     /// Since which revision a password holds that somebody has said before. One wrong one, and all of it is looked at again: nobody tries many here.
     fn is_as_before(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
-        let mut before = lock(&self.before);
+        let mut before = self.before.lock();
         let Said { since, remembered, at } = *before.get(of)?;
         if at.elapsed() < VALID && is_same(&remembered, said) {
             return Some(since);

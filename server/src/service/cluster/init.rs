@@ -9,10 +9,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use unum_proto::model::{ClusterId, FeatureLevel, MemberStatus, ReplicaId, ReplicaStatus};
@@ -342,7 +343,7 @@ impl Founder {
         if !matches!(*self.0.found.borrow(), Found::Nothing) {
             return Err(Error::Refused(format!("the cluster of replica {me} is already bootstrapped")));
         }
-        let mut promised = self.0.promised.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut promised = self.0.promised.lock();
         match *promised {
             Some((other, since)) if other != to && since.elapsed() < PROMISE_LASTS => {
                 Err(Error::NotYet(format!("replica {me} is taking part in a bootstrap started by replica {other}")))
@@ -356,6 +357,6 @@ impl Founder {
 
     /// This replica founds nothing for now.
     fn take_back(&self) {
-        *self.0.promised.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.0.promised.lock() = None;
     }
 }

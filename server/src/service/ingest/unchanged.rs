@@ -5,9 +5,9 @@
 //! later, for many nodes together: only `received_at`, `collected_at` and the sequence trail behind, by [`WRITTEN_AFTER`].
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use unum_common::ticker;
 use unum_proto::model::{NodeKey, Push, PushOutcome};
@@ -137,8 +137,7 @@ impl UnchangedPushes {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Heard>> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,13 +1,12 @@
 //! Connections that have an id of their own, which whatever runs on them has, too: KILL takes it at any time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::{QueryId, ReplicaId};
-
-use super::handle::lock;
 
 /// The connections that there are. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -55,7 +54,7 @@ pub struct OpenConnection {
 impl Connections {
     /// Another one.
     pub(super) fn open(&self, replica: ReplicaId) -> OpenConnection {
-        let (end, mut open) = (CancellationToken::new(), lock(&self.0));
+        let (end, mut open) = (CancellationToken::new(), self.0.lock());
         let id = loop {
             open.last = open.last.wrapping_add(1);
             let id = QueryId::of_connection(replica, open.last);
@@ -70,17 +69,17 @@ impl Connections {
 
     /// How many there are.
     pub(super) fn count(&self) -> usize {
-        lock(&self.0).all.len()
+        self.0.lock().all.len()
     }
 
     /// Those that somebody came in on, by id.
     pub(super) fn guests(&self) -> Vec<(QueryId, Guest)> {
-        lock(&self.0).all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
+        self.0.lock().all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
     }
 
     /// Whether there is one of that id, and of that user if one is named. It `ends` if that was meant.
     pub(super) fn kill(&self, id: QueryId, only_of: Option<&str>, ends: bool) -> bool {
-        let open = lock(&self.0);
+        let open = self.0.lock();
         let known = open.all.get(&id).filter(|known| only_of.is_none_or(|user| known.is_of(user)));
         if let Some(known) = known.filter(|_| ends) {
             known.end.cancel();
@@ -98,14 +97,14 @@ impl OpenConnection {
     /// From now on it is that user's, who may end it.
     pub fn set_user(&self, user: &str, host: &str) {
         let guest = Guest { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
-        if let Some(known) = lock(&self.connections.0).all.get_mut(&self.id) {
+        if let Some(known) = self.connections.0.lock().all.get_mut(&self.id) {
             known.guest = Some(guest);
         }
     }
 
     /// From now on nothing runs on it, until something does; his names without a schema are of that one.
     pub fn rests(&self, schema: &str) {
-        let mut open = lock(&self.connections.0);
+        let mut open = self.connections.0.lock();
         if let Some(guest) = open.all.get_mut(&self.id).and_then(|known| known.guest.as_mut()) {
             guest.since = Instant::now();
             if guest.schema != schema {
@@ -127,6 +126,6 @@ impl OpenConnection {
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        lock(&self.connections.0).all.remove(&self.id);
+        self.connections.0.lock().all.remove(&self.id);
     }
 }

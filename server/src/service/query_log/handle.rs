@@ -1,9 +1,10 @@
 //! A query that runs, for all that have to do with it: who runs it, who shows it, who kills it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use unum_proto::model::{Principal, QueryId};
 use unum_sql::{Digest, KeptLookup, Prepared, QueryMemory, SharedMemory, StatementText};
 
@@ -86,17 +87,17 @@ impl QueryHandle {
 
     /// The stage that it is in from now on.
     pub fn set_stage(&self, stage: &'static str) {
-        *lock(&self.stage) = stage;
+        *self.stage.lock() = stage;
     }
 
     /// How long it waited for the read barrier.
     pub fn set_barrier_time(&self, time: Duration) {
-        lock(&self.times).barrier = time;
+        self.times.lock().barrier = time;
     }
 
     /// How long it was planned.
     pub fn set_plan_time(&self, time: Duration) {
-        lock(&self.times).plan = time;
+        self.times.lock().plan = time;
     }
 
     /// It made so many rows more.
@@ -144,7 +145,7 @@ impl QueryHandle {
     }
 
     pub(super) fn stage(&self) -> &'static str {
-        *lock(&self.stage)
+        *self.stage.lock()
     }
 
     pub(super) fn rows(&self) -> u64 {
@@ -152,12 +153,12 @@ impl QueryHandle {
     }
 
     pub(super) fn times(&self) -> Times {
-        *lock(&self.times)
+        *self.times.lock()
     }
 
     /// From now on its change is known by this text, which has no secret.
     pub fn set_audited(&self, statement: &str) {
-        *lock(&self.audited) = Some(statement.to_owned());
+        *self.audited.lock() = Some(statement.to_owned());
     }
 
     /// Records whether its command carries the audit log entry.
@@ -172,7 +173,7 @@ impl QueryHandle {
 
     /// What the audit log says of its text.
     pub fn audited(&self) -> String {
-        lock(&self.audited).clone().unwrap_or_else(|| self.text().to_owned())
+        self.audited.lock().clone().unwrap_or_else(|| self.text().to_owned())
     }
 
     /// What others than its author may see of its text.
@@ -214,10 +215,4 @@ pub(super) struct Ended {
     pub(super) rows: u64,
     pub(super) memory_bytes: u64,
     pub(super) failed: Option<String>,
-}
-
-/// Locks what a panic elsewhere leaves whole.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What is guarded is plain data: a panic elsewhere leaves it whole.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

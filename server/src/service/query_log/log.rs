@@ -1,10 +1,11 @@
 //! The log itself: which queries run, what is kept of those that are over, and the tables of both.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use unum_catalog::State;
 use unum_catalog::rbac::ActiveRoles;
 use unum_common::clock;
@@ -19,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::admission::{HELD_MAX, Statements, TooMany};
 use super::connections::{Connections, OpenConnection};
 use super::end::End;
-use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS, address, lock};
+use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS, address};
 use super::processlist::Shown;
 use super::slow_query::SlowQueries;
 use super::statements_summary::Summaries;
@@ -89,7 +90,7 @@ impl QueryLog {
     pub fn begin(&self, request: Request) -> Result<Tracked, TooMany> {
         let Inner { replica, options, first, count, statements, memory, .. } = self.0.as_ref();
         memory.set_max(options.get().memory_bytes_max);
-        let mut statements = lock(statements);
+        let mut statements = statements.lock();
         let may_read = statements.has_room(*replica, address(&request.host))?;
         let number = first.wrapping_add(count.fetch_add(1, Ordering::Relaxed));
         let id = request.connection.unwrap_or_else(|| QueryId::new(*replica, number));
@@ -111,23 +112,23 @@ impl QueryLog {
     /// # Errors
     /// When there is none.
     pub fn let_run(&self, query: &QueryHandle) -> Result<(), TooMany> {
-        lock(&self.0.statements).run(self.0.replica, query, self.0.options.get().queries_max)
+        self.0.statements.lock().run(self.0.replica, query, self.0.options.get().queries_max)
     }
 
     /// So many threads are held by queries that are over.
     pub fn set_held(&self, threads: usize) {
-        lock(&self.0.statements).held = threads;
+        self.0.statements.lock().held = threads;
     }
 
     /// Why no query is run here now, if none is, whoever asks.
     pub fn runs_nothing(&self) -> Option<TooMany> {
-        let held = lock(&self.0.statements).held;
+        let held = self.0.statements.lock().held;
         (held >= HELD_MAX).then_some(TooMany::Held { replica: self.0.replica, threads: held })
     }
 
     /// Whether there is no statement.
     pub fn is_idle(&self) -> bool {
-        lock(&self.0.statements).all.is_empty()
+        self.0.statements.lock().all.is_empty()
     }
 
     /// What all queries hold and may hold.
@@ -143,7 +144,7 @@ impl QueryLog {
     /// Ends what runs here, and says whether there was something.
     pub fn kill(&self, Kill { id, connection, only_of }: Kill<'_>) -> bool {
         let is_connected = self.0.connections.kill(id, only_of, connection);
-        let query = lock(&self.0.statements).all.get(&id).cloned();
+        let query = self.0.statements.lock().all.get(&id).cloned();
         let query = query.filter(|query| only_of.is_none_or(|user| query.request.user == user));
         query.iter().for_each(|query| {
             query.end.set(End::Killed);
@@ -160,7 +161,7 @@ impl QueryLog {
                 && query.started.elapsed() >= OUTLIVES
                 && state.rights(&query.request.who, &ActiveRoles::All).is_err()
         };
-        for query in lock(&self.0.statements).all.values().filter(is_gone) {
+        for query in self.0.statements.lock().all.values().filter(is_gone) {
             query.end.set(End::Killed);
             query.set_stage("ending");
         }
@@ -177,7 +178,7 @@ impl QueryLog {
     }
 
     fn queries(&self) -> Vec<Arc<QueryHandle>> {
-        lock(&self.0.statements).all.values().cloned().collect()
+        self.0.statements.lock().all.values().cloned().collect()
     }
 
     /// What SHOW STATUS shows of it.
@@ -188,7 +189,7 @@ impl QueryLog {
             ("Questions", count.load(Ordering::Relaxed).to_string()),
             ("Slow_queries", slow_count.load(Ordering::Relaxed).to_string()),
             ("Threads_connected", connections.count().to_string()),
-            ("Threads_running", lock(statements).all.len().to_string()),
+            ("Threads_running", statements.lock().all.len().to_string()),
             ("Uptime", started.elapsed().as_secs().to_string()),
         ]
     }
@@ -204,7 +205,7 @@ impl QueryLog {
     /// The queries that are over, as the tables that changed since `since`: what the last call returned with the tables
     /// that were acknowledged.
     pub fn history_tables(&self, since: HistoryMark) -> Result<(Vec<TableSnapshot>, HistoryMark), Invalid> {
-        let (slow, summaries) = (lock(&self.0.slow), lock(&self.0.summaries));
+        let (slow, summaries) = (self.0.slow.lock(), self.0.summaries.lock());
         let now = HistoryMark { slow: Some(slow.changes()), summaries: Some(summaries.changes()) };
         let mut tables = Vec::new();
         if now.slow != since.slow {
@@ -217,7 +218,7 @@ impl QueryLog {
     }
 
     fn remove(&self, query: &QueryHandle, end: &End) {
-        lock(&self.0.statements).remove(query);
+        self.0.statements.lock().remove(query);
         let ended = Ended {
             at_us: clock::now_us(),
             took: query.started.elapsed(),
@@ -229,9 +230,9 @@ impl QueryLog {
         if ended.took >= self.0.options.get().slow_threshold {
             self.0.slow_count.fetch_add(1, Ordering::Relaxed);
             metrics::counter!("unum_slow_queries_total").increment(1);
-            lock(&self.0.slow).add(query, &ended);
+            self.0.slow.lock().add(query, &ended);
         }
-        lock(&self.0.summaries).add(query, &ended);
+        self.0.summaries.lock().add(query, &ended);
     }
 }
 
@@ -270,7 +271,7 @@ impl Tracked {
 impl Drop for Tracked {
     fn drop(&mut self) {
         if self.is_withdrawn {
-            lock(&self.log.0.statements).remove(&self.query);
+            self.log.0.statements.lock().remove(&self.query);
             return;
         }
         let end = if std::thread::panicking() { End::Panicked } else { End::CallerGone };

@@ -13,10 +13,11 @@ mod db;
 mod defrag;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use unum_common::disk;
 use unum_common::fault_injection::{Bug, planted};
 
@@ -69,7 +70,7 @@ impl SledEngine {
 
     fn successor(&self) -> MutexGuard<'_, Next> {
         // One that a panic left behind is given up at the next start.
-        self.successor.lock().unwrap_or_else(PoisonError::into_inner)
+        self.successor.lock()
     }
 
     /// Copies some more; whether something is left. What goes wrong there is no loss.

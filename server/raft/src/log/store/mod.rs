@@ -13,10 +13,11 @@ mod chain;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
+use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::Command;
 use unum_common::fault_injection::{Bug, planted};
 use unum_storage::{Batch, Durability, Error, Pairs, Store, Tree, format, keys};
@@ -50,27 +51,27 @@ pub struct LogUsage(Arc<Mutex<Shared>>);
 impl LogUsage {
     /// Bytes of all entries, roughly.
     pub fn bytes(&self) -> u64 {
-        lock(&self.0).bytes()
+        self.0.lock().bytes()
     }
 
     /// Bytes of the entries after `index`, roughly.
     pub fn bytes_after(&self, index: u64) -> u64 {
-        lock(&self.0).bytes_after(index)
+        self.0.lock().bytes_after(index)
     }
 
     /// The index past the last entry.
     pub fn end(&self) -> u64 {
-        lock(&self.0).end()
+        self.0.lock().end()
     }
 
     /// See [`Shared::cool`].
     pub fn cool(&self) {
-        lock(&self.0).cool();
+        self.0.lock().cool();
     }
 
     /// The last index that may go when at most so many bytes and entries are to stay.
     pub fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
-        lock(&self.0).purgeable(keep_bytes, keep_entries)
+        self.0.lock().purgeable(keep_bytes, keep_entries)
     }
 }
 
@@ -82,7 +83,7 @@ impl StoredVote {
     /// The vote in the store. Nothing that was answered to another replica belongs to a later term: openraft answers
     /// after the vote is saved.
     pub fn vote(&self) -> Option<Vote> {
-        lock(&self.0).vote
+        self.0.lock().vote
     }
 }
 
@@ -93,17 +94,17 @@ pub struct LoggedTerms(Arc<Mutex<Shared>>);
 impl LoggedTerms {
     /// The term and the index of the last entry.
     pub fn last(&self) -> (u64, u64) {
-        lock(&self.0).last.map_or((0, 0), |(last, _)| (last.leader_id.term, last.index))
+        self.0.lock().last.map_or((0, 0), |(last, _)| (last.leader_id.term, last.index))
     }
 
     /// The last entry that is committed: the log hears of it before it is applied.
     pub fn committed(&self) -> Option<LogId> {
-        lock(&self.0).committed
+        self.0.lock().committed
     }
 
     /// The fingerprint of the entry at this index, unless it is purged or missing.
     pub fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
-        lock(&self.0).fingerprint_at(index)
+        self.0.lock().fingerprint_at(index)
     }
 
     /// The fingerprint of the entry with this id, if the log has it.
@@ -118,7 +119,7 @@ impl LoggedTerms {
 
     /// The first of these that cannot be in a log in which all up to `committed` is decided.
     pub fn contradicted_by(&self, ids: impl Iterator<Item = LogId>, committed: LogId) -> Option<LogId> {
-        let shared = lock(&self.0);
+        let shared = self.0.lock();
         // What was purged is not known any more, and is as old as what is committed at least.
         let is_wrong = |id: &LogId| match shared.term_at(id.index) {
             Some(term) => term != id.leader_id.term,
@@ -126,11 +127,6 @@ impl LoggedTerms {
         };
         ids.take_while(|id| id.index <= committed.index).find(is_wrong)
     }
-}
-
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    // Every critical section leaves the fields consistent, also when it panics.
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl LogStore {
@@ -185,7 +181,7 @@ impl LogStore {
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        lock(&self.shared)
+        self.shared.lock()
     }
 
     /// Like [`Self::read`], but reads uncached entries on a blocking thread.
@@ -425,7 +421,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let done = Box::new(move |result: Result<(), Error>| {
             // Only what is in the store may leave the cache.
             if result.is_ok() {
-                lock(&shared).evict(end);
+                shared.lock().evict(end);
             }
             callback.io_completed(result.map_err(io::Error::other));
         });

@@ -43,24 +43,8 @@ fn sha2(call: &Call<'_>) -> Outcome {
 
 /// 32 digits, or with dashes, or with braces around those.
 fn uuid(text: &str) -> Option<[u8; 16]> {
-    const DASHES: [usize; 4] = [8, 13, 18, 23];
-    let text = match text.strip_prefix('{') {
-        Some(inner) => inner.strip_suffix('}').filter(|inner| inner.len() == 36)?,
-        None => text,
-    };
-    let mut digits = Vec::with_capacity(32);
-    for (at, c) in text.chars().enumerate() {
-        match c {
-            '-' if text.len() == 36 && DASHES.contains(&at) => {}
-            c => digits.push(u8::try_from(c.to_digit(16)?).ok()?),
-        }
-    }
-    (digits.len() == 32).then_some(())?;
-    let mut bytes = [0; 16];
-    for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
-        *byte = pair.iter().fold(0, |byte, four| (byte << 4) | four);
-    }
-    Some(bytes)
+    // MySQL accepts the plain, hyphenated and braced forms, but no URN.
+    uuid::Uuid::try_parse(text).ok().filter(|_| !text.contains(':')).map(uuid::Uuid::into_bytes)
 }
 
 fn incorrect(call: &Call<'_>) -> Stop {
@@ -89,6 +73,5 @@ fn bin_to_uuid(call: &Call<'_>) -> Outcome {
         false => bytes.to_vec(),
         true => [&bytes[4..8], &bytes[2..4], &bytes[..2], &bytes[8..]].concat(),
     };
-    let parts = [0..4, 4..6, 6..8, 8..10, 10..16].map(|range| hex(bytes.get(range).unwrap_or_default()));
-    Ok(Value::text(parts.join("-")))
+    Ok(Value::text(uuid::Uuid::from_slice(&bytes).map_err(|_| incorrect(call))?.to_string()))
 }

@@ -1,5 +1,8 @@
 //! Texts in other notations: numbers of characters, digits of other bases, base 64, quotes, sounds.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
+
 use crate::mysql::functions::definition::{ANY, Argument, Call, Definition, Outcome, Stop, some};
 use crate::mysql::functions::letters::{letters, made};
 use crate::mysql::functions::returns;
@@ -248,28 +251,17 @@ fn export_set(call: &Call<'_>) -> Outcome {
     made(call, texts.join(&separator))
 }
 
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Like MySQL, it ignores the unused bits of the last character.
+const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 /// Bytes in base 64, in lines of at most 76 characters if that is asked for.
 pub fn base64_text(bytes: &[u8], in_lines: bool) -> String {
-    const LINE: usize = 76;
-    let mut text = String::new();
-    let mut column = 0;
-    for three in bytes.chunks(3) {
-        if in_lines && column == LINE {
-            text.push('\n');
-            column = 0;
-        }
-        let bits = three.iter().chain([&0, &0]).take(3).fold(0_u32, |bits, byte| (bits << 8) | u32::from(*byte));
-        for position in 0..4_usize {
-            text.push(match position <= three.len() {
-                true => char::from(BASE64[(bits >> (18 - 6 * position) & 63) as usize]),
-                false => '=',
-            });
-        }
-        column += 4;
+    const LINE_BYTES: usize = 76 / 4 * 3;
+    match in_lines {
+        true => bytes.chunks(LINE_BYTES).map(|line| BASE64.encode(line)).collect::<Vec<_>>().join("\n"),
+        false => BASE64.encode(bytes),
     }
-    text
 }
 
 fn to_base64(call: &Call<'_>) -> Outcome {
@@ -282,20 +274,6 @@ fn to_base64(call: &Call<'_>) -> Outcome {
 fn from_base64(call: &Call<'_>) -> Outcome {
     let text = call.bytes(0)?;
     let letters: Vec<u8> = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    let padding = letters.iter().rev().take(2).take_while(|byte| **byte == b'=').count();
-    if !letters.len().is_multiple_of(4) {
-        return Err(Stop::Null);
-    }
-    let mut bytes = Vec::with_capacity(letters.len() / 4 * 3);
-    let data = letters.get(..letters.len() - padding).unwrap_or_default();
-    for four in data.chunks(4) {
-        let mut bits = 0_u32;
-        for letter in four {
-            let six = some(BASE64.iter().position(|known| known == letter).and_then(|six| u32::try_from(six).ok()))?;
-            bits = (bits << 6) | six;
-        }
-        bits <<= 6 * (4 - four.len());
-        bytes.extend_from_slice(bits.to_be_bytes().get(1..four.len()).unwrap_or_default());
-    }
+    let bytes = some(BASE64.decode(letters).ok())?;
     Ok(Value::Bytes(bytes.into()))
 }

@@ -1,8 +1,7 @@
 //! Values that a subquery has from the row that asks it.
 
-use std::sync::{Mutex, PoisonError};
-
 use datafusion::common::{Column, ScalarValue};
+use parking_lot::Mutex;
 
 /// Which columns of the row a subquery asks for, and their values for the row that asks it now.
 #[derive(Debug, Default)]
@@ -14,12 +13,12 @@ pub struct Slots {
 impl Slots {
     /// The columns, by slot.
     pub fn columns(&self) -> Vec<Column> {
-        self.columns.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.columns.lock().clone()
     }
 
     /// The slot of a column.
     pub fn slot(&self, column: &Column) -> usize {
-        let mut columns = self.columns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut columns = self.columns.lock();
         match columns.iter().position(|known| known == column) {
             Some(slot) => slot,
             None => {
@@ -31,11 +30,11 @@ impl Slots {
 
     /// The values of the row that asks now.
     pub fn set(&self, values: Vec<ScalarValue>) {
-        *self.values.lock().unwrap_or_else(PoisonError::into_inner) = values;
+        *self.values.lock() = values;
     }
 
     /// The value in a slot; none if no row asks.
     pub fn get(&self, slot: usize) -> Option<ScalarValue> {
-        self.values.lock().unwrap_or_else(PoisonError::into_inner).get(slot).cloned()
+        self.values.lock().get(slot).cloned()
     }
 }

@@ -6,9 +6,9 @@ mod nodes;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use unum_catalog::{ROW_BYTES, StampedPush, State, Unfinished};
 use unum_common::fair_share::share_of_bytes;
 use unum_common::rate_limit::RateLimiter;
@@ -94,8 +94,7 @@ struct OfAddresses(Mutex<Option<(Instant, BTreeMap<String, u64>)>>);
 
 impl OfAddresses {
     fn bytes(&self, state: &State, ip: &str) -> u64 {
-        // Nothing panics while it is held.
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         let (_, bytes) = match &mut *seen {
             Some(fresh) if fresh.0.elapsed() < LOOK_INTERVAL => fresh,
             old => {

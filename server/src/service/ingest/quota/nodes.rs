@@ -1,8 +1,9 @@
 //! How many nodes there may be, those included that are on their way.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::State;
 use unum_common::fair_share::share;
 use unum_proto::model::{NodeDescription, NodeKey, Push};
@@ -47,8 +48,7 @@ impl Coming {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, String>> {
-        // Nothing panics while it is held.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
