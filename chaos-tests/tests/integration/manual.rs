@@ -51,7 +51,7 @@ const OPERATOR_TERMS: [&str; 25] = [
     "upgrade",
 ];
 
-const UPDATE_COMMAND: &str = "UNUM_DOCS_UPDATE=1 cargo test --workspace --test manual cli_reference";
+const UPDATE_COMMAND: &str = "UNUM_DOCS_UPDATE=1 cargo test --workspace --test integration cli_reference";
 
 /// The repository root. Resolved at run time, because several checkouts may share a target directory.
 fn root() -> Result<PathBuf> {
