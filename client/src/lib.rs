@@ -1,4 +1,6 @@
-//! Unum's client SDK: ask the whole cluster in SQL, and publish what a node knows of itself.
+//! Unum's client library: query a cluster in SQL and publish a node's tables.
+//!
+//! This facade re-exports the SDK (`unum_sdk`) and, depending on the features, the host, agent and SQL shell crates.
 //!
 //! ```no_run
 //! use unum_client::{Client, DataType, NodeDescription, NodeKey, Table};
@@ -22,12 +24,19 @@
 //! # }
 //! ```
 //!
-//! - [`Client`] fails over between endpoints inside the caller's deadline; `retry` is the only place that tries again.
-//! - [`Publisher`] pushes exactly once: a retry repeats the sequence. The name is its own while it is live.
-//! - [`config`]: a publisher sets what SQL wants of its node, and says what came of it.
-//! - [`sources`]: databases and others, read as tables that are the same for all kinds.
-//! - [`collect`] reads this host's facts, and [`rows`] reads CSV, TSV and NDJSON; [`repl`] is the SQL prompt of the `unum`
-//!   command.
+//! - [`Client`] runs queries, with failover between endpoints within its timeout.
+//! - [`Publisher`] pushes exactly once while it holds the lease on the node's name.
+//! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
+//!
+//! # Features
+//!
+//! With `default-features = false`, this crate contains only the SDK.
+//!
+//! - `host`: host metrics (`collect`) and process utilities, such as `logs`, `signal` and `terminal`.
+//! - `agent`: database and other data sources (`sources`), input parsers (`rows`) and the agent's configuration
+//!   handlers in `config`. Enables `host`.
+//! - `repl`: the interactive SQL shell (`repl`). Enables `host`.
+//! - `cli` (default): the `unum` binary. Enables `agent` and `repl`.
 
 #[cfg(feature = "cli")]
 mod bench_support;

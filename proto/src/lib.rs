@@ -1,13 +1,13 @@
-//! What server and client share: the wire format, the model, and the socket.
+//! Types and protocols shared by Unum's server and clients.
 //!
-//! - [`wire`] is generated from `proto/unum/v1/*.proto`, and nothing else. Only `model` here, `rpc` and
-//!   `consensus::transport` in the server, and `transport` in the client name it.
-//! - [`model`] holds validated types. Everything past the edge of a process speaks model, never wire.
+//! - [`wire`]: code generated from `proto/unum/v1/*.proto`, for use only in model conversions, transports and server
+//!   frontends.
+//! - [`model`]: validated types, which all code behind those boundaries uses instead of wire types.
+//! - [`net`]: gRPC connections, DNS resolution and write coalescing.
+//! - [`pki`]: mutual TLS, certificate issuance, enrollment, signed tokens and sealed secrets.
+//! - [`schemas`]: the schemas of the tables that sources publish.
 //!
-//! - [`socket`] is what all gRPC goes through, on both sides; [`names`] are where the other side is, and [`tls`] who it is. A [`token`] says
-//!   what a replica vouches for, [`issuing`] makes certificates, and [`sealing`] hides secrets from all but their node.
-//!
-//! It knows nothing of Raft, storage or SQL.
+//! This crate does not depend on the Raft, storage or SQL layers.
 
 pub mod model;
 pub mod net;

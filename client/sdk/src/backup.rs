@@ -1,7 +1,8 @@
-//! A backup of a catalog: one file of blocks, each with its checksum. What a block has, only a replica knows.
+//! The backup file format: a sequence of checksummed blocks whose data is opaque to clients.
 //!
-//! It begins with [`MAGIC`]. A block is its length and the CRC-32 of all data so far, four bytes each and the least first, and its data.
-//! The first block is the [`Header`], as JSON; the last one is empty, so that one that was cut off is known.
+//! A file starts with the magic bytes `unumbak1`. Each block consists of its data length, the running CRC-32 of all
+//! data up to and including this block (both little-endian `u32`), and the data. The first block is the [`Header`] as
+//! JSON. The last block is empty, so that truncation can be detected.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -13,24 +14,24 @@ const MAGIC: &[u8; 8] = b"unumbak1";
 /// The largest block.
 const BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// What a backup is of.
+/// The metadata of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// The cluster, as `unum status` shows it.
+    /// The cluster ID, as shown by `unum status`.
     pub cluster: String,
-    /// The revision of its state.
+    /// The catalog revision that the backup contains.
     pub revision: u64,
-    /// The hash of that state, as `unum status` shows it.
+    /// The state hash at that revision, as shown by `unum status`.
     pub state_hash: String,
-    /// The replica's wall clock when it was taken, as RFC 3339.
+    /// The time of the backup by the replica's clock, in RFC 3339 format.
     pub taken_at: String,
-    /// The version of Unum that wrote it.
+    /// The Unum version that wrote the backup.
     pub version: String,
-    /// Nodes of the catalog.
+    /// The number of nodes in the catalog.
     pub nodes: u64,
-    /// Its tables.
+    /// The number of tables in the catalog.
     pub tables: u64,
-    /// Whether its group served only those who showed who they are, as the next one is to.
+    /// Whether the cluster required authentication. If so, a restored cluster requires it by default.
     #[serde(default)]
     pub is_secured: bool,
 }
@@ -62,10 +63,10 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins it.
+    /// Writes the magic bytes and the header.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If writing fails.
     pub fn begin(mut to: W, header: &Header) -> io::Result<Self> {
         to.write_all(MAGIC)?;
         let mut writer = Self { to, checksum: 0 };
@@ -73,10 +74,10 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Writes some data, which is not empty.
+    /// Writes one block. `data` must not be empty, which marks the end, or exceed the reader's limit of 16 MiB.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If writing fails.
     pub fn block(&mut self, data: &[u8]) -> io::Result<()> {
         let length = u32::try_from(data.len()).map_err(io::Error::other)?;
         self.checksum = checksum(self.checksum, data);
@@ -85,10 +86,10 @@ impl<W: Write> Writer<W> {
         self.to.write_all(data)
     }
 
-    /// Ends it.
+    /// Writes the end marker, then flushes and returns the underlying writer.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If writing or flushing fails.
     pub fn end(mut self) -> io::Result<W> {
         self.block(&[])?;
         self.to.flush()?;
@@ -96,7 +97,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Reads what [`Writer`] wrote: its data, one block after the other.
+/// Reads the data of a backup as one byte stream, verifying each block's checksum.
 #[derive(Debug)]
 pub struct Reader<R> {
     from: R,
@@ -108,10 +109,11 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the header.
+    /// Opens a backup and reads its header.
     ///
     /// # Errors
-    /// When it is no backup.
+    /// [`ErrorKind::InvalidData`] if the input is compressed, is not a backup, or has a truncated or corrupt header.
+    /// Other I/O errors are passed through.
     pub fn begin(mut from: R) -> io::Result<Self> {
         let mut magic = [0; MAGIC.len()];
         from.read_exact(&mut magic).map_err(|e| truncated(e, "the file is empty or too short"))?;
@@ -128,7 +130,7 @@ impl<R: Read> Reader<R> {
         Ok(Self { from, header, block: io::Cursor::default(), blocks: 0, checksum, ended: false })
     }
 
-    /// What it is of.
+    /// Returns the backup's metadata.
     pub fn header(&self) -> &Header {
         &self.header
     }

@@ -1,4 +1,4 @@
-//! A client, put together: [`Client::connect`] and [`Client::builder`].
+//! Client construction: [`Client::connect`] and [`Client::builder`].
 
 use std::time::Duration;
 
@@ -19,22 +19,22 @@ impl Client {
         Self::builder(endpoints).build()
     }
 
-    /// A client of the replicas at `host:port` addresses, one of which has to be reachable, and all else as it is by
-    /// default.
+    /// Connects to the replicas at the given `host:port` addresses with default options. At least one must be
+    /// reachable.
     ///
     /// # Errors
-    /// [`Error::Refused`] for something that is no address, [`Error::Unreachable`] when no replica answers.
+    /// See [`ClientBuilder::connect`].
     pub async fn connect<S: Into<String>>(endpoints: impl IntoIterator<Item = S>) -> Result<Self, Error> {
         Self::builder(endpoints).connect().await
     }
 
-    /// Puts a client of the replicas at `host:port` addresses together.
+    /// Returns a builder for a client of the replicas at the given `host:port` addresses.
     pub fn builder<S: Into<String>>(endpoints: impl IntoIterator<Item = S>) -> ClientBuilder {
         ClientBuilder::new(endpoints.into_iter().map(Into::into).collect())
     }
 }
 
-/// What a [`Client`] is made of. Made by [`Client::builder`].
+/// Options for a [`Client`]. Created by [`Client::builder`].
 #[derive(Debug, Clone)]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
@@ -55,27 +55,28 @@ impl ClientBuilder {
         }
     }
 
-    /// The time for each call, failovers included; 10 seconds by default.
+    /// Sets the timeout of each call, including failover. The default is 10 seconds.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// How long one connection may take to be made, before the next endpoint is tried; 2 seconds by default.
+    /// Sets how long to wait for a connection before trying the next endpoint. The default is 2 seconds.
     #[must_use]
     pub fn connect_timeout(mut self, connect_timeout: Duration) -> Self {
         self.dialer.connect_timeout = connect_timeout;
         self
     }
 
-    /// What the client shows replicas, and whom it believes, for a cluster that has certificates; none by default.
+    /// Sets the client certificate and the trusted CA for a cluster that uses TLS. By default, TLS is off.
     #[must_use]
     pub fn certificates(mut self, certificates: Option<Certificates>) -> Self {
         self.dialer.certificates = certificates;
         self
     }
 
-    /// Who asks, by his password, for a cluster that has certificates: [`ClientBuilder::certificates`] says whom it is told to.
+    /// Authenticates by password. This requires TLS without a client certificate: pass the result of
+    /// [`Certificates::believed`] to [`ClientBuilder::certificates`].
     #[must_use]
     pub fn password(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = user.into();
@@ -91,22 +92,27 @@ impl ClientBuilder {
         self
     }
 
-    /// How fresh answers are; linearizable by default. See [`Client::with_consistency`].
+    /// Sets the read consistency level. The default is linearizable. See [`Client::with_consistency`].
     #[must_use]
     pub fn consistency(self, consistency: Consistency) -> Self {
         Self { consistency, ..self }
     }
 
-    /// Who asks, as `processlist` and `slow_query` show it. Nobody checks it; where there are certificates, the user's own name counts.
+    /// Sets the user name shown in `processlist` and `slow_query`. The name is not verified; a cluster with
+    /// authentication shows the authenticated user instead.
     #[must_use]
     pub fn user(self, user: impl Into<String>) -> Self {
         Self { user: user.into(), ..self }
     }
 
-    /// A client that connects when it is first used: for agents, which may start before the replicas.
+    /// Creates a client that connects on first use, for programs that may start before the replicas.
     ///
     /// # Errors
-    /// [`Error::Refused`] for something that is no address, or none at all.
+    /// [`Error::Refused`] if there are no endpoints, an address is invalid, or a password is set without TLS or
+    /// together with a client certificate.
+    ///
+    /// # Panics
+    /// If called outside a Tokio runtime.
     pub fn build(self) -> Result<Client, Error> {
         let own = self.dialer.certificates.as_ref().and_then(Certificates::own);
         if let (Some(_), Some(own)) = (&self.dialer.log_in, own) {
@@ -126,10 +132,10 @@ impl ClientBuilder {
         Ok(Client::new(endpoints, self.timeout, self.consistency, self.user))
     }
 
-    /// A client of which one replica is reachable now.
+    /// Creates a client and checks that at least one endpoint accepts a TCP connection.
     ///
     /// # Errors
-    /// As of [`ClientBuilder::build`], and [`Error::Unreachable`] when no replica answers.
+    /// Those of [`ClientBuilder::build`], and [`Error::Unreachable`] if no endpoint accepts a connection.
     pub async fn connect(self) -> Result<Client, Error> {
         let dialer = self.dialer.clone();
         let client = self.build()?;

@@ -1,4 +1,4 @@
-//! The client.
+//! The cluster client: queries, administrative requests and backups.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,7 +21,8 @@ use crate::{Error, Publisher, retry};
 /// How long a replica may take to write a whole catalog, before it sends the first of it.
 const BACKUP_PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A connection to any replica of a cluster. Clones share it, and what USE and SET set.
+/// A cluster client that fails over between replicas. Clones share the connections and the SQL session (`USE` and
+/// `SET`).
 #[derive(Debug, Clone)]
 pub struct Client {
     endpoints: Endpoints,
@@ -64,49 +65,52 @@ impl Client {
         Err(Error::Unreachable { endpoints: self.endpoints.addresses(), last })
     }
 
-    /// The same client with another time for each call, failovers included.
+    /// Sets the timeout of each call, including failover.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// The same client, its queries at another level. At every level a client never sees an older state than it has
-    /// seen before, its publishers' pushes included: failover does not go back in time.
+    /// Sets the read consistency level. At every level, reads are monotonic and include the pushes of this client's
+    /// publishers, even across failover.
     #[must_use]
     pub fn with_consistency(self, consistency: Consistency) -> Self {
         Self { consistency, ..self }
     }
 
-    /// The same client, its queries shown under this name in `processlist` and `slow_query`. Nobody checks it.
+    /// Sets the user name shown in `processlist` and `slow_query`. The name is not verified.
     #[must_use]
     pub fn with_user(self, user: impl Into<String>) -> Self {
         Self { user: user.into(), ..self }
     }
 
-    /// The next call asks the next endpoint first, and so do those of clones. A session goes with it.
+    /// Switches this client and its clones to the next endpoint. The SQL session is preserved.
     pub fn rotate(&self) {
         self.endpoints.advance_from(&self.endpoints.current());
     }
 
-    /// The time for each call.
+    /// Returns the timeout of each call.
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Runs one statement at any replica that answers, by default linearizably: everything acknowledged before the call
-    /// is in the result.
+    /// Runs one SQL statement on any available replica. By default, reads are linearizable: the result includes every
+    /// write acknowledged before the call.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a wrong statement, [`Error::Deadline`] when no replica can confirm with a majority,
-    /// [`Error::OutcomeUnknown`] when no replica that was asked has said what it did.
+    /// - [`Error::Refused`] if the statement is invalid.
+    /// - [`Error::NotPermitted`] if authentication or authorization fails.
+    /// - [`Error::Unreachable`] if no replica is reachable.
+    /// - [`Error::Deadline`] on a timeout, for example without a quorum.
+    /// - [`Error::OutcomeUnknown`] if the statement may have taken effect.
     pub async fn query(&self, sql: &str) -> Result<QueryResult, Error> {
         self.query_with(sql, []).await
     }
 
-    /// The same with a value for each `?` of the statement, in order. A value is never read as SQL.
+    /// Runs one SQL statement, binding `parameters` to its `?` placeholders in order. Values are never parsed as SQL.
     ///
     /// # Errors
-    /// As of [`Client::query`]; and [`Error::Refused`] when there are not as many values as `?`.
+    /// Those of [`Client::query`], and [`Error::Refused`] if the numbers of values and placeholders differ.
     pub async fn query_with(
         &self,
         sql: &str,
@@ -165,17 +169,17 @@ impl Client {
         Ok(result)
     }
 
-    /// How the first replica that answers sees the group. Needs no majority.
+    /// Returns the cluster status as seen by the first replica that responds. Does not require a quorum.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] when none answers.
+    /// [`Error::Unreachable`] if no replica is reachable.
     pub async fn status(&self) -> Result<ReplicaStatus, Error> {
         let attempt = |endpoint: Endpoint, time: Time| async move { transport::status(&endpoint, time.share).await };
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await
     }
 
-    /// Adds the cluster's current members to the endpoints of this client, its clones and its publishers, and returns all
-    /// endpoints. Call it periodically in a program that must outlive the replicas that it was configured with.
+    /// Adds the cluster's current members to the endpoints of this client, its clones and its publishers, and returns
+    /// all endpoints. Call it periodically in a program that must outlive the replicas that it was configured with.
     ///
     /// # Errors
     /// [`Error::Unreachable`] when no replica responds. The endpoints are unchanged then.
@@ -190,7 +194,8 @@ impl Client {
         Ok(self.endpoints.addresses())
     }
 
-    /// How each endpoint sees the group, in the order in which they were named; all are asked at once, each only once.
+    /// Returns each endpoint's address with its status or an error message, in endpoint order. All endpoints are
+    /// queried concurrently, without retries.
     pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
         let ask = async |endpoint: &Endpoint| {
             let status = match transport::status(endpoint, self.timeout).await.map_err(Attempt::into_why) {
@@ -203,11 +208,11 @@ impl Client {
         futures::future::join_all(endpoints.iter().map(ask)).await
     }
 
-    /// Makes a change of the group or the catalog; says what was done. Any replica takes it to the leader.
+    /// Applies an administrative change and returns a description of the result. Followers forward it to the leader.
     ///
     /// # Errors
-    /// [`Error::Refused`] when it cannot be made, [`Error::Deadline`] when there is no leader, and
-    /// [`Error::OutcomeUnknown`] when it may have been made: look before you ask again.
+    /// [`Error::Refused`] if the change is rejected, and [`Error::Deadline`] if there is no leader. After
+    /// [`Error::OutcomeUnknown`], check whether the change was applied before retrying.
     pub async fn change(&self, change: Change) -> Result<String, Error> {
         let request = &ChangeRequest { change, user: self.user.clone(), forwarded: false, by: Principal::Anybody };
         let attempt =
@@ -215,11 +220,13 @@ impl Client {
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Once, attempt).await
     }
 
-    /// Founds the group whose founders wait at these endpoints, once; says what was done. Until most of them are there, it waits.
+    /// Bootstraps a new cluster and returns a description of the result. The endpoints must be initial members. Waits
+    /// until a quorum of the initial members is running.
     ///
     /// # Errors
-    /// [`Error::Refused`] when there is a group already or the founders do not know the same ones, [`Error::Deadline`] when too few of them
-    /// came, and [`Error::OutcomeUnknown`] when it may have been founded: [`Client::status`] says so.
+    /// - [`Error::Refused`] if the cluster is already bootstrapped or the members disagree on the initial membership.
+    /// - [`Error::Deadline`] if too few members start in time.
+    /// - [`Error::OutcomeUnknown`] if the bootstrap may have succeeded. Check with [`Client::status`].
     pub async fn init(&self) -> Result<String, Error> {
         let attempt = |endpoint: Endpoint, time: Time| async move {
             // One that is cut off may have founded the group, and nobody would know.
@@ -252,11 +259,14 @@ impl Client {
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await
     }
 
-    /// Writes a backup of the catalog, as of one revision; says what it is of, and gives back where. With `stale` it is what the replica that
-    /// is asked has, which may lack what was acknowledged last, and needs no majority.
+    /// Writes a backup of the catalog at one revision to `to`, and returns its header and the writer.
+    ///
+    /// With `stale`, the replica backs up its local state, which needs no quorum but may lack recently acknowledged
+    /// writes.
     ///
     /// # Errors
-    /// When no replica begins one in time, when it breaks off, and when it cannot be written: what was written then is no backup.
+    /// Fails if no replica starts the backup in time, with [`Error::Protocol`] if the transfer is interrupted, and with
+    /// [`Error::Refused`] if writing fails. Partial output is not a valid backup.
     pub async fn backup<W: Write>(&self, stale: bool, to: W) -> Result<(Header, W), Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::backup(&endpoint, stale, time.share).await };
@@ -269,7 +279,7 @@ impl Client {
         Ok((backup.header, writer.end().map_err(failed)?))
     }
 
-    /// A publisher for one node. Its first push takes the node's name.
+    /// Creates a publisher for `node`. Its first push acquires the lease on the node's name.
     pub fn publisher(&self, node: NodeDescription) -> Publisher {
         Publisher::new(self.endpoints.spread(&node.key), self.session.clone(), node, self.timeout)
     }

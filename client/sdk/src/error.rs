@@ -1,53 +1,54 @@
-//! What can go wrong, by what the caller does next.
+//! SDK errors, grouped by what the caller should do next.
 
 use std::time::Duration;
 
 use unum_proto::model::Invalid;
 
-/// Why a call has no result.
+/// The error of an SDK call.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// The request is wrong: correct it. Nothing happened.
+    /// The request was rejected and had no effect. Correct it before retrying.
     #[error("{0}")]
     Refused(String),
-    /// Another publisher of the node's name is live: it stays, and this one pushed nothing. The text says who it is, where, since when, and
-    /// how to take over.
+    /// Another live publisher holds the lease on the node's name, so nothing was pushed. The message identifies the
+    /// holder and explains how to take over.
     #[error("{0}")]
     NameHeld(String),
-    /// There is another cluster at the endpoints than the one that the client has spoken with: it was founded anew, or restored. Nothing was done
-    /// there. A new client goes on with it.
+    /// The endpoints belong to a different cluster than the one this client is pinned to, for example after a new
+    /// bootstrap or a restore. The request had no effect. Create a new client to use that cluster.
     #[error("{0}")]
     OtherCluster(String),
-    /// The caller may not do that.
+    /// Authentication or authorization failed.
     #[error("not permitted: {0}")]
     NotPermitted(String),
     /// No endpoint could be reached: check the addresses and the replicas.
     #[error("no replica reachable at {}: {last}", endpoints.join(", "))]
     Unreachable {
-        /// All that were tried.
+        /// The addresses that were tried.
         endpoints: Vec<String>,
-        /// What the last one said.
+        /// The last error message.
         last: String,
     },
-    /// Replicas were reached, and none could do it in time, for example without a majority. Nothing was done: later may
-    /// be better.
+    /// Replicas were reachable, but none completed the request in time, for example without a quorum. The request had
+    /// no effect and can be retried.
     #[error("no answer within {} ms: {last}", timeout.as_millis())]
     Deadline {
-        /// The time that the caller gave.
+        /// The timeout of the call.
         timeout: Duration,
-        /// What the last replica said.
+        /// The last error message.
         last: String,
     },
-    /// It may or may not have been done: the answer did not come. A push is safe to repeat, a publisher does so with the
-    /// same sequence, and so is a SELECT; anything else is to be looked at first.
+    /// The request may or may not have taken effect. A `SELECT` is safe to retry, and
+    /// [`Publisher::settle`](crate::Publisher::settle) safely retries a push. For other requests, check the state
+    /// first.
     #[error("the outcome is unknown: {last}")]
     OutcomeUnknown {
-        /// The time that the caller gave.
+        /// The timeout of the call.
         timeout: Duration,
-        /// What the last replica said.
+        /// The last error message.
         last: String,
     },
-    /// A reply that makes no sense: versions that do not go together, or a bug.
+    /// A malformed reply or an internal server error, which usually indicates incompatible versions or a bug.
     #[error("unexpected reply: {0}")]
     Protocol(String),
 }

@@ -1,4 +1,12 @@
-//! TODO
+//! Unum's Rust SDK: query a cluster in SQL, publish a node's tables and administer the cluster.
+//!
+//! - [`Client`] runs queries and administrative requests, with failover between endpoints within its timeout.
+//! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.
+//! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
+//! - [`Newcomer`], [`keep_renewed`] and [`keep_up`] obtain, renew and reload certificates.
+//! - [`backup`] reads and writes backup files.
+//!
+//! The SDK requires a Tokio runtime. The `unum_client` crate re-exports it and has a usage example.
 
 pub mod backup;
 mod builder;

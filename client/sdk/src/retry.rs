@@ -1,7 +1,8 @@
-//! The only place that tries again: over the endpoints, inside one deadline.
+//! The retry loop for all requests: failover between endpoints within one deadline.
 //!
-//! What is repeated must be safe to repeat, and the caller says whether it is: reads are, pushes are by their sequence, statements
-//! by their change key. Anything else is never sent again once it may have been done.
+//! The caller declares whether a request is safe to repeat. Reads always are, pushes are deduplicated by sequence
+//! number, and statements by change key (an idempotency key). Any other request is never resent once it may have taken
+//! effect.
 
 use std::future::Future;
 use std::time::Duration;

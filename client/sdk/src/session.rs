@@ -1,4 +1,4 @@
-//! What a client has seen.
+//! The highest revision that a client has seen, tracked for monotonic reads and read-your-writes consistency.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! A table snapshot in the making.
+//! A builder for table snapshots.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,7 +13,10 @@ pub struct Table {
 }
 
 impl Table {
-    /// An empty table of columns `(name, type, comment)`, all nullable.
+    /// Creates an empty table from `(name, type, comment)` column definitions. All columns are nullable.
+    ///
+    /// # Errors
+    /// See [`TableSchema::of`].
     pub fn new(name: &str, columns: &[(&str, DataType, &str)]) -> Result<Self, Invalid> {
         Ok(Self { schema: TableSchema::of(name, columns)?.into(), rows: Vec::new() })
     }
@@ -24,14 +27,14 @@ impl Table {
         Self { schema: schema.into(), rows }
     }
 
-    /// The table with one more row: one value a column, in order. A wrong row is refused when it is pushed.
+    /// Appends a row with one value per column, in schema order. Rows are validated when they are pushed.
     #[must_use]
     pub fn row(mut self, values: impl IntoIterator<Item = Value>) -> Self {
         self.rows.push(values.into_iter().collect());
         self
     }
 
-    /// The rows as of now, by this host's clock.
+    /// Converts the table to a snapshot, timestamped with this host's current time.
     pub fn snapshot(self) -> TableSnapshot {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let collected_at_us = since_epoch.as_micros().try_into().unwrap_or(i64::MAX);

@@ -1,6 +1,6 @@
-//! A replica as notebooks and data frames ask it: over Arrow Flight SQL.
+//! An Arrow Flight SQL client for `unum bench --protocol flight`.
 //!
-//! `unum bench --protocol flight` measures with it. It has one endpoint, and no retries; programs in Rust have [`Client`](unum_sdk::Client).
+//! It uses one endpoint and never retries. Applications should use [`Client`](unum_sdk::Client).
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! A node as a fan-out sees it: a gRPC endpoint that answers every statement with its own rows.
+//! A stub gRPC server that returns the same rows for every statement.
 //!
-//! `unum bench fanout` measures with it what Unum replaces. It speaks the protocol of queries and is no replica: it has
-//! no catalog, and one revision.
+//! It simulates one node in `unum bench fanout`. It implements the query protocol, but has no catalog and a fixed
+//! revision.
 
 use std::future::pending;
 

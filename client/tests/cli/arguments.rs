@@ -1,4 +1,4 @@
-//! The command line of `unum`, as far as it needs no replica.
+//! Tests of `unum` argument handling that need no replica.
 
 use std::path::Path;
 use std::process::Command;

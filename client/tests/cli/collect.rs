@@ -1,4 +1,4 @@
-//! A host read by real child processes.
+//! Tests of host metric collection with real child processes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What programs print, each in its published shape, is a table in one step: `outputs/` has a file of each.
+//! Tests that the output formats of common programs parse directly into tables. The fixtures are in `tests/outputs/`.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Where a replica is reached.
+//! Replica network addresses.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,7 @@ use super::invalid::quoted;
 const NAME_CHARS_MAX: usize = 253;
 const LABEL_CHARS_MAX: usize = 63;
 
-/// A host and a port. Right by construction.
+/// A validated host and port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address {
     host: Host,
@@ -25,7 +25,7 @@ enum Host {
 }
 
 impl fmt::Display for Address {
-    /// As [`Address::parse`] reads it.
+    /// Uses the format that [`Address::parse`] accepts.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.host {
             Host::Ip(ip) => SocketAddr::new(*ip, self.port).fmt(f),
@@ -35,10 +35,10 @@ impl fmt::Display for Address {
 }
 
 impl Address {
-    /// `host:port`, where an IPv6 address stands in brackets.
+    /// Parses `host:port`. An IPv6 address must be in brackets.
     ///
     /// # Errors
-    /// When it is something else, or no host can have that name.
+    /// If the host is not a valid DNS name or IP address, or the port is missing or outside 1 to 65535.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         let parse = || {
             if text.contains("://") {
@@ -53,7 +53,7 @@ impl Address {
         })
     }
 
-    /// Its host: a name, or an address without brackets.
+    /// Returns the host name or IP address, without brackets.
     pub fn host(&self) -> String {
         match &self.host {
             Host::Ip(ip) => ip.to_string(),
@@ -61,10 +61,10 @@ impl Address {
         }
     }
 
-    /// The same, of a replica as the others reach it.
+    /// Parses a peer address, at which other replicas connect to a replica.
     ///
     /// # Errors
-    /// Those of [`Address::parse`], and when it is that of no machine.
+    /// Those of [`Address::parse`], and if the IP address is unspecified, multicast or broadcast.
     pub fn of_peer(text: &str) -> Result<Self, Invalid> {
         let address = Self::parse(text)?;
         match &address.host {

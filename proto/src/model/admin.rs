@@ -1,71 +1,71 @@
-//! What administrators ask: a look at one replica, a change of the group or of the catalog.
+//! Administrative types: replica status, and changes to membership, leadership and nodes.
 
 use std::fmt;
 use std::time::Duration;
 
 use super::{Address, ClusterId, Invalid, NodeKey, NodeName, Principal, ReplicaId};
 
-/// A change that is made by hand.
+/// An administrative change to the cluster or its catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// A replica joins as a learner.
+    /// Adds a replica as a learner.
     AddMember {
-        /// Its id; never one that was used before.
+        /// The new replica's ID, which must never have been used before.
         id: ReplicaId,
-        /// Its gRPC address, as the others reach it.
+        /// The new replica's peer address.
         addr: Address,
     },
-    /// A learner becomes a voter.
+    /// Promotes a learner to a voter.
     PromoteMember {
         /// The learner.
         id: ReplicaId,
-        /// Even where those that answer would be no majority afterwards.
+        /// Skips the check that the reachable voters would still form a quorum.
         force: bool,
     },
-    /// A replica is reached at another address.
+    /// Changes a replica's peer address.
     UpdateMember {
         /// The replica.
         id: ReplicaId,
-        /// Its gRPC address, as the others reach it from now on.
+        /// The new peer address.
         addr: Address,
     },
-    /// A learner has the vote of another replica, which leaves the group.
+    /// Promotes a learner in place of another replica, which is removed.
     ReplaceMember {
-        /// Who leaves.
+        /// The replica to remove.
         old: ReplicaId,
-        /// The learner.
+        /// The learner to promote.
         new: ReplicaId,
-        /// Even where those that answer would be no majority afterwards.
+        /// Skips the check that the reachable voters would still form a quorum.
         force: bool,
     },
-    /// A replica leaves the group.
+    /// Removes a replica from the cluster.
     RemoveMember {
         /// The replica.
         id: ReplicaId,
-        /// Even where those that answer would be no majority afterwards.
+        /// Skips the check that the reachable voters would still form a quorum.
         force: bool,
     },
-    /// Another voter takes the lead.
+    /// Transfers leadership to another voter.
     TransferLeader {
-        /// Which; the one that is furthest if none is named.
+        /// The new leader, or `None` for the most up-to-date voter.
         to: Option<ReplicaId>,
     },
-    /// A node's rows leave the catalog; only a new epoch brings it back.
+    /// Removes a node and its rows. To publish again, the node must register for a new epoch.
     RemoveNode {
         /// The node.
         node: NodeKey,
     },
-    /// Nodes that are down for long leave the catalog. One that was only cut off comes back by its next push.
+    /// Removes nodes that have been down for a given time. A node that was only partitioned returns with its next push.
     ReapNodes {
-        /// Of this type, or of all.
+        /// The node type to remove, or `None` for all types.
         node_type: Option<NodeName>,
-        /// For how long.
+        /// The minimum time that a node must have been down.
         down_for: Duration,
     },
 }
 
 impl fmt::Display for Change {
-    /// As it would be typed.
+    /// Formats the change like a `unum` subcommand.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AddMember { id, addr } => write!(f, "member add {id}={addr}"),
@@ -89,10 +89,10 @@ fn forced(force: bool) -> &'static str {
 }
 
 impl Change {
-    /// A new learner at `host:port`.
+    /// Creates a change that adds a learner with the peer address `addr` (`host:port`).
     ///
     /// # Errors
-    /// When others reach none there.
+    /// If `id` is 0 or [`Address::of_peer`] rejects `addr`.
     pub fn add_member(id: ReplicaId, addr: &str) -> Result<Self, Invalid> {
         if u64::from(id) == 0 {
             return Err(Invalid::new("replica id 0 is invalid", "replica ids start at 1"));
@@ -114,36 +114,36 @@ pub struct ChangeRequest {
     pub by: Principal,
 }
 
-/// How one replica sees the group.
+/// The cluster status as seen by one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// The cluster; none while the replica waits for it to be founded.
+    /// The cluster ID, or `None` before bootstrap.
     pub cluster_id: Option<ClusterId>,
-    /// The replica that answers.
+    /// The responding replica.
     pub replica: ReplicaId,
-    /// The version it runs.
+    /// The replica's Unum version.
     pub version: String,
-    /// The term that it is in.
+    /// The replica's current Raft term.
     pub term: u64,
-    /// Who leads, as far as it knows.
+    /// The leader, if the replica knows one.
     pub leader: Option<ReplicaId>,
-    /// The revision of its state.
+    /// The revision of the replica's state.
     pub revision: u64,
-    /// The hash of that state.
+    /// The state hash at that revision.
     pub state_hash: u64,
-    /// All members by id.
+    /// All members, ordered by ID.
     pub members: Vec<MemberStatus>,
-    /// What is wrong in the group, as far as it knows: a line each.
+    /// The active alarms known to the replica, one line each.
     pub alarms: Vec<String>,
 }
 
-/// A member as another one knows it.
+/// A cluster member as seen by the responding replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The replica.
+    /// The member's replica ID.
     pub id: ReplicaId,
-    /// Its gRPC address.
+    /// The member's gRPC address.
     pub addr: String,
-    /// leader, follower or learner; founder before there is a group.
+    /// `leader`, `follower` or `learner`; `founder` for an initial member before bootstrap.
     pub role: String,
 }

@@ -1,13 +1,13 @@
-//! The rows of a small result in one buffer, read value by value where they are.
+//! A row encoding for small results, whose values are read in place from a single buffer.
 
 use bytes::{Buf, Bytes};
 
 use super::{DataType, Invalid, Value};
 
-/// A value that somebody else owns.
+/// A borrowed [`Value`], with the same variants and units.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRef<'a> {
-    /// As in [`Value`], and so are the others.
+    /// SQL NULL.
     Null,
     #[expect(missing_docs)]
     Bool(bool),

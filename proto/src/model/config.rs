@@ -1,7 +1,7 @@
-//! The configuration of nodes: what a key may hold, what is wanted of it, and what came of that.
+//! Node configuration types: setting types, desired values and outcomes.
 //!
-//! A node publishes its configuration as the table [`CONFIG_TABLE`], one row a key. What it is to be changed to comes back
-//! to it as [`DesiredValue`]s, and the node says what came of each as a [`ConfigReport`].
+//! A node publishes its configuration as [`CONFIG_TABLE`], with one row per key. It receives changes as
+//! [`DesiredValue`]s and returns a [`ConfigReport`] for each.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,11 +15,10 @@ pub use super::secrets::MASK;
 use super::{ChangeId, DataType, Invalid, NodeKey};
 use crate::pki::sealed_secret::Sealed;
 
-/// The table that a node publishes its configuration as.
+/// The name of the table in which a node publishes its configuration.
 pub const CONFIG_TABLE: &str = "config";
 
-/// Name, type and meaning of the columns of [`CONFIG_TABLE`]. The first two are what a table of that name must have to be
-/// one.
+/// The name, type and comment of each column of [`CONFIG_TABLE`]. Only the first two columns are required.
 pub const CONFIG_COLUMNS: &[(&str, DataType, &str)] = &[
     ("key", DataType::Text, "Setting name"),
     ("value", DataType::Text, "Current value; secrets are masked"),
@@ -41,22 +40,22 @@ pub fn is_secret(key: &str) -> bool {
     super::secrets::is_secret(key)
 }
 
-/// What a key may hold, as its node declares it.
+/// The type of a setting, as declared by its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigType {
-    /// Anything.
+    /// Any string.
     Text,
-    /// A whole number.
+    /// An integer.
     Integer,
-    /// Any number.
+    /// A finite number.
     Number,
-    /// true or false, on or off, 1 or 0.
+    /// `true` or `false`, `on` or `off`, `yes` or `no`, `1` or `0`.
     Boolean,
-    /// `500ms`, `10s`, `5m`, `1h30m`.
+    /// A duration, such as `500ms`, `10s`, `5m` or `1h30m`.
     Duration,
-    /// `1024`, `64KiB`, `10MB`.
+    /// A size in bytes, such as `1024`, `64KiB` or `10MB`. All units are powers of 1024.
     Size,
-    /// One of these.
+    /// One of the listed strings, ignoring ASCII case.
     Enum(Vec<String>),
 }
 
@@ -100,7 +99,10 @@ impl fmt::Display for ConfigType {
 }
 
 impl ConfigType {
-    /// Whether a value is of this type, or else what one looks like.
+    /// Validates a value against this type.
+    ///
+    /// # Errors
+    /// If the value is invalid. The message describes the expected format.
     pub fn check(&self, value: &str) -> Result<(), String> {
         let (fits, remedy) = match self {
             Self::Text => (true, ""),
@@ -117,7 +119,7 @@ impl ConfigType {
         if fits { Ok(()) } else { Err(remedy.to_owned()) }
     }
 
-    /// Whether two values mean the same: `1m` and `60s` do.
+    /// Whether two values are equivalent for this type, such as the durations `1m` and `60s`.
     pub fn same(&self, a: &str, b: &str) -> bool {
         fn equal<T: PartialEq>(a: Option<T>, b: Option<T>) -> bool {
             a.is_some() && a == b
@@ -267,21 +269,21 @@ pub struct DesiredValue {
     pub attempts: u32,
 }
 
-/// What came of one attempt to set a key.
+/// The outcome of one attempt to change a setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigOutcome {
-    /// It has the value.
+    /// The new value is in effect.
     Applied,
-    /// It has the value from its next start on.
+    /// The new value takes effect when the node restarts.
     NeedsRestart,
-    /// It could not be set; another attempt may do better.
+    /// The attempt failed for the given reason and may be retried.
     Failed(String),
-    /// The node does not take this value.
+    /// The node rejects the value for the given reason.
     Rejected(String),
 }
 
 impl ConfigOutcome {
-    /// The same outcome, with this made of why it is none.
+    /// Maps the error message of `Failed` or `Rejected`. Other outcomes are unchanged.
     #[must_use]
     pub fn map_why(self, made: impl FnOnce(String) -> String) -> Self {
         match self {

@@ -1,4 +1,4 @@
-//! The types of columns.
+//! Column data types.
 
 use std::fmt;
 
@@ -17,9 +17,9 @@ pub enum DataType {
     Float64,
     /// UTF-8 text.
     Text,
-    /// Bytes.
+    /// Binary data: SQL's BLOB.
     Bytes,
-    /// Microseconds since the epoch, UTC.
+    /// Microseconds since the Unix epoch, UTC.
     Timestamp,
 }
 

@@ -1,4 +1,4 @@
-//! Who somebody is, as a certificate says it.
+//! Certificate identities and the principals on whose behalf requests run.
 
 use std::fmt;
 use std::str::FromStr;

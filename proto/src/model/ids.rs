@@ -1,4 +1,4 @@
-//! The names of things that are numbers, each a type of its own: one is never taken for another.
+//! Numeric identifiers, each a separate type so that they cannot be mixed up.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -11,7 +11,7 @@ macro_rules! id {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub struct $name(u64);
 
-        /// As somebody typed it, or a message or a log entry has it.
+        /// Wraps a raw ID without validation.
         impl From<u64> for $name {
             fn from(id: u64) -> Self {
                 Self(id)
@@ -33,12 +33,12 @@ macro_rules! id {
 }
 
 id! {
-    /// A replica: given by hand, and never used for two data directories.
+    /// A replica ID. The operator assigns it and must never reuse it for another data directory.
     #[derive(Default)]
     ReplicaId
 }
 
-/// As somebody typed it.
+/// Parses a decimal ID.
 impl std::str::FromStr for ReplicaId {
     type Err = std::num::ParseIntError;
 
@@ -48,7 +48,7 @@ impl std::str::FromStr for ReplicaId {
 }
 
 id! {
-    /// A change of the nodes' configuration, by the revision of its commit.
+    /// The ID of a node configuration change: the revision at which it was committed.
     ChangeId
 }
 
@@ -58,11 +58,11 @@ id! {
     QueryId
 }
 
-/// A group: drawn when it is founded, and kept by its directories and its clients. No two groups have the same.
+/// A cluster's unique ID, generated randomly at bootstrap. Data directories and clients are pinned to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(NonZeroU64);
 
-/// As it was drawn.
+/// Wraps a randomly generated ID.
 impl From<NonZeroU64> for ClusterId {
     fn from(drawn: NonZeroU64) -> Self {
         Self(drawn)
@@ -70,12 +70,12 @@ impl From<NonZeroU64> for ClusterId {
 }
 
 impl ClusterId {
-    /// As messages and records have it; none for 0, which stands for a group that is not there yet.
+    /// Converts from the wire and storage representation. Returns `None` for 0, which means not yet bootstrapped.
     pub fn from_u64(id: u64) -> Option<Self> {
         NonZeroU64::new(id).map(Self)
     }
 
-    /// As messages and records have it.
+    /// Returns the wire and storage representation.
     pub fn get(self) -> u64 {
         self.0.get()
     }
@@ -95,7 +95,7 @@ impl std::str::FromStr for ClusterId {
     }
 }
 
-/// As people see it.
+/// Formats the ID as 16 hexadecimal digits.
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)

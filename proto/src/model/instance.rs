@@ -1,4 +1,4 @@
-//! Publishers: what tells one from another under the same name.
+//! Publisher instances and registration. An instance distinguishes publishers that use the same node name.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,17 +1,17 @@
-//! The one error of validation.
+//! The validation error type.
 
-/// Input that is not what it has to be: names the offending value and the remedy.
+/// A validation error, with its cause and remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}; {remedy}")]
 pub struct Invalid {
-    /// What is wrong, with the value.
+    /// The cause, including the offending value.
     pub what: String,
-    /// What the caller can do about it.
+    /// How to correct the input.
     pub remedy: String,
 }
 
 impl Invalid {
-    /// An error from its two halves, both lower case and without a full stop.
+    /// Creates an error. Both parts should start in lower case and have no final period.
     pub fn new(what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { what: what.into(), remedy: remedy.into() }
     }

@@ -1,4 +1,4 @@
-//! Every bound on what comes from outside, with its reason.
+//! Limits on external input, with their rationale.
 
 /// Characters in a node type or node id: fits a hostname label, and keys stay short.
 pub const NODE_NAME_CHARS_MAX: usize = 64;

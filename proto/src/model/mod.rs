@@ -1,10 +1,10 @@
-//! Validated types that server and client share, and their conversions to and from the wire.
+//! Validated types shared by the server and clients, and their conversions to and from wire messages.
 //!
-//! A value of these types is right by construction: names match their patterns, rows match their schema, sizes
-//! are within [`limits`]. So nothing behind the edge checks again. Floats and text are kept as they came.
+//! Input is validated once, at the process boundary: names match their patterns, rows match their schema and sizes are
+//! within [`limits`]. Inner layers do not check again. Floats and strings are not normalized.
 //!
-//! The serde derives are what the Raft log and the store are encoded with (by the server, with a version in
-//! front): the order of fields and variants is a disk format. Add at the end, never reorder.
+//! The server uses the serde derives, with a version prefix, to encode Raft log entries and stored records, so the
+//! order of fields and variants is an on-disk format. Append new ones; never reorder.
 
 mod address;
 mod admin;

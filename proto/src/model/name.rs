@@ -1,4 +1,4 @@
-//! Names: of nodes, tables and columns. Parsed once, at the edge.
+//! Names of nodes, users, tables and columns, validated once when they are parsed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -30,7 +30,7 @@ macro_rules! text_newtype {
         }
 
         impl $name {
-            /// The name as text.
+            /// Returns the name as a string slice.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -71,7 +71,7 @@ text_newtype!(
     user_name
 );
 text_newtype!(
-    /// The name of a pushed table: `[a-z_][a-z0-9_]{0,63}`, and not one that the catalog uses itself.
+    /// The name of a pushed table: `[a-z_][a-z0-9_]{0,63}`, excluding reserved names and the `cluster_` prefix.
     TableName,
     // As a record may have it: see `of_record`.
     |text| identifier("table", text)
@@ -160,11 +160,11 @@ impl TableName {
         Ok(name)
     }
 
-    /// The name of a table that is kept already. It was legal when it was pushed: one that was reserved since is no
-    /// reason to lose what has it.
+    /// Parses the name of a stored table. Accepts reserved names, so that reserving a name does not make existing data
+    /// unreadable.
     ///
     /// # Errors
-    /// When no version could have kept it.
+    /// If `text` is not a valid identifier.
     pub fn of_record(text: &str) -> Result<Self, Invalid> {
         identifier("table", text)?;
         Ok(Self(text.into()))
@@ -200,28 +200,31 @@ fn identifier(what: &str, text: &str) -> Result<(), Invalid> {
     ))
 }
 
-/// What names a node in the catalog.
+/// A node's unique name in the catalog: its type and ID.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeKey {
-    /// The kind of node, for example `tikv` or `unum`.
+    /// The node type, for example `tikv` or `unum`.
     pub node_type: NodeName,
-    /// Unique within the type.
+    /// The node ID, unique within the type.
     pub id: NodeName,
 }
 
 impl NodeKey {
-    /// Parses both halves.
+    /// Parses a node type and a node ID.
     ///
     /// ```
     /// # use unum_proto::model::NodeKey;
     /// assert_eq!(NodeKey::parse("tikv", "tikv_1").unwrap().to_string(), "tikv/tikv_1");
     /// assert!(NodeKey::parse("TiKV", "1").unwrap_err().to_string().contains("\"TiKV\""));
     /// ```
+    ///
+    /// # Errors
+    /// If either is not a valid [`NodeName`].
     pub fn parse(node_type: &str, id: &str) -> Result<Self, Invalid> {
         Ok(Self { node_type: node_type.parse()?, id: id.parse()? })
     }
 
-    /// A replica as a node of the catalog.
+    /// Returns the key under which a replica publishes its own tables: `unum/unum_ID`.
     pub fn of_replica(replica: ReplicaId) -> Self {
         Self::parse(REPLICA_TYPE, &format!("{REPLICA_TYPE}_{replica}")).expect("a number makes a legal name")
     }

@@ -1,7 +1,8 @@
-//! How the rows of a table snapshot go with those that its node has in the catalog.
+//! Write modes for table snapshots: replace or append, in one push or several.
 //!
-//! Ordinarily they are all rows that the node has in the table, and replace those that were there. A table snapshot that is
-//! larger than one push comes in parts, and is visible whole with the last of them. To a table that is a log, rows are added.
+//! By default, a snapshot replaces all of the node's rows in the table. For an append-only table, its rows are added
+//! instead. A snapshot that exceeds the push size limit is sent in parts and becomes visible atomically with the last
+//! one.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,31 +17,31 @@ pub struct Placement {
     pub added: Option<Kept>,
 }
 
-/// A part of a table snapshot.
+/// The position of one part in a multipart table snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// Counts from 1.
+    /// The part number, starting at 1.
     pub number: u32,
-    /// Whether the table snapshot is whole with it.
+    /// Whether this part completes the snapshot.
     pub is_last: bool,
 }
 
-/// How much is kept of a table that rows are added to. What came first goes first.
+/// Retention limits for an append-only table. The oldest rows are deleted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
-    /// So many rows.
+    /// The maximum number of rows.
     pub rows: u64,
-    /// So many bytes of their values.
+    /// The maximum total size of the values, in bytes.
     pub bytes: u64,
-    /// Rows that came this long ago, milliseconds.
+    /// The maximum time since a row was received, in milliseconds.
     pub age_ms: u64,
 }
 
 impl Kept {
-    /// All that the catalog's limits leave.
+    /// Retains as much as the server's limits allow.
     pub const ALL: Self = Self { rows: u64::MAX, bytes: u64::MAX, age_ms: u64::MAX };
 
-    /// The least of both.
+    /// Returns the lower value of each limit.
     #[must_use]
     pub fn at_most(self, other: Self) -> Self {
         Self {

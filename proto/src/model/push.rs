@@ -1,4 +1,7 @@
-//! A push: what a node says of itself at one moment, applied exactly once, and of what is accepted of it all or nothing.
+//! Pushes and their outcomes.
+//!
+//! A push carries a node's description and table snapshots. It is applied exactly once, and its accepted tables are
+//! applied atomically.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,23 +17,24 @@ use super::{
     CLUSTER_PREFIX, Invalid, Kept, NodeKey, PROVENANCE_COLUMNS, Placement, Row, TableName, TableSchema, Value,
 };
 
-/// What a node says of itself.
+/// The metadata that a node sends with each push.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDescription {
-    /// What names it.
+    /// The node's type and ID.
     pub key: NodeKey,
-    /// The address under which it is reached; may be empty.
+    /// The node's IP address. May be empty.
     pub ip: String,
-    /// The version of what runs there; may be empty.
+    /// The version of the node's software. May be empty.
     pub version: String,
-    /// Free labels.
+    /// Up to 64 user-defined labels. Names and values are limited to 256 characters.
     pub labels: BTreeMap<String, String>,
-    /// How long it may be silent before it is called stale, milliseconds; three times as long, and it is down.
+    /// The time without a push after which the node is marked stale, in milliseconds (500 ms to one day). After three
+    /// times as long, it is marked down.
     pub ttl_ms: u32,
 }
 
 impl NodeDescription {
-    /// A node with nothing but its name.
+    /// Creates a description with the default TTL of 15 seconds and no address, version or labels.
     pub fn new(key: NodeKey) -> Self {
         Self { key, ip: String::new(), version: String::new(), labels: BTreeMap::new(), ttl_ms: TTL_MS_DEFAULT }
     }
@@ -58,16 +62,17 @@ impl NodeDescription {
     }
 }
 
-/// All rows of one table on one node at one moment.
+/// One node's rows of a table at a point in time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TableSnapshot {
-    /// The table as this node knows it.
+    /// The table's schema on this node.
     pub schema: Arc<TableSchema>,
-    /// Its rows; each matches the schema.
+    /// The rows, each of which must match the schema.
     pub rows: Vec<Row>,
-    /// The node's wall clock when the rows were read, microseconds since the epoch.
+    /// The collection time by the node's clock, in microseconds since the Unix epoch.
     pub collected_at_us: i64,
-    /// How they go with the rows that are there. The log has it apart, for most pushes have none to tell.
+    /// How the rows combine with the stored ones. The Raft log encodes this separately, because most pushes use the
+    /// default.
     #[serde(skip)]
     pub placement: Placement,
 }
@@ -76,12 +81,12 @@ pub struct TableSnapshot {
 const NODE_INFO: &str = "node_info";
 
 impl TableSnapshot {
-    /// All rows of a table.
+    /// Creates a snapshot that replaces all of the node's rows in the table.
     pub fn new(schema: Arc<TableSchema>, rows: Vec<Row>, collected_at_us: i64) -> Self {
         Self { schema, rows, collected_at_us, placement: Placement::WHOLE }
     }
 
-    /// The same rows, which are added to those that the node has in the table: a log, of which so much is kept.
+    /// Makes the snapshot append to the node's rows instead of replacing them, with the retention limits `kept`.
     #[must_use]
     pub fn added(mut self, kept: Kept) -> Self {
         self.placement.added = Some(kept);
@@ -129,17 +134,17 @@ impl TableSnapshot {
     }
 }
 
-/// A table that was left out of a push; or, without a table, what of itself the node could not read.
+/// A table that was omitted from a push, or a collection error that concerns no particular table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableRefusal {
-    /// Its name, as it was sent; empty if it is about none.
+    /// The table name as sent, or empty if no table is concerned.
     pub table: String,
-    /// Why, and what to do.
+    /// The cause and the remedy.
     pub why: String,
 }
 
 impl TableRefusal {
-    /// A refusal; both are cut to their limits.
+    /// Creates a refusal, truncating `table` to 64 characters and `why` to 1024 bytes.
     pub fn new(table: &str, why: impl std::fmt::Display) -> Self {
         let table = table.chars().take(IDENTIFIER_CHARS_MAX).collect();
         let mut why = why.to_string();
@@ -147,7 +152,7 @@ impl TableRefusal {
         Self { table, why }
     }
 
-    /// What the node could not read, and why.
+    /// Creates a collection error that concerns no particular table.
     pub fn unread(what: impl std::fmt::Display) -> Self {
         Self::new("", what)
     }

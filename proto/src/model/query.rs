@@ -1,4 +1,4 @@
-//! A question, and what surrounds the answer's rows.
+//! Query requests, SQL session state, consistency levels and result metadata.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -77,19 +77,19 @@ impl SqlSession {
     }
 }
 
-/// How fresh an answer has to be.
+/// The read consistency level of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
-    /// Everything acknowledged before the call is in it: confirmed with a majority.
+    /// The result includes every write acknowledged before the call. Requires a quorum.
     #[default]
     Linearizable,
-    /// Everything acknowledged longer ago than this is in it.
+    /// Bounded staleness: the result includes every write acknowledged at least this long ago.
     Bounded(Duration),
-    /// Whatever the replica has, without asking any other.
+    /// Reads the replica's local state without contacting other replicas.
     Stale,
 }
 
-/// As it is read.
+/// Uses the format that `from_str` accepts.
 impl std::fmt::Display for Consistency {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -103,7 +103,7 @@ impl std::fmt::Display for Consistency {
 impl std::str::FromStr for Consistency {
     type Err = Invalid;
 
-    /// `linearizable`, `bounded:DURATION` (as `bounded:500ms`), `stale`.
+    /// Parses `linearizable`, `stale` or `bounded:DURATION`, where the duration is an integer followed by `ms` or `s`.
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let invalid = || {
             Invalid::new(

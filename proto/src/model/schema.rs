@@ -1,4 +1,4 @@
-//! What a table looks like.
+//! Table schemas and row validation.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use super::{ColumnName, DataType, Invalid, Row, TableName};
 /// One column of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Column {
-    /// Its name, unique in the table.
+    /// The column name, unique within the table.
     pub name: ColumnName,
     /// The type of its values.
     pub data_type: DataType,
-    /// Whether a row may leave it out.
+    /// Whether the column accepts NULL.
     pub nullable: bool,
-    /// What it means, with its unit.
+    /// A description of the column, including its unit. At most 256 characters.
     pub comment: String,
 }
 
@@ -47,7 +47,10 @@ impl TryFrom<Unchecked> for TableSchema {
 }
 
 impl TableSchema {
-    /// A schema with at least one column, and no column twice.
+    /// Creates a validated schema.
+    ///
+    /// # Errors
+    /// If there are no columns or more than 512, a column name is repeated, or a comment exceeds 256 characters.
     pub fn new(name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
         if columns.is_empty() {
             return Err(Invalid::new(format!("table {name} has no columns"), "name at least one"));
@@ -71,7 +74,11 @@ impl TableSchema {
         Ok(Self { name, columns })
     }
 
-    /// A schema from literals: `("cpu", DataType::Float64, "percent busy")`, every column nullable.
+    /// Creates a schema from `(name, type, comment)` tuples, such as `("cpu", DataType::Float64, "percent busy")`. All
+    /// columns are nullable.
+    ///
+    /// # Errors
+    /// Those of [`TableSchema::new`], and if a name is not a valid [`TableName`] or [`ColumnName`].
     pub fn of(name: &str, columns: &[(&str, DataType, &str)]) -> Result<Self, Invalid> {
         let columns = columns.iter().map(|(name, data_type, comment)| {
             Ok(Column { name: name.parse()?, data_type: *data_type, nullable: true, comment: (*comment).to_owned() })
@@ -79,12 +86,15 @@ impl TableSchema {
         Self::new(name.parse()?, columns.collect::<Result<_, Invalid>>()?)
     }
 
-    /// The position of a column.
+    /// Returns the zero-based index of the named column, if it exists.
     pub fn position(&self, column: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name.as_str() == column)
     }
 
-    /// Whether a row has a value of the right type for every column.
+    /// Validates a row against the schema.
+    ///
+    /// # Errors
+    /// If the row has the wrong number of values, a value of the wrong type, or NULL in a non-nullable column.
     pub fn check_row(&self, row: &Row) -> Result<(), Invalid> {
         if row.len() != self.columns.len() {
             return Err(Invalid::new(

@@ -1,7 +1,7 @@
-//! Schemas on their way: a stream of pushes has each of them once.
+//! Per-stream schema caches, so that a push stream sends each schema only once.
 //!
-//! A schema is many times as large as a row that has it, and a node pushes the same few for as long as it lives. Whoever
-//! sends one in full has numbered it, and so has whoever receives it; later pushes name the number.
+//! A schema is many times larger than a row, and a node keeps pushing the same few. Sender and receiver both number the
+//! first 256 schemas sent in full, and later pushes refer to them by number.
 
 use std::sync::Arc;
 

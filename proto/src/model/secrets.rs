@@ -1,6 +1,7 @@
-//! What is a secret: by the name of a setting, by what a value looks like. Who publishes masks it, before it leaves the node.
+//! Heuristic detection of secrets by setting name and by value.
 //!
-//! A guess, and made so that it errs on the side of hiding: what is no secret and is hidden can be read on its node.
+//! Publishers mask secrets before they leave the node. The heuristics favor false positives, because a wrongly masked
+//! value can still be read on its node.
 
 /// The placeholder that replaces a secret value.
 pub const MASK: &str = "******";

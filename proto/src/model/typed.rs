@@ -1,7 +1,7 @@
-//! Typed rows: a column is one line with its name, its type, its comment and its reader ([`crate::typed_rows`]).
+//! Compile-time type checking for rows defined with [`crate::typed_rows`].
 //!
-//! The type names what a reader may give: anything else does not compile. A value that may be missing is an `Option`, one that
-//! is never there is [`Null`].
+//! Each column is one line with its name, type, comment and value expression. An expression that does not match the
+//! type fails to compile. Use an `Option` for a nullable value, and [`Null`] for one that is always NULL.
 
 use super::{ChangeId, DataType, QueryId, ReplicaId, Value};
 

@@ -7,7 +7,7 @@ use super::DataType;
 /// One value of a table. Its variants are those of [`DataType`], and NULL.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Value {
-    /// Not known or not there.
+    /// SQL NULL.
     Null,
     /// True or false.
     Bool(bool),
@@ -19,7 +19,7 @@ pub enum Value {
     Float64(f64),
     /// UTF-8 text.
     Text(String),
-    /// Bytes of no known encoding.
+    /// Binary data.
     Bytes(Vec<u8>),
     /// Microseconds since 1970-01-01T00:00:00Z.
     Timestamp(i64),
@@ -29,7 +29,7 @@ pub enum Value {
 pub type Row = Vec<Value>;
 
 impl Value {
-    /// The type, or none for NULL, which is of every type.
+    /// Returns the value's type, or `None` for NULL.
     pub fn data_type(&self) -> Option<DataType> {
         Some(match self {
             Self::Null => return None,
@@ -43,7 +43,7 @@ impl Value {
         })
     }
 
-    /// Bytes that the value takes, roughly as stored: what row limits count.
+    /// Returns the approximate stored size in bytes, which counts toward the row size limit.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Null | Self::Bool(_) => 1,

@@ -1,7 +1,7 @@
-//! Which types hold the values of others without loss: what a column becomes when nodes push different types of it.
+//! Lossless type widening, for columns that nodes push with different types.
 //!
-//! BOOLEAN is a BIGINT, whole numbers and doubles hold each other's values as far as none is lost, everything but bytes
-//! is a text, and a text is bytes.
+//! Booleans widen to numbers. Integers widen to other numeric types if every value is exactly representable. Every type
+//! except BLOB widens to TEXT, and every type widens to BLOB.
 
 use super::{DataType, Value};
 
@@ -20,8 +20,8 @@ const NARROWEST_FIRST: [DataType; 7] = [
 ];
 
 impl DataType {
-    /// The type of a column that had this one, with values `known`, and of which a node pushes `pushed`; this one where
-    /// that holds them, too. It never narrows: what it was is what its values are.
+    /// Returns the narrowest type that can losslessly hold a column's existing (`known`) and new (`pushed`) values. The
+    /// result is never narrower than `self`, the column's current type.
     pub fn widened<'a, 'b, K: Iterator<Item = &'b Value>>(
         self,
         known: impl Fn() -> K,
@@ -50,7 +50,7 @@ impl DataType {
 }
 
 impl Value {
-    /// Whether a column of that type holds the value without loss.
+    /// Whether a column of the given type can hold this value without loss.
     pub fn fits(&self, column: DataType) -> bool {
         use DataType::{Bool, Bytes, Float64, Int64, Text, Timestamp, UInt64};
         match (self, column) {

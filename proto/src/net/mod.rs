@@ -1,4 +1,4 @@
-//! TODO
+//! Networking for gRPC on clients and replicas: outbound connections, DNS resolution and write coalescing.
 
 pub mod connector;
 pub mod error_number;

@@ -1,6 +1,7 @@
-//! Names of hosts: looked up whenever a connection is made, and where one was last, for when it is not found any more.
+//! DNS resolution with a fallback to each host's last known addresses.
 //!
-//! Who answers names may be away for a while, or take long to say that there is none. A group that runs must not end over it.
+//! Names are resolved for every new connection. The fallback keeps a running cluster available when DNS is slow or
+//! down.
 
 use std::collections::HashMap;
 use std::io::{Error, ErrorKind, Result};

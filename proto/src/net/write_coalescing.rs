@@ -1,8 +1,8 @@
 //! Write coalescing for HTTP/2 connections.
 //!
-//! h2 flushes after every frame of 256 bytes or more, so 64 concurrent calls cost 64 system calls. On a busy connection,
-//! `poll_flush` therefore only wakes the connection's task. The task runs after the other ready tasks and starts with a
-//! read, which writes everything that was buffered.
+//! h2 flushes after every frame of 256 bytes or more, so 64 concurrent calls cost 64 system calls. On a busy
+//! connection, `poll_flush` therefore only wakes the connection's task. The task runs after the other ready tasks and
+//! starts with a read, which writes everything that was buffered.
 //!
 //! This is weaker than the `AsyncWrite` contract: it needs a caller that polls for a read on every wake-up. An HTTP/2
 //! connection does that to receive control frames. Do not use it for HTTP/1 or the MySQL protocol.

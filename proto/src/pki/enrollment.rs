@@ -1,5 +1,6 @@
-//! How agents and replicas get certificates from a replica: the token for the first one has whom to believe, and a secret that the cluster
-//! knows.
+//! Enrollment types, with which agents and replicas obtain certificates from a replica.
+//!
+//! An enrollment token contains the fingerprint of the CA to trust and a secret that the cluster can verify.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,21 +15,21 @@ use crate::model::{Invalid, NodeKey, NodeName, ReplicaId, Who};
 /// What such a token begins with, so that people and programs that look for secrets know it.
 const PREFIX: &str = "unum_enroll_";
 
-/// Who may get certificates by a token. The order of the variants is a disk format.
+/// The identities that may enroll with a token. The variant order is part of the on-disk format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Newcomers {
-    /// The agents of all nodes.
+    /// The agent of any node.
     Nodes,
-    /// Those of a type.
+    /// The agent of any node of this type.
     OfType(NodeName),
-    /// That of one node.
+    /// The agent of this node.
     Node(NodeKey),
-    /// A replica that joins the group.
+    /// The replica that joins the cluster with this ID.
     Replica(ReplicaId),
 }
 
 impl Newcomers {
-    /// Whether somebody is one of them.
+    /// Whether `who` is one of these identities.
     pub fn include(&self, who: &Who) -> bool {
         match (self, who) {
             (Self::Nodes, Who::Node(_)) => true,
@@ -51,52 +52,52 @@ impl fmt::Display for Newcomers {
     }
 }
 
-/// A certificate that somebody asks a replica for.
+/// A request for a replica to issue a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRequest {
-    /// Whose: a node's or a replica's.
+    /// The node or replica identity to certify.
     pub who: Who,
-    /// The other half of his key: the uncompressed point of one on P-256.
+    /// The requester's public key, as an uncompressed P-256 point (65 bytes).
     pub public_key: Vec<u8>,
-    /// Of a replica: which hosts it runs on, as foreign clients call them.
+    /// For a replica, the DNS names and IP addresses that third-party clients verify.
     pub hosts: Vec<String>,
 }
 
 impl CertificateRequest {
-    /// That of an agent.
+    /// Creates a request for a node certificate.
     pub fn of_node(node: NodeKey, public_key: &[u8]) -> Self {
         Self { who: Who::Node(node), public_key: public_key.to_vec(), hosts: Vec::new() }
     }
 }
 
-/// What a replica made, as PEM.
+/// A replica-issued certificate and the CA certificates to trust, all PEM-encoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MadeCertificate {
-    /// The owner's certificate, and that of the replica which signed it.
+    /// The chain: the new certificate, followed by the issuing replica's signing certificate.
     pub certificates: String,
-    /// Who signs for replicas.
+    /// The certificate of the replica CA.
     pub replicas_authority: String,
-    /// Of a replica: who signs for nodes and users.
+    /// The certificate of the client CA, which signs for nodes and users. Only replicas receive it.
     pub clients_authority: Option<String>,
 }
 
-/// The token for a first certificate.
+/// A token that an agent or replica exchanges for its first certificate. Its `Display` output includes the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EnrolmentToken {
-    /// The fingerprint of the authority of replicas.
+    /// The fingerprint of the replica CA's certificate.
     pub authority: [u8; 32],
-    /// Whoever has it may enroll.
+    /// The bearer secret that authorizes enrollment.
     pub secret: [u8; 32],
 }
 
 impl EnrolmentToken {
-    /// What the cluster keeps of a secret.
+    /// Returns the SHA-256 hash that the cluster stores in place of the secret.
     pub fn hash(secret: &[u8]) -> [u8; 32] {
         Sha256::digest(secret).into()
     }
 }
 
-/// Without the secret.
+/// Omits the secret.
 impl fmt::Debug for EnrolmentToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(PREFIX)

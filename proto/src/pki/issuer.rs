@@ -1,7 +1,8 @@
-//! Certificates as they are made: by the authority of a cluster, and for nodes and replicas also by its replicas.
+//! Certificate issuance by the cluster's CA and by replicas acting as intermediate CAs.
 //!
-//! The authority's keys lie where no replica is. Each replica has two keys of its own that they signed for: by one it makes and renews the
-//! certificates of nodes, by the other those of replicas that come by a token. Nothing that a replica has makes a user's.
+//! The CA's keys are not stored on replicas. Instead, each replica has two signing keys certified by the CA: one issues
+//! and renews node certificates, and the other issues certificates to replicas that enroll with a token. Neither can
+//! issue user certificates.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,

@@ -1,4 +1,4 @@
-//! TODO
+//! Public key infrastructure: mutual TLS, certificate issuance, enrollment, signed tokens and sealed secrets.
 
 pub mod enrollment;
 pub mod issuer;

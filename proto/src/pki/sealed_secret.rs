@@ -1,7 +1,8 @@
-//! Secrets that one node alone can read: sealed to its public key, for one of its settings.
+//! Secret configuration values, encrypted to one node's public key.
 //!
-//! This is HPKE (RFC 9180) in its base mode, with X25519, HKDF-SHA256 and ChaCha20-Poly1305. What is sealed for one setting does not open as
-//! another one: whoever can write the catalog cannot have a node show a password as its log level.
+//! The scheme is HPKE (RFC 9180) in base mode, with X25519, HKDF-SHA256 and ChaCha20-Poly1305. A ciphertext is bound to
+//! one setting, so an attacker who can write to the catalog cannot make a node reveal a password as, for example, its
+//! log level.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};

@@ -1,4 +1,6 @@
-//! What a replica vouches for, and any other one of its cluster believes: signed by the key of its certificate, so that no secret is shared.
+//! Signed tokens that one replica issues and every replica of the cluster can verify.
+//!
+//! A replica signs with its certificate's private key, so no shared secret is needed.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -25,7 +27,8 @@ struct Token {
 }
 
 impl Certificates {
-    /// Something that the owner vouches for, as text; none unless it is a replica.
+    /// Returns a signed, unencrypted token that contains `what`. Returns `None` if these are not a replica's
+    /// certificates, or if encoding or signing fails.
     pub fn vouch<T: Serialize>(&self, what: &T) -> Option<String> {
         let said = postcard::to_extend(what, PURPOSE.to_vec()).ok()?;
         let (chain, signature) = self.sign(&said)?;
@@ -35,10 +38,11 @@ impl Certificates {
         Some(URL_SAFE_NO_PAD.encode(all.collect::<Vec<_>>().concat()))
     }
 
-    /// What a replica of this cluster vouched for; and which, with whoever signed for it: whether their word still counts the caller knows.
+    /// Verifies a token and returns its payload and the identities in the signer's certificate chain. The caller must
+    /// check those for revocation.
     ///
     /// # Errors
-    /// When none did.
+    /// If the token is malformed, too long or not signed by a replica of this cluster.
     pub fn vouched<T: DeserializeOwned>(&self, token: &str) -> Result<(T, Vec<Shown>), Invalid> {
         let no_token =
             |why: String| Invalid::new(format!("the token is not valid for this cluster: {why}"), "log in again");

@@ -1,5 +1,7 @@
-//! The tables that sources fill. A fact has one name and one unit whoever tells it: seconds, bytes, and nanoseconds where a name
-//! ends in `latency` or the table is TiDB's.
+//! Schemas of the tables that sources publish.
+//!
+//! A measurement has the same name and unit for every source. Units are seconds and bytes, with nanoseconds where a
+//! column name ends in `latency` or the table comes from TiDB.
 
 pub mod processlist;
 pub mod slow_query;

@@ -1,6 +1,6 @@
-//! `processlist`: sessions, and what they do.
+//! The schema of `processlist`: sessions and their current activity.
 //!
-//! What every kind of database has comes first, and behind it what only TiDB has.
+//! Columns common to all databases come first, followed by TiDB-specific ones.
 
 use crate::model::DataType;
 use crate::schemas::PublishedTable;

@@ -1,6 +1,6 @@
-//! `slow_query`: statements that took long.
+//! The schema of `slow_query`: the slow query log.
 //!
-//! What every kind of database has comes first, and behind it what only TiDB has.
+//! Columns common to all databases come first, followed by TiDB-specific ones.
 
 use crate::model::DataType;
 use crate::schemas::PublishedTable;

@@ -1,6 +1,6 @@
-//! `statements_summary`: statements by digest: how often, how long, how much.
+//! The schema of `statements_summary`: execution counts, latency and resource usage by statement digest.
 //!
-//! What every kind of database has comes first, and behind it what only TiDB has.
+//! Columns common to all databases come first, followed by TiDB-specific ones.
 
 use crate::model::DataType;
 use crate::schemas::PublishedTable;

@@ -1,4 +1,4 @@
-//! Certificates that replicas make: for agents and replicas by a token, and for agents that have one already.
+//! Client calls for enrollment tokens, agent and replica enrollment, and agent certificate renewal.
 
 use std::time::Duration;
 
@@ -9,10 +9,11 @@ use crate::transport::{self, Asked, Endpoint};
 use crate::{Client, Error};
 
 impl Client {
-    /// A token by which others get certificates: so often, within that time.
+    /// Creates a token that allows up to `uses` enrollments and expires after `ttl`.
     ///
     /// # Errors
-    /// [`Error::NotPermitted`] unless the caller may push as those nodes; for a replica it takes the role `admin`.
+    /// [`Error::NotPermitted`] unless the caller may push as the nodes in `whom`. A replica token requires the `admin`
+    /// role.
     pub async fn create_enrolment_token(&self, whom: &Newcomers, ttl: Duration, uses: u32) -> Result<String, Error> {
         let request = &transport::token_request(whom, ttl, uses);
         let attempt =
@@ -21,18 +22,19 @@ impl Client {
         retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await
     }
 
-    /// The first certificate of a node or a replica, by the secret of a token. However often it is asked with the same key, the token is used once.
+    /// Exchanges a token's secret for the first certificate of a node or replica. Repeated requests with the same
+    /// public key count as one use of the token.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the token is not for that one, used up or too old.
+    /// [`Error::Refused`] if the token does not cover the requested identity, has no uses left or has expired.
     pub async fn enroll(&self, secret: [u8; 32], request: CertificateRequest) -> Result<MadeCertificate, Error> {
         self.certificate(&Asked::Enroll { secret, request }).await
     }
 
-    /// Another certificate for the agent of a node that has one.
+    /// Requests a new certificate for the calling agent. `public_key` is an uncompressed P-256 point.
     ///
     /// # Errors
-    /// [`Error::NotPermitted`] for anybody else.
+    /// [`Error::NotPermitted`] unless the caller authenticates with a node certificate.
     pub async fn renew(&self, public_key: &[u8]) -> Result<MadeCertificate, Error> {
         self.certificate(&Asked::Renew { public_key: public_key.to_vec() }).await
     }

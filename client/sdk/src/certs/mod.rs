@@ -1,4 +1,4 @@
-//! TODO
+//! Client-side certificate management: enrollment, storage, renewal and reloading.
 
 pub(crate) mod enroll;
 pub mod private_files;

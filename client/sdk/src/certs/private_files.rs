@@ -1,4 +1,4 @@
-//! Files that only their owner reads: keys, certificates, and what is beside them.
+//! Owner-only files and directories for keys, certificates and related data.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
@@ -9,10 +9,13 @@ fn told(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {error}", path.display())
 }
 
-/// Writes files, each whole or not at all. They take their names in one moment: a key without its certificate is good for nothing.
+/// Writes `(name, contents)` pairs to `dir` with mode 0600, replacing each file atomically.
+///
+/// All files are written and synced before the first is renamed into place. This minimizes the time in which a key does
+/// not match its certificate, but the set as a whole is not replaced atomically.
 ///
 /// # Errors
-/// Names the file that cannot be written.
+/// If a file cannot be written or renamed. The message includes its path.
 pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
     let new = |name: &str| dir.join(format!("{name}.new"));
     for (name, text) in files {
@@ -24,10 +27,10 @@ pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
     files.iter().try_for_each(|(name, _)| fs::rename(new(name), dir.join(name)).map_err(told(&dir.join(name))))
 }
 
-/// Makes a directory for them, unless it is there.
+/// Creates a directory and any missing parents with mode 0700. An existing directory is left unchanged.
 ///
 /// # Errors
-/// Names it, when it cannot be made.
+/// If the directory cannot be created. The message includes its path.
 pub fn make_dir(path: &Path) -> Result<(), String> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(told(path))
 }

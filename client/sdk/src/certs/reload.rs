@@ -1,8 +1,10 @@
-//! Certificates of whoever goes on for long: they are renewed meanwhile.
+//! Certificate reloading, so that long-running processes pick up renewed certificates.
 
 use unum_proto::pki::tls::Certificates;
 
-/// Takes over certificates whenever their files have changed, as long as it is polled. New connections show them; those that are there go on.
+/// Reloads the certificates whenever their files change. Runs until the future is dropped.
+///
+/// Only new connections use the reloaded certificates. A failed reload is logged and keeps the current ones.
 pub async fn keep_up(certificates: Certificates) {
     loop {
         match certificates.changed().await {

@@ -1,4 +1,4 @@
-//! A directory of certificates that replicas make for its owner: the first ones by a token, those of an agent then by the ones before.
+//! A directory of replica-issued certificates: enrollment by token, and automatic renewal for agents.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -29,18 +29,18 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a replica may take to say whether certificates that are there still count.
 const COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Somebody who comes with a token.
+/// An agent or replica that enrolls with a token.
 #[derive(Debug, Clone)]
 pub struct Newcomer {
-    /// Who he is to be: an agent or a replica.
+    /// The node or replica identity to request.
     pub who: Who,
-    /// Of a replica: which hosts it runs on, as foreign clients call them.
+    /// For a replica, the DNS names and IP addresses that third-party clients verify.
     pub hosts: Vec<String>,
-    /// Where his certificates are kept.
+    /// The directory in which to store the certificates and the private key.
     pub dir: PathBuf,
-    /// Replicas, where clients are served.
+    /// The client addresses of the replicas, as `host:port`.
     pub endpoints: Vec<String>,
-    /// How long they may take to answer.
+    /// The timeout of the enrollment request, including failover.
     pub timeout: Duration,
 }
 
@@ -49,10 +49,12 @@ impl Newcomer {
         Client::builder(self.endpoints.clone()).timeout(self.timeout).certificates(Some(certificates)).build()
     }
 
-    /// Has certificates made by a token, unless there are some that count. However often that is tried, it is one use of the token.
+    /// Obtains a certificate and stores it in `dir`, unless a valid one is already there. Repeated attempts count as
+    /// one use of the token.
     ///
     /// # Errors
-    /// When the token is good for nothing, and when no replica answers.
+    /// [`Error::Refused`] if the token is rejected or `dir` cannot be written, and [`Error::Protocol`] if the returned
+    /// CA does not match the token. Also fails if no replica responds in time.
     pub async fn enroll(&self, token: &EnrolmentToken) -> Result<(), Error> {
         let dir = &self.dir;
         if dir.join(CERTIFICATE_FILE).exists() && !self.is_refused().await {
@@ -124,7 +126,11 @@ fn is_due((from, until): (Duration, Duration), now: Duration) -> bool {
     now > until.saturating_sub((until.saturating_sub(from) / 3).min(RENEWED_BEFORE))
 }
 
-/// Renews the certificate of a node's agent in its directory, for as long as it is polled. The client takes it over from there.
+/// Renews the node certificate in `dir` before it expires. Runs until the future is dropped.
+///
+/// Checks hourly, and renews when ten days or a third of the validity period remain, whichever is less. Failures are
+/// logged and retried. Certificates from an external CA are not renewed. Run [`keep_up`](crate::keep_up) as well, so
+/// that the client loads the new files.
 pub async fn keep_renewed(dir: &Path, client: &Client) {
     loop {
         match renew(dir, client).await {

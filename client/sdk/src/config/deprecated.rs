@@ -1,4 +1,4 @@
-//! The names that push requests had in earlier releases.
+//! Deprecated aliases for the push request API.
 
 use super::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
 

@@ -1,8 +1,8 @@
-//! A node's configuration: what it publishes of it, and how it sets what SQL wants of it.
+//! Node configuration: publishing current settings and applying `SET CONFIG` changes.
 //!
-//! - [`config_table`]: the table `config`, secrets masked before they leave the node.
-//! - [`Subscription`]: what is wanted, applied key by key and reported.
-//! - [`hook`] and [`file`]: targets of `unum agent`; [`command`] runs what they and the agent run.
+//! - [`config_table`] builds the `config` table and masks secrets before they leave the node.
+//! - [`Subscription`] receives desired values, applies them and reports the outcome for each key.
+//! - [`push_requests`] lets a configuration handler wait until the new values are published.
 
 mod deprecated;
 mod push_request;
@@ -18,27 +18,27 @@ pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requ
 pub use self::subscription::{ConfigRequest, Subscription};
 use crate::Table;
 
-/// One key of a node.
+/// One setting of a node: a row of the `config` table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigEntry {
-    /// Its name.
+    /// The setting's name.
     pub key: String,
-    /// What it is; none if it is not set.
+    /// The current value, or `None` if unset.
     pub value: Option<String>,
-    /// What it may hold: SET CONFIG checks it.
+    /// The type that `SET CONFIG` validates new values against.
     pub data_type: ConfigType,
-    /// What it is when nobody sets it.
+    /// The default value, if any.
     pub default: Option<String>,
-    /// Whether a change takes effect at once.
+    /// Whether a change takes effect without a restart.
     pub dynamic: bool,
-    /// Whether its values are masked; those whose names say so always are.
+    /// Forces masking of the value and the default. Recognized secrets are always masked.
     pub secret: bool,
-    /// What it does.
+    /// A human-readable description.
     pub description: String,
 }
 
 impl ConfigEntry {
-    /// A dynamic key of a type.
+    /// Creates a dynamic setting with no default or description.
     pub fn new(key: impl Into<String>, value: impl Into<String>, data_type: ConfigType) -> Self {
         Self {
             key: key.into(),
@@ -53,14 +53,17 @@ impl ConfigEntry {
 }
 
 impl ConfigEntry {
-    /// Whether its values are masked: it is marked, or its name or a value of it says so.
+    /// Whether the setting is masked: `secret` is set, or the key, value or default looks like a secret.
     pub fn is_secret(&self) -> bool {
         let mut values = self.value.iter().chain(&self.default);
         self.secret || is_secret(&self.key) || values.any(|value| is_secret_value(value))
     }
 }
 
-/// The table that a node publishes its configuration as. Secrets are masked here, before they leave the node.
+/// Builds a snapshot of the node's `config` table. Secrets are masked here, before they leave the node.
+///
+/// # Errors
+/// Only if the built-in schema is invalid. Rows are validated when they are pushed.
 pub fn config_table(entries: impl IntoIterator<Item = ConfigEntry>) -> Result<TableSnapshot, Invalid> {
     let rows = entries.into_iter().map(|entry| {
         let secret = entry.is_secret();

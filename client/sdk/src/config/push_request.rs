@@ -1,30 +1,33 @@
-//! Rows before words: who set a key waits until the node's new configuration is pushed, and then says that it is applied.
+//! A channel through which a configuration handler requests a push and waits for it.
+//!
+//! This lets the handler publish a new value before it reports the change as applied.
 
 use tokio::sync::{mpsc, oneshot};
 
 /// Requests that wait: a subscription makes one at a time.
 const WAITING_MAX: usize = 1;
 
-/// The side of who sets keys. Clones ask the same publisher.
+/// The configuration handler's end of the channel. Clones send to the same publisher.
 #[derive(Debug, Clone)]
 pub struct PushRequester(mpsc::Sender<oneshot::Sender<()>>);
 
-/// The side of who publishes.
+/// The publisher's end of the channel.
 #[derive(Debug)]
 pub struct PushRequests(mpsc::Receiver<oneshot::Sender<()>>);
 
-/// Somebody waits for a push; dropping it lets them go on, too.
+/// A pending request for a push. Dropping it also unblocks the requester.
 #[derive(Debug)]
 pub struct PushRequest(oneshot::Sender<()>);
 
-/// Both sides.
+/// Creates a push request channel.
 pub fn push_requests() -> (PushRequester, PushRequests) {
     let (sender, receiver) = mpsc::channel(WAITING_MAX);
     (PushRequester(sender), PushRequests(receiver))
 }
 
 impl PushRequester {
-    /// Returns when the configuration of now was pushed, or nobody publishes any more.
+    /// Requests a push of the current configuration. Returns when the request is completed or dropped, or the publisher
+    /// has stopped.
     pub async fn request_push(&self) {
         let (made, told) = oneshot::channel();
         if self.0.send(made).await.is_ok() {
@@ -35,7 +38,7 @@ impl PushRequester {
 }
 
 impl PushRequests {
-    /// Returns when somebody waits for a push.
+    /// Waits for the next request. Stays pending forever once all requesters are dropped and no request is queued.
     pub async fn next(&mut self) -> PushRequest {
         match self.0.recv().await {
             Some(made) => PushRequest(made),
@@ -45,7 +48,7 @@ impl PushRequests {
 }
 
 impl PushRequest {
-    /// The push was made.
+    /// Notifies the requester that the push is complete.
     pub fn done(self) {
         // Who waited may have gone.
         let _ = self.0.send(());

@@ -1,7 +1,7 @@
-//! What SQL wants of a node, applied and reported.
+//! A node's subscription to `SET CONFIG` changes, which applies them and reports the outcomes.
 //!
-//! A replica tells all that is not decided, and tells it again until it is: what is here only remembers what it has
-//! already done, so that a report that was lost is sent again and nothing is done twice for it.
+//! A replica redelivers each pending value until its outcome is recorded. The subscriber remembers its outcomes, so
+//! that it can resend a lost report without applying the value twice.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,20 +25,20 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 /// Before a stream that broke off is opened again, elsewhere.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
-/// What is to be set.
+/// A request to change one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRequest {
-    /// The change that wants it: `config_changes` has it.
+    /// The ID of the change, as listed in `config_changes`.
     pub change: ChangeId,
-    /// The key.
+    /// The setting's name.
     pub key: String,
-    /// Its new value.
+    /// The new value.
     pub value: String,
-    /// Which attempt this is, from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
 }
 
-/// A running subscription; dropping it ends it.
+/// A running subscription to configuration changes. Dropping it cancels the subscription.
 #[derive(Debug)]
 pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task")] AbortOnDropHandle<()>);
 

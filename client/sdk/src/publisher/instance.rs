@@ -1,7 +1,7 @@
-//! Who this publisher is: an id, and evidence of where it runs.
+//! Publisher instance identity: an ID and details of the host.
 //!
-//! An id that is kept in a file survives a restart, so that the restarted publisher is known for what it is. Without one all
-//! publishers of this process have the same.
+//! An ID stored in a file survives restarts, so that the cluster recognizes a restarted publisher. By default, all
+//! publishers in a process share one random ID.
 
 use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Read, Seek, Write};
@@ -14,7 +14,7 @@ use unum_proto::model::{Evidence, Instance};
 
 use crate::Error;
 
-/// A publisher's instance. While one that is kept lives, no other process has it.
+/// The identity under which a publisher holds its lease. A file-backed instance locks its file until it is dropped.
 #[derive(Debug)]
 pub struct OwnInstance {
     pub(super) instance: Instance,
@@ -23,25 +23,25 @@ pub struct OwnInstance {
 }
 
 impl OwnInstance {
-    /// That of this process: the same for each of its publishers, and another one after a restart.
+    /// Returns the process-wide instance. Its ID is random and changes on restart.
     pub fn of_process() -> Self {
         static ID: OnceLock<String> = OnceLock::new();
         let instance = Instance::new(ID.get_or_init(new_id), evidence()).expect("a legal id and short evidence");
         Self { instance, _file: None }
     }
 
-    /// That of an id, which whoever calls keeps over restarts.
+    /// Creates an instance from an ID that the caller persists across restarts.
     ///
     /// # Errors
-    /// [`Error::Refused`] when it is no id.
+    /// [`Error::Refused`] unless `id` has 1 to 128 printable ASCII characters and no spaces.
     pub fn of_id(id: &str) -> Result<Self, Error> {
         Ok(Self { instance: Instance::new(id, evidence())?, _file: None })
     }
 
-    /// The one whose id is in a file, which is made if it is not there, with its directory.
+    /// Locks the file at `path` and loads the instance ID from it. Creates the file and its directory if necessary.
     ///
     /// # Errors
-    /// [`Error::Refused`] when another process has it, when it cannot be read or written, or when what it has is no id.
+    /// [`Error::Refused`] if the file is already locked, cannot be read or written, or contains an invalid ID.
     pub fn kept_in(path: &Path) -> Result<Self, Error> {
         let refused = |why: String| Error::Refused(format!("instance ID file {}: {why}", path.display()));
         let open = || {
@@ -115,8 +115,10 @@ fn evidence() -> Evidence {
     }
 }
 
-/// Where a command keeps what it needs over restarts, if nothing else is named: as the XDG base directories have it, and for
-/// root where services have it.
+/// Returns the default directory for persistent state.
+///
+/// This is `$XDG_STATE_HOME/unum` if that variable is an absolute path, and otherwise `~/.local/state/unum`. If `HOME`
+/// is `/root`, `/`, relative or unset, the fallback is `/var/lib/unum-agent` instead.
 pub fn state_directory() -> PathBuf {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(state) = variable("XDG_STATE_HOME").filter(|path| path.is_absolute()) {

@@ -1,10 +1,12 @@
-//! Publishing a node's tables, exactly once.
+//! Exactly-once publishing of a node's tables.
 //!
-//! Before its first push a publisher registers: the catalog gives it the epoch of its pushes, or says who has the name.
-//! Every push has that epoch and the next sequence. A push whose answer was lost is sent again with the same
-//! sequence and content, at whichever endpoint answers: the catalog knows it and gives the first outcome. A push that
-//! failed for good with [`Error::OutcomeUnknown`] may still have been applied: [`Publisher::settle`] says whether it was. The
-//! next push supersedes it, but for rows that are added to a log.
+//! Before its first push, a publisher registers: the catalog grants it the lease on the node's name with a new epoch,
+//! or reports the current holder. Each push carries that epoch and the next sequence number. If a response is lost, the
+//! push is resent to any endpoint with the same sequence number and content, and the catalog deduplicates it and
+//! returns the original outcome.
+//!
+//! A push that fails with [`Error::OutcomeUnknown`] may have been applied; [`Publisher::settle`] resolves it. The next
+//! push supersedes it, except for rows of append-only tables.
 
 mod instance;
 mod parts;
@@ -28,18 +30,20 @@ use crate::{Error, retry};
 /// An acknowledged push.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ack {
-    /// The revision since which every linearizable read has the push.
+    /// The revision from which every linearizable read includes the push.
     pub revision: u64,
-    /// An earlier attempt had done it, whose answer was lost.
+    /// Whether an earlier attempt, whose response was lost, had already applied the push.
     pub duplicate: bool,
-    /// The tables that were left out, and why. `cluster_agents` has them, too.
+    /// The tables that were omitted, with the reasons. They also appear in `cluster_agents`.
     pub refused: Vec<TableRefusal>,
-    /// What was taken in another way than it was sent.
+    /// Warnings about data that the server adjusted, such as out-of-range timestamps.
     pub notes: Vec<String>,
 }
 
-/// Publishes under one node's name. While it is live, the name is no other instance's; publishers of one process are one
-/// instance unless they are given others, so that the newer one has the name at once.
+/// Publishes the tables of one node.
+///
+/// A live publisher holds an exclusive lease on the node's name. By default, publishers in one process share an
+/// [`OwnInstance`], so a newer one acquires the lease from an older one immediately.
 #[derive(Debug)]
 pub struct Publisher {
     endpoints: Endpoints,
@@ -80,38 +84,38 @@ impl Publisher {
         }
     }
 
-    /// The same publisher as this instance.
+    /// Sets the instance identity to register with.
     #[must_use]
     pub fn with_instance(self, instance: OwnInstance) -> Self {
         Self { instance, ..self }
     }
 
-    /// The same publisher, which takes the name from another one that is live.
+    /// Makes registration take over the lease even if another live publisher holds it.
     #[must_use]
     pub fn taking_over(self) -> Self {
         Self { take_over: true, ..self }
     }
 
-    /// The node.
+    /// Returns the node's description.
     pub fn node(&self) -> &NodeDescription {
         &self.node
     }
 
-    /// From the next push on the node has this address.
+    /// Sets the node's IP address for subsequent pushes.
     pub fn set_ip(&mut self, ip: impl Into<String>) {
         self.node.ip = ip.into();
     }
 
-    /// From the next push on that version runs on the node.
+    /// Sets the node's software version for subsequent pushes.
     pub fn set_version(&mut self, version: impl Into<String>) {
         self.node.version = version.into();
     }
 
-    /// Sets what SQL wants of this node's configuration: `apply` is called for each key, one after the other, and what it
-    /// returns is what `config_change_nodes` shows. What was wanted while the node was away comes first. It ends when what
-    /// this returns is dropped.
+    /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
     ///
-    /// The node publishes the keys that it has as a table of [`config::config_table`](crate::config::config_table).
+    /// `apply` is called for one key at a time, and its outcome appears in `config_change_nodes`. Changes made while
+    /// the node was offline are delivered first. Publish the node's settings with
+    /// [`config_table`](crate::config::config_table).
     #[must_use = "dropping it ends the subscription"]
     pub fn on_config<F, Fut>(&self, apply: F) -> Subscription
     where
@@ -131,8 +135,8 @@ impl Publisher {
         })
     }
 
-    /// Sets what SQL wants as [`Publisher::on_config`] does, but all keys of one change at once: `apply` returns an outcome
-    /// for each request, in their order.
+    /// Like [`Publisher::on_config`], but passes all keys of a change to `apply` at once. `apply` must return one
+    /// outcome per request, in order.
     #[must_use = "dropping it ends the subscription"]
     pub fn on_config_changes<F, Fut>(&self, apply: F) -> Subscription
     where
@@ -142,21 +146,25 @@ impl Publisher {
         Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, apply)
     }
 
-    /// Tables that this publisher would push and cannot, and why: each [`Publisher::push`] from now on says so, and
-    /// `cluster_agents` shows it. Those that are in a push are told of by its answer.
+    /// Sets the tables that this publisher cannot provide, with the reasons. Each later [`Publisher::push`] reports
+    /// them in `cluster_agents`, except for tables that the push itself contains.
     pub fn leave_out(&mut self, tables: Vec<TableRefusal>) {
         self.left_out = tables;
     }
 
-    /// Pushes table snapshots; returns when they are committed and visible, all of them together. A table that is refused is
-    /// left out and told in the answer, and of the others all or nothing is applied. What is larger than a push goes in
-    /// several, each of which has the time that one has.
+    /// Pushes table snapshots and returns once they are committed and visible.
     ///
-    /// Rows of a snapshot that is [`TableSnapshot::added`] do not replace those that the node has in the table.
+    /// Rejected tables are omitted and listed in [`Ack::refused`]; the others are applied atomically. Data that exceeds
+    /// the push size limit is sent in several parts, each with the full timeout. In that case a large `config` table is
+    /// sent separately and becomes visible first.
+    ///
+    /// A snapshot replaces the node's rows in the table, unless it is marked with [`TableSnapshot::added`].
     ///
     /// # Errors
-    /// [`Error::Refused`] with the value and the remedy, [`Error::NameHeld`] when another publisher has the name;
-    /// [`Error::Deadline`] when it was not applied in time, [`Error::OutcomeUnknown`] when it may have been.
+    /// - [`Error::Refused`] if the push as a whole is rejected.
+    /// - [`Error::NameHeld`] if another publisher holds the lease.
+    /// - [`Error::Deadline`] if the push was not applied in time.
+    /// - [`Error::OutcomeUnknown`] if it may have been applied. See [`Publisher::settle`].
     pub async fn push(&mut self, tables: Vec<TableSnapshot>) -> Result<Ack, Error> {
         let parts::Pushes { before, last, mut refused } = parts::of(tables);
         let is_refused = |refused: &[TableRefusal], table: &TableSnapshot| {
@@ -187,10 +195,10 @@ impl Publisher {
         self.send(push, deadline).await
     }
 
-    /// Pushes table snapshots as [`Publisher::push`] does, but nothing of them where one is refused.
+    /// Like [`Publisher::push`], but rejects the whole push if any table is rejected.
     ///
     /// # Errors
-    /// Those of [`Publisher::push`], and [`Error::Refused`] for a table.
+    /// Those of [`Publisher::push`], and [`Error::Refused`] if a table is rejected.
     pub async fn push_whole(&mut self, tables: Vec<TableSnapshot>) -> Result<Ack, Error> {
         let parts::Pushes { before, last, refused } = parts::of(tables);
         if let Some(refusal) = refused.into_iter().next() {
@@ -208,30 +216,30 @@ impl Publisher {
         self.send(Push { whole: true, ..push }, deadline).await
     }
 
-    /// Sends the last push again if it may have been applied: it is applied once, and this is its answer. None if its outcome
-    /// was known, or another push has superseded it.
+    /// Resends the last push if its outcome is unknown, and returns its acknowledgement. The push is applied only once.
+    /// Returns `None` if the outcome was known or a later push superseded it.
     ///
     /// # Errors
-    /// Those of [`Publisher::push`]. When it is unknown again, this can be called again.
+    /// Those of [`Publisher::push`]. After [`Error::OutcomeUnknown`], call it again.
     pub async fn settle(&mut self) -> Result<Option<Ack>, Error> {
         let Some(push) = self.unsettled.take() else { return Ok(None) };
         self.send_lean(push, Instant::now() + self.timeout).await.map(Some)
     }
 
-    /// Takes the name: the pushes from now on have the epoch that is returned, and those of whoever had it are refused. The
-    /// first push does it by itself.
+    /// Acquires the lease on the node's name and returns the new epoch, which fences off the previous holder's pushes.
+    /// The first push registers automatically.
     ///
     /// # Errors
-    /// [`Error::NameHeld`] when another publisher of the name is live, and says who.
+    /// [`Error::NameHeld`] if another live publisher holds the lease.
     pub async fn register(&mut self) -> Result<u64, Error> {
         self.register_until(Instant::now() + self.timeout).await
     }
 
-    /// Gives the name back, so that another publisher may have it at once; says whether it still was this one's. The next push
-    /// takes it again.
+    /// Releases the lease, so that another publisher can acquire it immediately. Returns whether this publisher still
+    /// held it. The next push registers again.
     ///
     /// # Errors
-    /// When no replica says so in time: then the name is free when the node's TTL is over.
+    /// If no replica confirms the release in time. The lease then expires with the node's TTL.
     pub async fn release(&mut self) -> Result<bool, Error> {
         let Some(epoch) = self.epoch.take() else { return Ok(false) };
         let node = &self.node.key;

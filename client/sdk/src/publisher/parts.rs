@@ -1,4 +1,4 @@
-//! A push that is more than one message has: its tables go in parts, and are visible together with the last of them.
+//! Splitting of oversized pushes into parts, which become visible together with the last part.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,8 @@
-//! Asking for a name, so that what comes late takes it from nobody.
+//! Publisher registration: acquiring the lease on a node's name.
 //!
-//! A registration says after which epoch of the name it asks. One that a network held up is after an older one by then, and changes
-//! nothing. Whoever still waits is told the last one, and asks again after that.
+//! Registration is a compare-and-swap on the name's latest epoch. A request delayed by the network carries an outdated
+//! epoch, so it cannot displace a newer holder. A caller that is still waiting receives the latest epoch and retries
+//! with it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! What a publisher's last pushes brought: a table that is as it was is named, and not sent again.
+//! Detection of unchanged tables, which a push references by name and revision instead of resending their rows.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};

@@ -1,4 +1,4 @@
-//! Results: rows with typed values, and Arrow record batches.
+//! Query results, as typed rows or Arrow record batches.
 
 mod small;
 
@@ -13,25 +13,25 @@ use unum_proto::model::{Cells, DataType, ReplicaId, ResultFooter, ResultHeader, 
 use crate::Error;
 use crate::transport::{RawResult, Rows};
 
-/// A whole result, at one revision.
+/// The complete result of a query, read at one revision.
 #[derive(Debug, Clone)]
 pub struct QueryResult {
-    /// The columns.
+    /// The Arrow schema of the result.
     pub schema: SchemaRef,
     rows: Rows,
     /// The rows as Arrow, where they came otherwise and somebody asks for it.
     batches: OnceLock<Vec<RecordBatch>>,
-    /// The applied Raft index that the result is a consistent cut at.
+    /// The revision (applied Raft index) of the consistent snapshot that was read.
     pub revision: u64,
-    /// The replica that answered.
+    /// The replica that ran the query.
     pub replica: ReplicaId,
-    /// Nodes with rows in the tables that were read, and up.
+    /// How many of the `nodes_total` nodes are up.
     pub nodes_up: u32,
-    /// Nodes with rows in the tables that were read.
+    /// The number of nodes with rows in the queried tables.
     pub nodes_total: u32,
-    /// Time on the server, barrier included.
+    /// The time spent on the server, including the read barrier.
     pub elapsed: Duration,
-    /// What the reader should know about the rows, for example that a node is down.
+    /// Warnings about the result, for example that a node is down.
     pub warnings: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ impl QueryResult {
         }
     }
 
-    /// The rows as Arrow. A small result is made into it when it is first asked for.
+    /// Returns the rows as Arrow record batches. A point lookup's result is converted on the first call.
     pub fn batches(&self) -> &[RecordBatch] {
         match &self.rows {
             Rows::Batches(batches) => batches,
@@ -76,7 +76,7 @@ impl QueryResult {
         }
     }
 
-    /// The rows, in order.
+    /// Iterates over the rows in order.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         let (batches, small) = match &self.rows {
             Rows::Batches(batches) => (batches.as_slice(), None),
@@ -104,10 +104,11 @@ enum Place<'a> {
 }
 
 impl Row<'_> {
-    /// The value of a column.
+    /// Returns the value of the named column as a `T`.
     ///
     /// # Errors
-    /// When there is no such column, it is of another type, or it is NULL and `T` is no `Option`.
+    /// [`Error::Refused`] if the column does not exist, the value cannot be converted to `T`, or it is NULL and `T`
+    /// does not accept NULL. Use an `Option` for nullable columns.
     pub fn get<T: FromValue>(&self, column: &str) -> Result<T, Error> {
         let (position, field) = self.schema.column_with_name(column).ok_or_else(|| {
             let names: Vec<_> = self.schema.fields().iter().map(|field| field.name().clone()).collect();
@@ -127,12 +128,12 @@ impl Row<'_> {
     }
 }
 
-/// A value of a result.
+/// A borrowed result value, as passed to [`FromValue::from_value`].
 #[derive(Debug, Clone, Copy)]
 pub enum Found<'a> {
-    /// NULL, or of a type that columns of the catalog have.
+    /// NULL, or a value of one of the catalog's column types.
     Plain(ValueRef<'a>),
-    /// Of another type, as a sum of whole numbers: in that array, at that position.
+    /// An array and an index into it, for any other Arrow type, such as the decimal that a sum of integers yields.
     Other(&'a dyn Array, usize),
 }
 
@@ -194,12 +195,12 @@ fn time(micros: i64, digits: &str) -> Option<String> {
     Some(time.format(&format!("%Y-%m-%d %H:%M:%S{digits}")).to_string())
 }
 
-/// A Rust type that a value can be read as.
+/// Conversion from a result value to a Rust type.
 ///
-/// Implement [`FromValue::from_value`]. Its default exists only for types that implement the deprecated `from_array`; the two
-/// defaults call each other, so a type must override one of them.
+/// Implement [`FromValue::from_value`]. Its default exists only for types that implement the deprecated `from_array`;
+/// the two defaults call each other, so a type must override one of them.
 pub trait FromValue: Sized {
-    /// A value that is not NULL; none if it is of another type.
+    /// Converts a non-NULL value. Returns `None` if this type cannot represent it.
     #[allow(deprecated)]
     fn from_value(value: Found<'_>) -> Option<Self> {
         match value {
@@ -214,7 +215,7 @@ pub trait FromValue: Sized {
         Self::from_value(Found::of(array, index))
     }
 
-    /// What NULL is, or none if it cannot be.
+    /// Returns this type's representation of NULL, or `None` (the default) if it has none.
     fn from_null() -> Option<Self> {
         None
     }
@@ -284,7 +285,7 @@ fn double(value: f64) -> String {
     }
 }
 
-/// Text as it is, and every other type as it is shown.
+/// Returns strings unchanged and formats values of every other type for display.
 impl FromValue for String {
     fn from_value(value: Found<'_>) -> Option<Self> {
         value.shown()

@@ -1,4 +1,4 @@
-//! A small result as Arrow, for those who want it so.
+//! Conversion of small, row-encoded results to Arrow.
 
 use std::sync::Arc;
 

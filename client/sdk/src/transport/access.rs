@@ -1,4 +1,4 @@
-//! Certificates, as one endpoint makes them.
+//! RPCs for enrollment tokens, enrollment and certificate renewal.
 
 use std::time::Duration;
 

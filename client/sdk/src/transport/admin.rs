@@ -1,4 +1,4 @@
-//! One request of an administrator at one endpoint.
+//! Administrative RPCs: status, membership and node changes, bootstrap, upgrade and backup.
 
 use std::time::Duration;
 

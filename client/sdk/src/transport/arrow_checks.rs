@@ -1,6 +1,7 @@
-//! What arrow takes for granted of who writes a stream: who answers a client may be anybody.
+//! Validation of untrusted Arrow IPC messages.
 //!
-//! A result has plain columns, each with its own buffers. Whatever is something else is refused before arrow reads it.
+//! The `arrow` crate assumes well-formed input, but a server may send anything. Results have only flat columns, each
+//! with its own buffers; everything else is rejected before decoding.
 
 use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;

@@ -1,7 +1,7 @@
-//! Results as Arrow.
+//! Decoding of Arrow IPC results.
 //!
-//! A small result is one reply with a whole Arrow IPC stream. Its schema takes longer to read than its rows, and is the
-//! same as that of the statement before: those that an endpoint sent lately are kept, by their bytes.
+//! A small result is a single reply with a complete IPC stream. Its schema takes longer to decode than its rows and
+//! often repeats, so each endpoint caches recent schemas by their encoded bytes.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,7 +1,7 @@
-//! Connections of a client that speaks with one cluster: the one whose replica first did what it was asked.
+//! A gRPC channel pinned to one cluster: the configured one, or else the first to serve a request successfully.
 //!
-//! A group that was founded anew, or restored, has other nodes, other revisions and another id at the same addresses. Each request says
-//! which cluster it is for, and a replica of another one refuses it; each answer says which it is from.
+//! After a new bootstrap or a restore, the same addresses serve a cluster with a different ID, nodes and revisions.
+//! Requests and responses therefore carry the cluster ID, and replicas reject requests for another cluster.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! What a node hears and says of its configuration, at one endpoint.
+//! RPCs that watch a node's desired configuration and report the outcomes.
 
 use std::time::Duration;
 

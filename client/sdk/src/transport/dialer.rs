@@ -1,4 +1,6 @@
-//! How the SDK makes connections: timeouts, keepalive, frames. Only failure probes open other sockets; `unum bench` reads metrics by one of its own.
+//! Connection setup: timeouts, keepalive, HTTP/2 frame size and TLS.
+//!
+//! Apart from failure probes, the SDK opens all its sockets here.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! The replicas that a client can use, its connections to them, and which one it tries first.
+//! A client's endpoint list, connection pool and current endpoint.
 //!
-//! A replica allows 256 concurrent HTTP/2 streams per connection, and a publisher keeps two open. Publishers are therefore
-//! spread over several sets of connections.
+//! A replica allows 256 concurrent HTTP/2 streams per connection, and a publisher keeps two open. Publishers are
+//! therefore spread over several sets of connections.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicUsize, Ordering};

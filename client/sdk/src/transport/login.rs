@@ -1,4 +1,6 @@
-//! A user who shows who he is by a password: it is sent when there is no token for it, which then goes with each request.
+//! Password authentication.
+//!
+//! The password is sent only to obtain a session token, which then accompanies each request.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,6 +1,8 @@
-//! Lookups at one endpoint: all of its callers share one stream, for a call each would cost several times what a lookup does.
+//! The fast path for point lookups, multiplexed over one stream per endpoint.
 //!
-//! Only a replica knows what is a lookup. What it sends back is asked by Execute, and so are statements like it for a while.
+//! A separate RPC would cost several times as much as the lookup itself. Only the replica can tell whether a statement
+//! is a lookup. If it declines one, the client falls back to `Execute`, and temporarily does so for all statements of
+//! the same shape.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};

@@ -1,4 +1,6 @@
-//! Connections to replicas, and the wire on them. Model in and out; one attempt at one endpoint, never a retry.
+//! The gRPC transport to replicas.
+//!
+//! Calls accept and return model types. Each makes one attempt at one endpoint; retries belong in `retry`.
 
 mod access;
 mod admin;

@@ -1,4 +1,4 @@
-//! One publish stream to one endpoint.
+//! Publisher RPCs: registration, lease release and the push stream.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! One query at one endpoint.
+//! A single query attempt at one endpoint.
 
 use std::io::ErrorKind;
 use std::num::NonZeroU64;

@@ -1,4 +1,4 @@
-//! A result as it came.
+//! A query result as received, in Arrow batches or row-encoded cells.
 
 use std::sync::Arc;
 

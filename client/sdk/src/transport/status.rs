@@ -1,4 +1,4 @@
-//! gRPC statuses as attempts.
+//! Classification of gRPC statuses into `Attempt` outcomes, which determine whether to retry.
 
 use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};

@@ -1,4 +1,4 @@
-//! What administrators ask: the replicas of the group, the nodes of the catalog, who leads.
+//! Administrative commands for cluster membership, nodes and leadership.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

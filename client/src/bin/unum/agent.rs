@@ -1,9 +1,6 @@
-//! `unum agent`: publishes what this host knows about itself, or what a file names that runs on it, every interval.
+//! `unum agent`: periodically publishes this host's tables, or those of the nodes defined in `agent.toml`.
 //!
-//! - [`node`]: a node that is published, its name and its pushes; [`feed`]: how what is read gets there.
-//! - [`host`], [`printed`], [`config`]: what a node has by flags.
-//! - [`fleet`]: the nodes of `agent.toml`, which [`file`] reads; [`source`] reads their databases, [`settings`] sets what SQL wants of
-//!   them, [`info`] has what their processes take, [`cluster`] what is no node's own; [`check`] asks all of them once.
+//! This module handles arguments, enrollment and startup. The agent itself is in `unum_agent::runtime`.
 
 use std::path::PathBuf;
 use std::time::Duration;

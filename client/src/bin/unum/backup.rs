@@ -1,4 +1,4 @@
-//! `unum backup`: a catalog as one file, and a look at it.
+//! `unum backup`: saves the catalog to a file and verifies backup files.
 
 use std::fs::File;
 use std::io::{BufReader, BufWriter, IsTerminal, Write};

@@ -1,7 +1,8 @@
-//! `unum cert`: who is who in a cluster.
+//! `unum cert`: manages the cluster's certificate authority (CA) and issues certificates.
 //!
-//! Whoever has the directory of an authority can be anybody: it belongs on no replica. What it issues is one owner's: a certificate, its key,
-//! and whom it believes; and of a replica what it signs for others with.
+//! Anyone with the CA directory can impersonate any identity, so it must not be stored on a replica. An issued
+//! directory holds one identity's certificate, private key and trusted CA certificates. A replica's directory also
+//! holds its signing certificates and keys.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Which replicas a command asks, and as whom: what is named, and for what is not, a profile of whoever runs it.
+//! Connection options: endpoints and credentials. The user's profile supplies those that are not specified.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};

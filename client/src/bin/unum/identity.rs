@@ -1,4 +1,4 @@
-//! Whose rows a command publishes, and as which instance.
+//! Options that identify the node and the publisher instance for commands that publish.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

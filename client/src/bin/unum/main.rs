@@ -1,7 +1,7 @@
-//! `unum`: the SQL prompt, the agent, tables from files, and what administrators ask.
+//! The `unum` command: SQL shell, agent, file publishing and cluster administration.
 //!
-//! Exit codes: 0 done, 1 the SQL or request was refused, 2 usage, 3 no replica reachable, 4 not permitted,
-//! 5 deadline or no quorum, 6 another publisher has the node's name.
+//! Exit codes: 0 success, 1 statement or request rejected, 2 usage error, 3 no replica reachable, 4 not permitted, 5
+//! timeout, no quorum or unknown outcome, 6 another publisher holds the node's lease.
 
 mod admin;
 mod agent;

@@ -1,7 +1,8 @@
-//! An agent that is the first process of a container: it starts itself again, and waits for all that ends.
+//! A minimal init process for an agent that runs as PID 1 in a container.
 //!
-//! The kernel gives it every process whose parent has ended: what hooks leave running, above all. Whoever does not wait for them
-//! keeps them as zombies, until the container has no number left for another process. Whom it passes signals on to is the agent.
+//! PID 1 inherits all orphaned processes, notably those left by hooks. Unless reaped, they remain zombies and
+//! eventually exhaust the container's PIDs. This module runs the agent as a child, forwards signals to it and reaps
+//! every process that exits.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};

@@ -1,4 +1,4 @@
-//! `unum push`: publishes a table from a file or from what a program prints, once or whenever the file changes.
+//! `unum push`: publishes a table from a file or standard input, once or whenever the file changes.
 
 use std::io::Read;
 use std::path::PathBuf;

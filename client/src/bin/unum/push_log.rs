@@ -1,4 +1,4 @@
-//! `unum push --append`: what is kept of a log, and which rows of a file that grows are new.
+//! `unum push --append`: retention options and detection of new rows in a growing file.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::str::FromStr;

@@ -1,6 +1,6 @@
-//! `unum setup`: all that a new cluster needs, in one directory.
+//! `unum setup`: generates the CA, certificates and configuration for a new cluster in one directory.
 //!
-//! It asks nobody and starts nothing: folders go to their hosts by whatever brings files there.
+//! It contacts no host and starts nothing. The operator copies each replica's directory to its host.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

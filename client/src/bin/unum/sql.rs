@@ -1,4 +1,4 @@
-//! `unum sql`: the prompt on a terminal, or what -e, -f or standard input give.
+//! `unum sql`: runs SQL interactively, or from `-e`, `-f` or standard input.
 
 use std::io::{IsTerminal, Read};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! `unum token`: agents and replicas get certificates by it.
+//! `unum token`: creates enrollment tokens, which agents and replicas exchange for certificates.
 
 use std::time::Duration;
 

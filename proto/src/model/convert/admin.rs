@@ -1,4 +1,4 @@
-//! What administrators ask.
+//! Wire conversions for administrative requests and replica status.
 
 use std::time::Duration;
 

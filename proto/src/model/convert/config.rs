@@ -1,4 +1,4 @@
-//! What nodes hear and say of their configuration.
+//! Wire conversions for desired configuration values and outcome reports.
 
 use super::parts::required;
 use crate::model::config::{check_key, check_value};

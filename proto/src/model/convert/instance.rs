@@ -1,4 +1,4 @@
-//! Publishers that ask for a name.
+//! Wire conversions for publisher registration.
 
 use super::parts::required;
 use crate::model::{Evidence, Instance, Invalid, NotRegistered, Registered, Registration};

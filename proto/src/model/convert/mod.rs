@@ -1,6 +1,6 @@
-//! Conversions between wire and model. From the wire they validate; to the wire they cannot fail.
+//! Conversions between wire messages and model types. Decoding validates; encoding cannot fail.
 //!
-//! Here stand those of data and pushes; `query`, `config` and `admin` have theirs.
+//! This file covers table data and pushes. `admin`, `config`, `instance` and `query` cover the other messages.
 
 mod admin;
 mod config;
@@ -244,7 +244,7 @@ impl Push {
 }
 
 impl TableSnapshot {
-    /// More bytes than it has in a message, found out without making one.
+    /// Returns an upper bound on the encoded size in bytes, without encoding the snapshot.
     pub fn wire_bytes_at_most(&self) -> usize {
         let columns = self.schema.columns.iter().map(|column| column.name.as_str().len() + column.comment.len());
         let around = (10 + 4 * self.schema.columns.len()) * AROUND;
@@ -252,7 +252,7 @@ impl TableSnapshot {
         self.schema.name.as_str().len() + columns.sum::<usize>() + rows.sum::<usize>() + around
     }
 
-    /// The same of one row.
+    /// Returns an upper bound on the encoded size of one row in bytes.
     pub fn row_wire_bytes_at_most(row: &Row) -> usize {
         row.iter().map(|value| value.bytes() + AROUND).sum::<usize>() + AROUND
     }

@@ -1,4 +1,4 @@
-//! Parts of messages.
+//! Shared conversion helpers for required fields and rows.
 
 use crate::model::{Invalid, Row, Value};
 use crate::wire;

@@ -1,4 +1,4 @@
-//! Queries and results.
+//! Wire conversions for queries and results.
 
 use std::num::NonZeroU64;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a certificate says.
+//! X.509 certificate parsing: identity, host names, validity period and fingerprint.
 
 use std::net::IpAddr;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Expiry of the owner's certificates, and a replica's renewal of its own.
+//! Certificate expiry checks and self-renewal of replica certificates.
 
 use std::path::Path;
 use std::sync::PoisonError;
@@ -49,17 +49,19 @@ impl Certificates {
             && !issuers.iter().any(|issuer| issuer.signs_for == SignsFor::Clients && issuer.until > now())
     }
 
-    /// The directory that these were read from.
+    /// The directory that the certificates were loaded from.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// New contents for a replica's certificate file, if renewal is due and its signing certificate allows a later expiry.
+    /// Returns new contents for a replica's certificate file, if renewal is due and its signing certificate allows a
+    /// later expiry.
     ///
-    /// The key stays, so that one atomic rename completes the renewal. So does the issue time, which revocations refer to.
+    /// The key is unchanged, so that one atomic rename completes the renewal. The issue time is also unchanged, because
+    /// revocations refer to it.
     ///
     /// # Errors
-    /// When the current certificate or the signing key is unusable.
+    /// If the current certificate or the signing key is unusable.
     pub fn renewed(&self) -> Result<Option<String>, Invalid> {
         let held = self.held();
         let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == SignsFor::Replicas);

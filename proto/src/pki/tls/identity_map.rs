@@ -1,6 +1,8 @@
-//! Whose a certificate is: what one that Unum made says itself, or what a file says of the names in those of an authority of one's own.
+//! The mapping from certificates to identities.
 //!
-//! The file stands beside the certificates, the same for everybody. A rule has who somebody is, and by which name he is known:
+//! Certificates from the built-in CA contain their identity. For an external CA, `identities.toml` in the certificate
+//! directory defines the mapping, and must be the same everywhere. Each rule pairs an identity with the certificate
+//! names that match it:
 //!
 //! ```toml
 //! "replica/{id}" = "dns:unum-{id}.corp.example"

@@ -1,8 +1,11 @@
-//! Connections on which both sides have shown who they are: TLS 1.3, with a certificate on either side.
+//! Mutual TLS (mTLS) over TLS 1.3.
 //!
-//! Of a certificate that Unum made only the one URI among its names counts, which is an [`Identity`]: neither the host that it comes from nor its subject.
-//! One authority signs for replicas and another one for nodes and users, so that no certificate of an agent is ever taken for a replica's:
-//! [`believed`] decides that, [`certificate`] reads what one says, and [`naming`] whose one is that another authority has signed.
+//! A certificate from the built-in CA is identified only by its single URI subject alternative name, an [`Identity`].
+//! Its subject and the peer's host are ignored. One CA signs for replicas and another for nodes and users, so an
+//! agent's certificate can never pass as a replica's.
+//!
+//! `verifier` enforces this, `certificate` parses certificates, `identity_map` maps those of an external CA to
+//! identities, and `expiry` checks and renews them.
 
 mod certificate;
 mod expiry;
@@ -70,7 +73,7 @@ pub enum Callers {
     All,
 }
 
-/// The certificates of one replica, node or user: as whom it comes, and whom it believes. Clones share them.
+/// The TLS credentials and trusted CAs of a replica, node or user. Clones share them, including reloads.
 #[derive(Debug, Clone)]
 pub struct Certificates {
     dir: PathBuf,
@@ -148,19 +151,20 @@ impl Issuer {
 }
 
 impl Certificates {
-    /// Those in a directory, as `unum cert issue` makes it. One that has nothing but the authority of replicas is good for somebody who has a
-    /// password.
+    /// Loads a certificate directory, as written by `unum cert issue`. For password authentication, the directory needs
+    /// only `replicas-authority.pem`.
     ///
     /// # Errors
-    /// When one is missing, or they do not go together.
+    /// If a required file is missing or invalid, or the files do not match each other.
     pub fn read(dir: &Path) -> Result<Self, Invalid> {
         Self::read_as(dir, true)
     }
 
-    /// Only whom to believe, of such a directory, for somebody who shows who he is by a password. Whoever shows a certificate is its owner.
+    /// Loads only the trusted CA from a certificate directory, for password authentication. No client certificate is
+    /// presented, because it would determine the client's identity.
     ///
     /// # Errors
-    /// As of [`Certificates::read`].
+    /// See [`Certificates::read`].
     pub fn believed(dir: &Path) -> Result<Self, Invalid> {
         Self::read_as(dir, false)
     }
@@ -170,21 +174,22 @@ impl Certificates {
         Ok(Self { dir: dir.to_owned(), are_shown, held, revoked: Arc::default() })
     }
 
-    /// Whose they are; none of those that only say whom to believe.
+    /// Returns the certificate's identity, or `None` if only a CA is loaded.
     pub fn own(&self) -> Option<Identity> {
         self.held().own.as_deref().cloned()
     }
 
-    /// From when until when that holds which ends first of all that the owner shows and signs with, since the epoch; none of those that only say
-    /// whom to believe.
+    /// Returns the validity period of the first to expire of the owner's chain and signing certificates, as start and
+    /// end times since the Unix epoch. Returns `None` if only a CA is loaded.
     pub fn holds(&self) -> Option<(Duration, Duration)> {
         self.held().holds
     }
 
-    /// The key by which their owner reads the secrets that are set on his nodes; it is made beside them when there is none.
+    /// Loads the private key that decrypts sealed configuration secrets. Creates it in the certificate directory if
+    /// necessary.
     ///
     /// # Errors
-    /// When it can be neither read nor made.
+    /// If there is no certificate directory, or the key cannot be read or created.
     pub async fn opening_key(&self) -> Result<OpeningKey, Invalid> {
         if self.dir.as_os_str().is_empty() {
             return Err(Invalid::new("no certificate directory to store the sealing key in", "enroll first"));
@@ -194,10 +199,11 @@ impl Certificates {
         read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "check the files in the certificate directory")))
     }
 
-    /// Those of somebody who has none yet, and knows by a token whom to believe: a replica whose authority has this fingerprint.
+    /// Creates a configuration for enrollment, which has no client certificate and trusts the replica CA with this
+    /// fingerprint.
     ///
     /// # Errors
-    /// None that is expected.
+    /// Only if the TLS configuration cannot be built, which indicates a bug.
     pub fn of_newcomer(authority: [u8; 32]) -> Result<Self, Invalid> {
         let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
         let verifier = Arc::new(Answerer { naming, authority: None, believed, provider: provider() });
@@ -220,11 +226,13 @@ impl Certificates {
         Ok(Self { dir: PathBuf::new(), are_shown: false, held, revoked })
     }
 
-    /// Makes the certificate of a node or a replica, which may take the place of one that was made then. None unless the owner is a replica that
-    /// can.
+    /// Issues a node or replica certificate. Returns `None` unless the owner is a replica with an unexpired signing
+    /// certificate.
+    ///
+    /// For a renewal, `made_at_us` is the issue time of the replaced certificate, in microseconds since the Unix epoch.
     ///
     /// # Errors
-    /// When there is no such key, and of a user.
+    /// If the request is for a user or has an invalid public key, or signing fails.
     pub fn issue(
         &self,
         request: &CertificateRequest,
@@ -250,10 +258,10 @@ impl Certificates {
         }))
     }
 
-    /// The fingerprint of the authority of replicas.
+    /// Returns the fingerprint of the replica CA's certificate.
     ///
     /// # Errors
-    /// When these are those of somebody who has none yet.
+    /// If no CA certificate is loaded, as after [`Certificates::of_newcomer`].
     pub fn authority_fingerprint(&self) -> Result<[u8; 32], Invalid> {
         let authority = CertificateDer::from_pem_slice(self.held().replicas_authority.as_bytes());
         authority.map(|authority| fingerprint(&authority)).map_err(|e| {
@@ -295,10 +303,11 @@ impl Certificates {
         }
     }
 
-    /// Reads the files again. Connections that are there go on.
+    /// Reloads the certificate directory. Existing connections are unaffected.
     ///
     /// # Errors
-    /// When they are not whole, or another one's: then it stays as it was.
+    /// If the files are incomplete or invalid, or their identity has changed. The current certificates then stay in
+    /// use.
     pub fn read_again(&self) -> Result<(), Invalid> {
         let (new, own) = (Held::read(&self.dir, self.are_shown)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
@@ -315,10 +324,10 @@ impl Certificates {
         Ok(())
     }
 
-    /// Returns when the files have changed and were read again, or could not be.
+    /// Waits until the files change, polling every 30 seconds, and reloads them.
     ///
     /// # Errors
-    /// As of [`Certificates::read_again`].
+    /// See [`Certificates::read_again`].
     pub async fn changed(&self) -> Result<(), Invalid> {
         let mut seen = self.held().as_of;
         loop {
@@ -336,15 +345,15 @@ impl Certificates {
         }
     }
 
-    /// By what certificates are somebody's here.
+    /// Returns the mapping from certificates to identities.
     pub fn naming(&self) -> Arc<IdentityMap> {
         Arc::clone(&self.held().verifier.naming)
     }
 
-    /// Shows a replica who calls, and has it show who it is: that one, if it is named.
+    /// Performs the client side of a TLS handshake with replica `to`, or with any replica if `to` is `None`.
     ///
     /// # Errors
-    /// When it is another one, or does not believe the caller.
+    /// If the handshake fails, a certificate in the server's chain is revoked, or the server is a different replica.
     pub async fn connect<S>(&self, to: Option<ReplicaId>, socket: S) -> io::Result<client::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -372,10 +381,11 @@ impl Certificates {
         }
     }
 
-    /// The identities in the certificate chain that replica `to` presents on `socket`: its own, then its signer's.
+    /// Returns the identities in the certificate chain that replica `to` presents on `socket`: its own, then its
+    /// signer's.
     ///
     /// # Errors
-    /// As of [`Certificates::connect`].
+    /// See [`Certificates::connect`].
     pub async fn chain_of<S>(&self, to: ReplicaId, socket: S) -> io::Result<Vec<Shown>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -399,12 +409,13 @@ impl Certificates {
         PeerTrust { certificates: self.clone(), shown, looked: Instant::now() }
     }
 
-    /// From now on whoever answers has to show certificates that count, which this says. It is said once.
+    /// Installs the revocation check for server certificates. Only the first call has an effect.
     pub fn refuse(&self, is_revoked: impl Fn(&Shown) -> bool + Send + Sync + 'static) {
         let _ = self.revoked.set(Revoked(Box::new(is_revoked)));
     }
 
-    /// Has whoever connected show who it is, and shows who answers. None where these certificates are no replica's.
+    /// Starts the server side of a TLS handshake that admits `callers`. Returns `None` unless these are a replica's
+    /// certificates.
     pub fn accept<S>(&self, callers: Callers, socket: S) -> Option<Accept<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -414,7 +425,7 @@ impl Certificates {
         Some(TlsAcceptor::from(config).accept(socket))
     }
 
-    /// The same for all callers, where both sides know what they speak.
+    /// Like [`Certificates::accept`] with [`Callers::All`], but without ALPN.
     pub fn accept_without_protocol<S>(&self, socket: S) -> Option<Accept<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,

@@ -1,4 +1,4 @@
-//! Whether the other side of a connection is who its certificate says, and may be that here.
+//! TLS certificate verifiers, which authenticate the peer and check that its identity is allowed on the connection.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Connections to the replicas that are loaded.
+//! Connections to the replicas under test.
 
 use std::time::Duration;
 

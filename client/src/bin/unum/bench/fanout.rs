@@ -1,7 +1,7 @@
-//! What Unum replaces: asking every node itself.
+//! The fan-out baseline: querying every node directly instead of through Unum.
 //!
-//! Each node is a gRPC endpoint on loopback that answers with its row. A client has a connection to each, asks all at
-//! once, and waits for the last; a node that hangs costs it the time limit.
+//! Each node is a loopback gRPC endpoint that returns its own row. A client connects to all nodes, queries them
+//! concurrently and waits for the slowest, so a hung node costs it the full timeout.
 
 use std::sync::Arc;
 use std::time::Duration;

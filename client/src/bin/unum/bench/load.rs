@@ -1,4 +1,4 @@
-//! Doing something many times at once, and how long each time took.
+//! Concurrent execution and latency recording for benchmarks.
 
 use std::sync::Arc;
 use std::time::Duration;

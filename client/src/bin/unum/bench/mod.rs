@@ -1,7 +1,7 @@
-//! `unum bench`: loads a running cluster, and prints how it did.
+//! `unum bench`: benchmarks a running cluster.
 //!
-//! What is measured is what a program with the SDK sees: the time from the call until the whole answer is there. Several
-//! clients share a connection, as the tasks of one program do. It leaves the nodes that it pushed in the catalog.
+//! Latency is measured at the client, from the call until the complete result arrives. Several clients share a
+//! connection, like the tasks of one application. The synthetic nodes remain in the catalog afterwards.
 
 mod args;
 mod clients;

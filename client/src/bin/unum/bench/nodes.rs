@@ -1,4 +1,4 @@
-//! The made-up nodes of a bench, and their rows.
+//! The benchmark's synthetic nodes and their rows.
 
 use std::net::Ipv4Addr;
 

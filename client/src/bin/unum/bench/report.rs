@@ -1,4 +1,4 @@
-//! The result of a bench, for people or for programs.
+//! Benchmark reports in human-readable and machine-readable formats.
 
 use clap::ValueEnum;
 use comfy_table::{Table, presets};

@@ -1,4 +1,4 @@
-//! What the replicas say of themselves on their HTTP port: how much CPU time they took, what they wrote.
+//! Replica CPU time, disk writes and memory usage, scraped from the Prometheus endpoints.
 
 use std::time::Duration;
 

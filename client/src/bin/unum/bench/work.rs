@@ -1,4 +1,4 @@
-//! The works: what is asked or pushed, again and again.
+//! The benchmark's query and push workloads.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A script that asks over HTTP, on a connection that it keeps, and reads JSON.
+//! A benchmark client for JSON over a persistent HTTP connection.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};

@@ -1,6 +1,6 @@
-//! Who asks: our own client, or one of those that others wrote, at the port of its protocol.
+//! Benchmark clients for each query protocol: the SDK for gRPC, and third-party libraries for the others.
 //!
-//! All read a whole answer into their own values, as programs do; none retries.
+//! Each decodes the complete result, as an application would. This module adds no retries.
 
 mod http;
 mod mysql;

@@ -1,4 +1,4 @@
-//! A client of MySQL: statements are prepared once a connection.
+//! A MySQL benchmark client, which prepares each statement once per connection.
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row};
