@@ -1,4 +1,4 @@
-//! The simplest thing to push and to read: a number a node, which only grows. And that nothing can be read.
+//! Test helpers that push and read a monotonic per-node counter, and check that statements fail without a quorum.
 
 use anyhow::bail;
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot};

@@ -1,16 +1,15 @@
-//! Black-box tests of Unum: real `unumd` and `unum` processes, real disk, real sockets on loopback.
+//! Black-box tests of Unum, using real `unumd` and `unum` processes, disks and sockets.
 //!
-//! It uses the client SDK and never the server's code.
+//! This crate uses the client SDK and never the server's code.
 //!
-//! - `scenarios` are what `unum-chaos` runs: `traffic` loads a `cluster`, `faults` hurt it, `check` judges the `history`
-//!   that the clients made, `report` says what came of it.
-//! - `sandbox` is where what needs root happens.
-//! - `trials` are what `unum-trial` runs: one promise each, where it takes load, luck, root or minutes to see it.
-//! - `judge` holds Unum's SQL against a real MariaDB.
-//! - `liar` is a replica that says what no replica does.
-//! - `release` opens the data directories that releases recorded.
-//! - `terminal` types, and reads a screen.
-//! - `counter`, `foreign`, `load`, `promise`, `host`, `namespace` and `hung_mount` serve them, and the tests that look at one promise each.
+//! - `scenarios` are run by `unum-chaos`: a `workload` drives a cluster while `faults` are injected, `checker` verifies
+//!   the recorded `history`, and `report` summarizes the result.
+//! - `trials` are run by `unum-trial`. Each verifies one guarantee whose test is slow or nondeterministic, or needs
+//!   load or root.
+//! - `sql_diff` is a differential test of Unum's SQL against MariaDB.
+//! - `byzantine` is a cluster member that violates the protocol.
+//! - `harness` provides clusters, sandboxes, terminals, release fixtures and third-party programs.
+//! - `counter`, `load` and `violation` are shared helpers.
 
 pub mod byzantine;
 pub mod checker;

@@ -1,5 +1,5 @@
-//! A load whose answers are judged as they come: writers that count up, readers that must never see less than what was
-//! acknowledged before they asked.
+//! A workload with online checking: writers increment counters, and a read must never return less than the value
+//! acknowledged before it began.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

@@ -1,7 +1,7 @@
-//! What no load, no luck and no slow machine excuses: a promise to users that was broken.
+//! Reporting of guarantee violations, which load, timing or a slow machine can never excuse.
 //!
-//! A test that fails for any other reason may have been unlucky, and CI runs it once more, alone. What is said in these
-//! words fails CI at once: `.ci/tests` looks for [`BROKEN`].
+//! CI retries other failures once, in isolation. A violation fails CI immediately: `.ci/tests` searches the output for
+//! [`BROKEN`].
 
 use std::fmt;
 

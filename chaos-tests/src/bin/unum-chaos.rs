@@ -1,6 +1,6 @@
-//! `unum-chaos`: hurts clusters of real processes, and judges what their clients saw.
+//! `unum-chaos`: injects faults into clusters of real processes and checks the client histories.
 //!
-//! Exit codes: 0 all runs are good, 1 one is not or could not be made, 2 usage.
+//! Exit codes: 0 all runs passed, 1 a run failed or could not be executed, 2 usage error.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ const SUMMARY: &str = "report.md";
 /// How much is shown of what a bug was found by.
 const BY_CHARS: usize = 160;
 
-/// Hurts clusters of real processes, and judges what their clients saw.
+/// Inject faults into clusters of real processes and check the client histories.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Args {
@@ -36,50 +36,51 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run scenarios in turn, print a report, and keep it with the histories. What needs root runs in namespaces of its own.
+    /// Run scenarios in turn, print a report and save it with the histories. Faults that need root run in private
+    /// namespaces.
     Run {
-        /// Which: names of `list`, separated by commas, or all that can run here.
+        /// Comma-separated scenario names (see `list`), or `all` for every scenario this host supports.
         #[arg(long, default_value = "all", value_delimiter = ',')]
         scenario: Vec<String>,
-        /// For how long, all together.
+        /// Total duration in minutes. Each scenario runs at least once.
         #[arg(long, default_value_t = 10.0)]
         minutes: f64,
-        /// How many seconds of faults one run has at most. Each run starts a cluster and is judged by itself.
+        /// Maximum seconds of fault injection per run. Each run starts a new cluster and is checked separately.
         #[arg(long, default_value_t = 40)]
         seconds: u64,
-        /// What decides faults and traffic of the first run; the next run has the next one. The machine decides the rest.
+        /// Random seed for faults and workload, incremented for each run. Timing remains nondeterministic.
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Where report and histories go.
+        /// Output directory for reports and histories.
         #[arg(long, default_value = "chaos-out")]
         out: PathBuf,
-        /// A build of the server other than `unumd`, beside this program.
+        /// Name of the server binary, in the same directory as this program.
         #[arg(long, default_value = "unumd")]
         unumd: String,
-        /// Only the histories of runs that are not good are kept.
+        /// Keep the histories of failed runs only.
         #[arg(long)]
         keep_bad_only: bool,
-        /// Clusters in which everybody shows who he is, clients by a password, and whose directories are encrypted.
+        /// Enable authentication (by password for clients) and encryption at rest.
         #[arg(long)]
         secured: bool,
     },
-    /// Judge kept histories again, and sum up the reports.
+    /// Check saved histories again and summarize the reports.
     Check {
-        /// What `run` wrote to.
+        /// Output directory of `run`.
         dir: PathBuf,
     },
-    /// Look for bugs that are planted in a build of the server: each has to be found by its scenario, in its time.
+    /// Verify that each planted server bug is detected by its scenario within its time limit.
     Planted {
-        /// Which: names of bugs, separated by commas, or all that can be looked for here.
+        /// Comma-separated bug names, or `all` for every bug that can be tested on this host.
         #[arg(long, default_value = "all", value_delimiter = ',')]
         bug: Vec<String>,
-        /// What decides faults and traffic.
+        /// Random seed for faults and workload.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Name all scenarios, and say which can run here.
+    /// List all scenarios and whether this host supports them.
     List,
-    /// Hold the packets of this host: the part of a fault that has to run there.
+    /// Delay packets in the current network namespace (used internally by network faults).
     #[command(hide = true)]
     DelayPackets {
         #[arg(long)]

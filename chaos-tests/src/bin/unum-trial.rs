@@ -1,7 +1,8 @@
-//! `unum-trial`: runs the tests that need load, luck, root, a tool of the host, or minutes.
+//! `unum-trial`: runs tests that are slow or nondeterministic, or need load, root or external tools.
 //!
-//! Its last line counts: `failover: 3 passed, 0 failed, 1 skipped`. Exit codes: 0 nothing failed, 1 something did, 2 usage,
-//! 3 a promise to users was broken.
+//! The last output line is a summary: `failover: 3 passed, 0 failed, 1 skipped`.
+//!
+//! Exit codes: 0 no failures, 1 a case failed, 2 usage error, 3 a guarantee was violated.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -18,7 +19,7 @@ use unum_chaos_tests::trials::{ALL, Case, Trial};
 /// The exit code that no second try may hide.
 const PROMISE_BROKEN: u8 = 3;
 
-/// Runs the tests that need load, luck, root, a tool of the host, or minutes.
+/// Run tests that are slow or nondeterministic, or need load, root or external tools.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Args {
@@ -30,55 +31,55 @@ struct Args {
 enum Command {
     /// Run a trial.
     Run {
-        /// Which: a name of `list`.
+        /// Trial name (see `list`).
         trial: String,
-        /// Only this case of it.
+        /// Run only this case.
         #[arg(long)]
         case: Option<String>,
-        /// Only the cases that CI runs.
+        /// Run only the cases that CI runs.
         #[arg(long)]
         slice: bool,
-        /// What decides faults and traffic, where chance takes part.
+        /// Random seed for faults and workload.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Hold Unum's SQL against a MariaDB, as the trial `mysql` does, with more cases and a report.
+    /// Run the differential SQL test against MariaDB, like the `mysql` trial but with more cases and a report.
     Judge(Judge),
-    /// Name all trials and their cases.
+    /// List all trials and their cases.
     List,
 }
 
 #[derive(Debug, clap::Args)]
 struct Judge {
-    /// How many statements.
+    /// Number of statements.
     #[arg(long, default_value_t = 1000)]
     cases: usize,
-    /// What they come from.
+    /// Random seed for statement generation.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The nodes that the rows are spread over.
+    /// Number of nodes to spread the rows over.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: u64,
-    /// What is judged.
+    /// Kind of statements to generate.
     #[arg(long, value_enum, default_value = "expression")]
     kind: JudgedKind,
-    /// SQLite's sqllogictest corpus, a directory or a file: its queries instead, so many of each file as `--cases` says.
+    /// Run SQLite's sqllogictest corpus from this file or directory instead, up to `--cases` queries per file.
     #[arg(long)]
     corpus: Option<std::path::PathBuf>,
-    /// Statements, one a line: what both say to each, instead.
+    /// Run the statements in this file instead (one per line) and print each database's result.
     #[arg(long)]
     ask: Option<std::path::PathBuf>,
-    /// The socket of a MySQL that runs, and takes `root` without a password: what it answers is right where MariaDB answers
-    /// something else. Its database `judge` is made anew.
+    /// Socket of a running MySQL server that accepts `root` without a password. Its results take precedence over
+    /// MariaDB's. Its `judge` database is dropped and recreated.
     #[arg(long)]
     mysql: Option<std::path::PathBuf>,
-    /// MySQL's word alone counts.
+    /// Use MySQL as the only reference.
     #[arg(long, requires = "mysql")]
     mysql_alone: bool,
-    /// Where the report goes, if not to standard output.
+    /// Write the report to this file instead of standard output.
     #[arg(long)]
     report: Option<std::path::PathBuf>,
-    /// The server, if not the one of the same build.
+    /// Server binary to test. Defaults to the one from the same build.
     #[arg(long, default_value = "unumd")]
     unumd: String,
 }
@@ -87,9 +88,9 @@ struct Judge {
 enum JudgedKind {
     /// Functions and operators.
     Expression,
-    /// Whole statements.
+    /// Full SELECT statements.
     Select,
-    /// Every type in the place of every argument of every function.
+    /// Every type in every argument position of every function.
     Matrix,
 }
 

@@ -1,4 +1,4 @@
-//! What a lying member says, at random, to all others at once.
+//! Random forged messages that the Byzantine member sends to all peers concurrently.
 
 use std::sync::Arc;
 use std::time::Duration;

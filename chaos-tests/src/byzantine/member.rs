@@ -1,4 +1,4 @@
-//! What the lying member hears, and how it comes in and goes.
+//! The Byzantine member: joins the cluster, receives peer messages and leaves.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -1,5 +1,4 @@
-//! What no replica says to another: messages of Raft and their encoding, written here by themselves, for the server's own code could
-//! not say such things.
+//! An independent encoding of Raft messages, for building invalid ones that the server's code cannot produce.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! A member of the group that lies.
+//! A Byzantine cluster member.
 //!
-//! It was taken in as any other, so it knows what members know, and the others believe it as far as they believe anybody. [`words`] are
-//! what it can say, [`Member`] is what it hears, [`lies`] what it says at random.
+//! It joins normally, so it has the same knowledge and trust as any other member. [`Member`] receives peer traffic,
+//! `messages` encodes outgoing messages, and `forgery` generates them at random.
 
 mod forgery;
 mod member;

@@ -1,6 +1,6 @@
-//! I4 and I6: a push is seen whole or not at all, and its row is its pusher's.
+//! Atomicity checker: a push is visible entirely or not at all, and its row is attributed to the node that pushed it.
 //!
-//! A push puts the same value into two tables, and its own name into the row.
+//! Each push writes the same value to two tables and includes the node's name in the row.
 
 use super::verdict::{Verdict, judged};
 use crate::history::Operation;

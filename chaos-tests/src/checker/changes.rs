@@ -1,5 +1,5 @@
-//! Compare-and-set: a change that builds on a revision happens only if there was no other one since. What happened stays:
-//! whoever looks later finds it, or one that came after it.
+//! Compare-and-set checker: a change conditional on a revision succeeds only if no other change intervened. Later reads
+//! must see a successful change or a newer one.
 
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation, Outcome};

@@ -1,4 +1,4 @@
-//! I3: once a push of a newer epoch of an agent was acknowledged, no push of an older epoch is.
+//! Epoch fencing checker: once a push from an agent's newer epoch is acknowledged, no push from an older epoch is.
 
 use std::collections::BTreeMap;
 

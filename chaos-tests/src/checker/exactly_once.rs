@@ -1,5 +1,7 @@
-//! I4: a push is applied once. Its row is of the revision that the push was acknowledged with, wherever and whenever it
-//! is read, and a copy of it is answered with that revision, too; a push that is applied again would move it.
+//! Exactly-once checker for pushes.
+//!
+//! Every read of a pushed row, and every response to a duplicate of the push, must have the revision that the push was
+//! acknowledged with. Applying it again would change the revision.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A dependency graph: without a cycle, or with one, by Kahn's algorithm.
+//! Cycle detection in a dependency graph, using Kahn's algorithm.
 
 /// Vertices by number, and edges from what comes before to what comes after.
 #[derive(Debug)]

@@ -1,19 +1,17 @@
-//! Whether a history is one that a cluster which keeps its promises can have.
+//! Checkers that verify a history against Unum's guarantees.
 //!
-//! Each file is one promise; `graph` finds cycles.
+//! - `registers`: linearizability. A push writes its node's register; a SELECT reads many at once.
+//! - `revisions`: revisions are monotonic in real time, and each identifies one state.
+//! - `atomicity`: a push is atomic and attributed to the right node.
+//! - `exactly_once`: a push is applied once, at the acknowledged revision.
+//! - `epochs`: a push from an agent's newer epoch fences its older epochs.
+//! - `removed`: a removed node's rows do not reappear.
+//! - `changes`: at most one of two changes conditional on the same revision succeeds.
+//! - `quorum`: no write or linearizable read succeeds without a quorum.
+//! - `refused`: valid requests are not rejected.
+//! - `well_formed`: every response is well formed.
 //!
-//! - [`registers`]: linearizability. A push writes its node's register, a SELECT reads many at once.
-//! - [`revisions`]: revisions never go back in real time, and one revision is one state.
-//! - [`atomicity`]: a push is seen whole or not at all, and under the name of who pushed it.
-//! - [`exactly_once`]: a push is applied once: its row is of the revision that it was acknowledged with.
-//! - [`epochs`]: an older epoch of an agent pushes nothing once a newer one did.
-//! - [`removed`]: a removed node's rows do not come back.
-//! - [`changes`]: of two changes that build on the same revision one happens.
-//! - [`quorum`]: without a majority nothing is answered.
-//! - [`refused`]: what is legal is not refused.
-//! - [`well_formed`]: every answer can be understood.
-//!
-//! They judge what clients saw. They know nothing of replicas or SQL.
+//! The checkers use only what clients observed, and do not depend on replica internals or SQL.
 
 pub mod atomicity;
 pub mod changes;

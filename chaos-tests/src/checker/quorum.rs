@@ -1,5 +1,5 @@
-//! I8: while no majority can be had, nothing is acknowledged and no linearizable read is answered; nor by a replica that is
-//! cut off from one, while the others go on.
+//! Quorum checker: no write is acknowledged and no linearizable read is served while the cluster has no quorum, or by a
+//! replica that is partitioned from the quorum.
 
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation};

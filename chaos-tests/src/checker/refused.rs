@@ -1,8 +1,12 @@
-//! What is legal is not refused, however sick the cluster: it is done, or fails as something that may be asked again.
+//! Rejection checker: under any fault, a valid request either succeeds or fails with a retryable error.
 //!
-//! Refused by right are pushes of an agent that another epoch of it may have taken over from by then, copies of what a later
-//! push may have superseded, reads before the first push has made the tables, removals of a node whose last push was not
-//! acknowledged, and changes where another one may have been first, or is in progress.
+//! These rejections are legitimate:
+//!
+//! - a push from an epoch that a newer epoch may have fenced;
+//! - a duplicate that a later push may have superseded;
+//! - a read before the first push has created the tables;
+//! - the removal of a node whose last push was not acknowledged;
+//! - a change when another change may have come first or is in progress.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,14 @@
-//! Linearizability of registers with one writer each, read many at a time.
+//! Linearizability checker for single-writer registers with multi-register reads.
 //!
-//! Since a node's values count up and have one writer, the order of its writes is known, and so is which write each read
-//! saw. What is left is whether one order of everything agrees with that and with real time: a graph with the edges
-//! write i → write i+1, write i → each read that saw i → write i+1, and what ended → what began after it, the last
-//! through a chain of moments. It has a cycle exactly if there is no such order. A read of many registers is one vertex,
-//! so a torn cut is a cycle.
+//! A node's values increase and have one writer, so the write order and the write that each read observed are known.
+//! The history is linearizable if and only if the graph with these edges is acyclic:
 //!
-//! A write of unknown outcome takes part only if somebody saw it, and then has no end.
+//! - write i → write i+1;
+//! - write i → each read that observed i → write i+1;
+//! - each operation → those that began after it ended, through a chain of time points.
+//!
+//! A multi-register read is one vertex, so an inconsistent snapshot forms a cycle. A write with an unknown outcome is
+//! included only if a read observed it, and has no end time.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! I7: a removed node's rows do not come back without a new epoch, and are gone once its removal was acknowledged.
+//! Node removal checker: a node's rows are gone once its removal is acknowledged, and reappear only with a new epoch.
 //!
-//! Such a node comes again and again: it pushes once, with the number of its epoch as value, and is removed. After an
-//! operation of unknown outcome it is left alone for good: what may still happen to it is nobody's business.
+//! The workload repeatedly pushes once, with the epoch number as the value, and removes the node. After an operation
+//! with an unknown outcome, the node is abandoned and its later state is unconstrained.
 
 use std::collections::BTreeMap;
 

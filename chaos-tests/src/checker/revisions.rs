@@ -1,5 +1,5 @@
-//! What revisions promise: in real time they never go back, what is done later has a higher one, and at one revision
-//! everybody sees one state.
+//! Revision checker: revisions never decrease in real time, later writes get higher revisions, and all clients see the
+//! same state at a given revision.
 
 use std::collections::BTreeMap;
 

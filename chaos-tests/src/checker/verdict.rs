@@ -1,4 +1,4 @@
-//! A judgement, and how findings become one.
+//! The verdict of a checker, built from its findings.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! Every answer can be understood: no row twice, no row of a node that was not asked for, no two rows of one push that
-//! differ, no reply without what belongs into it.
+//! Well-formedness checker: responses have no duplicate rows, rows of unrequested nodes, conflicting rows from one
+//! push, or missing fields.
 
 use super::verdict::{Verdict, judged};
 use crate::history::{Operation, Outcome};

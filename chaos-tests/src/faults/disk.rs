@@ -1,4 +1,4 @@
-//! Disks that lose power, fail, get full, stand still or slow down, and bits that flip in a store.
+//! Disk faults: power loss, I/O errors, full, frozen or slow disks, and bit flips in a store.
 
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Members that come, go and are replaced; leads that are handed over; clocks that jump.
+//! Membership faults (adding, removing and replacing members), leadership transfers and clock jumps.
 
 use std::time::Duration;
 

@@ -1,11 +1,12 @@
-//! Means to hurt a cluster. A fault begins, is there for a while, and ends; whatever it needs is undone by a guard, or by
-//! the sandbox that it lives in.
+//! Fault injection.
 //!
-//! - [`process`]: killed, paused and restarted processes
-//! - [`network`]: partitions, loss, delay and narrow links between the hosts of a sandbox
-//! - [`disk`]: power cuts, failing, slow, full and frozen disks, flipped bits
-//! - [`membership`]: members that come, go and are replaced; clocks that jump are there, too
-//! - [`recovery`]: directories that are lost, and a group that begins anew
+//! A fault is injected, held for a time and healed. A guard or the enclosing sandbox cleans up its resources.
+//!
+//! - `process`: kills, pauses and restarts
+//! - `network`: partitions, packet loss, latency and bandwidth limits between sandbox hosts
+//! - `disk`: power loss, failing, slow, full and frozen disks, and bit flips
+//! - `membership`: membership changes and clock jumps
+//! - `recovery`: lost data directories and disaster recovery
 
 pub mod disk;
 pub mod membership;

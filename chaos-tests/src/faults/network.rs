@@ -1,7 +1,7 @@
-//! The network between the hosts of a sandbox: cut, flapping, lossy, late or narrow.
+//! Network faults between sandbox hosts: partitions, flapping, packet loss, latency and bandwidth limits.
 //!
-//! What one replica sends to another is dropped where it comes in, so each direction is cut by itself. Clients reach
-//! every replica all the while, but where the fault is about them: whoever is cut off can be asked, and must not answer.
+//! Packets are dropped on ingress, so each direction can be cut independently. Unless the fault targets clients, they
+//! can still reach every replica, which tests that an isolated replica does not serve their requests.
 
 use std::fmt;
 use std::sync::Arc;

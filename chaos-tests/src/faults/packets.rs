@@ -1,6 +1,6 @@
-//! Holds the packets that the kernel queues, each for a random time, so that they are late and overtake each other.
+//! Packet delay and reordering: holds each packet from a netfilter queue for a random time.
 //!
-//! It runs on a host of its own inside the sandbox, as a process that is ended with the fault.
+//! It runs as a separate process on each affected sandbox host and is stopped when the fault ends.
 
 use std::collections::BinaryHeap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Processes that are killed, paused and restarted.
+//! Process faults: kill, pause and restart.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Replicas that lose their directories, and what an operator does then.
+//! Data directory loss and the operator's recovery procedures.
 
 use std::time::Duration;
 

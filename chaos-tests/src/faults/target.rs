@@ -1,4 +1,4 @@
-//! Whom a fault hits.
+//! Selection of the replicas that a fault affects.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Databases of a test's own: made in a temporary directory, on a free port, as a user without rights. Their own clients ask them.
+//! Temporary database servers. Each runs as an unprivileged user in a temporary directory on a free port, and is
+//! queried with its native client.
 
 use std::path::PathBuf;
 use std::process::Command;

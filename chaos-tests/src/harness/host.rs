@@ -1,4 +1,4 @@
-//! What this host lets a test do: root, mounts, strace. A test that cannot run says so, and why.
+//! Detection of host capabilities (root, mounts, strace). A test that cannot run reports the reason.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

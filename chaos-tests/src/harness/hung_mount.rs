@@ -1,7 +1,7 @@
-//! A mount whose server takes each request and never answers, in a mount namespace that nobody else sees.
+//! A hung mount in a private mount namespace: its server accepts requests and never responds.
 //!
-//! Who asks it stands in the kernel: no signal ends it, SIGKILL included, until this is dropped. So it is with an NFS server that
-//! has gone, or a FUSE daemon that waits for something else.
+//! A process that accesses it blocks in the kernel and survives even SIGKILL until the fixture is dropped. This
+//! simulates an unreachable NFS server or a stalled FUSE daemon.
 
 use std::fs::File;
 use std::io::{Read, Write};

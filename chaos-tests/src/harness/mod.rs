@@ -1,4 +1,4 @@
-//! TODO
+//! The test harness: Unum clusters, third-party databases and clients, sandboxes and other host fixtures.
 
 pub mod cluster;
 pub mod databases;

@@ -1,4 +1,4 @@
-//! Namespaces of the kernel that a test makes, for processes that shall see another host than this one. They end with the test.
+//! Linux namespaces that give a process a different view of the host. They are removed when the test ends.
 
 use std::io::Read;
 use std::process::{Child, Command, Stdio};

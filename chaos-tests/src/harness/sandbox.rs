@@ -1,8 +1,7 @@
-//! A sandbox: namespaces for network, mounts and processes that the kernel removes with the run, however it ends.
+//! A sandbox of network, mount and PID namespaces that the kernel removes however the run ends.
 //!
-//! Faults of network and disk need root. Their rules, mounts and processes live in namespaces of this run alone, so nothing
-//! that it does is seen outside, and a run that is killed leaves nothing but its temporary directory; and, if a disk was
-//! frozen at that moment, the replica that waits for it.
+//! Network and disk faults need root. The sandbox isolates their rules, mounts and processes from the host. A killed
+//! run leaves only its temporary directory and, if a disk was frozen at the time, the replica blocked on that disk.
 
 use std::process::{Command, ExitCode};
 

@@ -1,4 +1,4 @@
-//! A program in a real terminal: keys go in, and what is on the screen is read.
+//! Terminal driver: sends keystrokes to a program in a real terminal and reads the screen.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Clients that others wrote, asked by a script of the test, and a group that there is something to ask of.
+//! Helpers that run third-party client scripts and start a cluster for them to query.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

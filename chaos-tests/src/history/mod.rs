@@ -1,7 +1,7 @@
-//! What the traffic did, and when: one record an operation, kept as JSON lines.
+//! The operation history of a workload, stored as one JSON line per operation.
 //!
-//! All times are microseconds since the run began, of one monotonic clock. An operation whose outcome is not known has
-//! no end: it may have taken effect at any time after it began, or never.
+//! Times are microseconds since the start of the run, from one monotonic clock. An operation with an unknown outcome
+//! has no end time: it may have taken effect at any time after it began, or never.
 
 use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What a history covers: without it a run that did nothing would pass.
+//! Coverage statistics of a history, which keep a run that did nothing from passing.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What runs came to, for people and for programs.
+//! Human-readable and machine-readable reports of chaos runs.
 
 mod covered;
 

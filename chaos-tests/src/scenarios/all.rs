@@ -1,4 +1,4 @@
-//! The scenarios.
+//! The definitions of all chaos scenarios.
 
 use std::time::Duration;
 

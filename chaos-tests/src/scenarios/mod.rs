@@ -1,8 +1,6 @@
-//! Named runs: which faults on which cluster, how often, and what a run must have covered to count.
+//! Chaos scenarios: named combinations of a cluster setup, a fault schedule and the coverage required to pass.
 //!
-//! - [`all`] names them
-//! - [`run`] runs one
-//! - [`planted`] names bugs that have to be found
+//! `all` defines them, `run` executes one, and `planted` lists the deliberate bugs that they must detect.
 
 pub mod all;
 pub mod planted;

@@ -1,7 +1,7 @@
-//! Bugs that are planted in a build of the server, and the scenario that has to find each.
+//! Planted server bugs and the scenario that must detect each.
 //!
-//! The build is `cargo build --workspace --features unum-server/planted-bugs --bin unumd-planted`; the bugs are in the
-//! server's `base::planted`.
+//! The bugs are defined in `unum_common::fault_injection`. Build the server that contains them with
+//! `cargo build --workspace --features unum-server/planted-bugs --bin unumd-planted`.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! One run of one scenario: a cluster, its traffic, episodes of faults, and a judgement.
+//! The scenario runner: starts a cluster and a workload, injects faults and checks the history.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

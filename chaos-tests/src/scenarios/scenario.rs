@@ -1,4 +1,4 @@
-//! What a scenario is.
+//! The `Scenario` type.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One case: a statement that is judged, in a form that can be made smaller.
+//! A differential test case: one statement in a shrinkable form.
 
 use std::borrow::Cow;
 

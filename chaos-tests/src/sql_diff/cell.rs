@@ -1,4 +1,4 @@
-//! What a database answers: rows of cells, each with its type as far as it decides how cells are compared.
+//! Query results as rows of cells, with the type information needed to compare them.
 
 /// What a database says to a statement.
 #[derive(Debug, Clone)]

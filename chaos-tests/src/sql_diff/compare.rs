@@ -1,7 +1,7 @@
-//! Whether two answers are one: doubles within a relative error, everything else exactly.
+//! Result comparison: doubles within a relative tolerance, everything else exactly.
 //!
-//! What is the same value in another shape (a double for a decimal, a timestamp for a date) is told apart from what is
-//! wrong: both count as differences, but a reader wants to see the wrong ones first.
+//! An equal value of another type (a double for a decimal, a timestamp for a date) is a difference too, but is
+//! classified separately so that wrong values can be shown first.
 
 use super::cell::{Answer, Cell, Type};
 

@@ -1,4 +1,4 @@
-//! A MariaDB of the judge's own: made in a temporary directory, reached by a socket in it, ended with the run.
+//! The reference MariaDB server. It runs in a temporary directory, listens on a socket there and stops with the run.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! Runs the matrix: which types each argument of each function takes, beside MariaDB. No cell is left empty.
+//! Type matrix runner: exhaustively compares the argument types that each function accepts in Unum and MariaDB.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

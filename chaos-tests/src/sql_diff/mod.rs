@@ -1,17 +1,16 @@
-//! The judge: Unum's SQL beside a real MariaDB, statement by statement.
+//! Differential testing of Unum's SQL against a real MariaDB.
 //!
-//! 1. `mariadb` and `unum` start a database of the run's own; `tables` gives both the same rows, to Unum as those of one
-//!    node or of several. Together they are the `court`.
-//! 2. `generate` makes cases from a seed: expressions over every function of MySQL's manual, and whole SELECTs; some come
-//!    twice with other literals, so that the second runs by a kept plan. A case is a `tree` that can be cut.
-//! 3. `compare` judges the two answers: doubles within a relative error, everything else exactly.
-//! 4. What fails is cut down by `shrink`; what `differences` lists by construct is excused; `report` groups the rest.
+//! 1. `runner` starts temporary `mariadb` and `unum` instances and loads the same `tables` into both. In Unum, the rows
+//!    belong to one node or are spread over several.
+//! 2. `generate` derives cases from a seed: expressions over every function in the MySQL manual, and full SELECTs. Some
+//!    are repeated with different literals to exercise the plan cache. Each case is a shrinkable `tree`.
+//! 3. `compare` checks the results: doubles within a relative tolerance, everything else exactly.
+//! 4. `shrink` minimizes failures, `differences` excuses the known ones, and `report` groups the rest.
 //!
-//! A `mysql` that runs may be called as a witness: MariaDB is not MySQL everywhere.
+//! MariaDB sometimes differs from MySQL, so a running MySQL server can break ties (`mysql`). `matrix` covers all
+//! argument types, and `corpus` runs SQLite's sqllogictest files.
 //!
-//! `matrix` goes through all types of all arguments, and `corpus` runs SQLite's sqllogictest files.
-//!
-//! It judges values, not speed, and never the names of result columns. It does not look at what Unum has beyond MySQL.
+//! Only values are compared. Performance, result column names and Unum's extensions to MySQL are not tested.
 
 pub mod case;
 pub mod cell;

@@ -1,8 +1,7 @@
-//! A MySQL that already runs, as a witness: where MariaDB and Unum differ, it is asked as well, and it is MySQL that Unum
-//! means to be.
+//! An optional MySQL server that breaks ties between MariaDB and Unum, since MySQL is Unum's compatibility target.
 //!
-//! Debian's stable releases have none, so it is named by its socket and never started here. It gets a database of its own
-//! with the judge's tables.
+//! Debian stable does not package MySQL, so the server must already be running and is specified by its socket. The test
+//! tables are loaded into a dedicated database.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! What came of a run: counts for one line, and for a developer the failures by construct, each with its smallest statement.
+//! The differential test report: a one-line summary, and failures grouped by construct with a minimal statement for
+//! each.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

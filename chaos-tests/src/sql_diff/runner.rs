@@ -1,4 +1,4 @@
-//! Both databases with the same tables, and what comes of a case before them.
+//! The differential test runner: loads the same tables into both databases and runs cases on them.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! Makes a statement that fails smaller, as long as it fails in the same way.
+//! The shrinker: minimizes a failing statement while it still fails in the same way.
 
 use super::case::Case;
 use super::compare::Verdict;

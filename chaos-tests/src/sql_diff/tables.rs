@@ -1,6 +1,8 @@
-//! The tables that both databases have: every type, NULLs, extremes, texts that are numbers, dates or JSON.
+//! Fixture tables for both databases, with every type, NULLs, extreme values, and strings that contain numbers, dates
+//! or JSON.
 //!
-//! `cluster_v` has a column of every kind; the others join with it: doubled keys, NULL keys, no rows.
+//! `cluster_v` has a column of each type. The other tables join with it to cover duplicate keys, NULL keys and empty
+//! input.
 
 use unum_client::{DataType, Value};
 

@@ -1,6 +1,6 @@
-//! A statement as a tree: what the generator makes, what is shown to each database, and what the shrinker cuts.
+//! The statement tree, which is built by the generator, rendered for each database and reduced by the shrinker.
 //!
-//! It knows nothing of SQL but which of its parts are values, which can go, and which are lists.
+//! It models only which parts of a statement are values, optional or lists.
 
 use std::borrow::Cow;
 

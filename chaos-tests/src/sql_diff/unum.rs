@@ -1,4 +1,4 @@
-//! The Unum that is judged: replicas on loopback, the tables pushed as the rows of one node or of several.
+//! The Unum cluster under test: replicas on loopback, with the fixture tables pushed by one or more nodes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A short run of each kind of fault that needs nothing but processes, judged as `unum-chaos` judges the long ones.
+//! Chaos trial: a short run of each fault type that needs only process control, checked as in `unum-chaos`.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The disk fails or is full: the replica stops rather than guess, or refuses in time; nothing acknowledged is lost.
+//! Disk failure trial: on a failing or full disk, a replica stops or rejects writes in time, and no acknowledged write
+//! is lost.
 
 use std::time::Duration;
 

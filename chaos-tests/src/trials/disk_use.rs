@@ -1,6 +1,6 @@
-//! The disk that a replica uses is bounded: it does not grow with the number of pushes.
+//! Disk usage trial: a replica's disk usage stays bounded regardless of the number of pushes.
 //!
-//! A measurement, on a release build.
+//! Run this measurement on a release build.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

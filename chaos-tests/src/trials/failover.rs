@@ -1,6 +1,7 @@
-//! The leader goes, by force or as planned: how long nobody is served, and that nothing is lost or stale meanwhile.
+//! Failover trial: measures downtime after a planned or unplanned loss of the leader, and checks for lost writes and
+//! stale reads.
 //!
-//! The slice looks at a few; the figures of docs/RELIABILITY.md come from the long ones, on a release build.
+//! CI runs a few failovers. The figures in `docs/RELIABILITY.md` come from the long cases on a release build.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Certificates are made, renewed, replaced and revoked in the very moment in which the leader dies, under load.
+//! Certificate trial: issuance, renewal, rotation and revocation during a leader crash, under load.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What depends on a rate or on how much else the machine does: queries that hold all threads, an endpoint that hangs.
+//! Trial of load-sensitive behaviour: queries that occupy all threads, and a hung endpoint.
 
 use std::time::{Duration, Instant};
 

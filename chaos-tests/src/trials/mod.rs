@@ -1,10 +1,10 @@
-//! Trials: tests that need load, luck, root, a tool of the host, or minutes.
+//! Trials: tests that are slow or nondeterministic, or need load, root or external tools.
 //!
-//! `cargo test` has what is deterministic or waits for a condition; what is here depends on a machine and its moment, so
-//! it runs by name (`unum-trial run failover`), with a seed, under a limit of time, and ends with one line that counts. Each
-//! file is one trial: a list of cases. Those of the slice are what CI runs of it.
+//! Tests that are deterministic or wait for a condition belong in `cargo test`. Trials depend on the machine and on
+//! timing, so they run by name (`unum-trial run failover`) with a seed and a timeout, and end with a summary line. Each
+//! trial is a list of cases in its own submodule. The subset that CI runs is called the slice.
 //!
-//! A case says that it cannot run here by [`cannot_run`]; it is counted as skipped, never as passed.
+//! A case that cannot run on this host calls `cannot_run` and counts as skipped, never as passed.
 
 mod chaos;
 mod disk;

@@ -1,7 +1,7 @@
-//! Unum's SQL beside a real MariaDB: see `judge`.
+//! Differential SQL trial against MariaDB; see `sql_diff`.
 //!
-//! The slice is 1,000 statements of each kind, of which some come twice; `unum-trial judge` runs as many as are wanted, and
-//! has a report by construct.
+//! CI runs 1,000 statements of each kind, some of them twice. `unum-trial judge` runs any number and reports failures
+//! by construct.
 
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::host::tell;

@@ -1,6 +1,6 @@
-//! The chaos tests are tested: bugs that are planted in a build of the server are found by their scenarios.
+//! Self-test of the chaos tests: scenarios must detect bugs planted in the server.
 //!
-//! Here are those that take seconds and need no root; `unum-chaos planted` looks for all.
+//! This trial covers the bugs that are found in seconds without root. `unum-chaos planted` covers all of them.
 
 use super::trial::{Trial, cannot_run, case};
 use crate::scenarios::planted::{Planted, control};

@@ -1,10 +1,8 @@
-//! The power goes: everything that was acknowledged is there when it comes back, and every directory opens.
+//! Power loss trial: every acknowledged write survives, and every data directory opens afterwards. Requires root.
 //!
-//! Each replica's directory is an ext4 of its own on a loop device. A cut stops the processes, copies the images as
-//! they are, and goes on from the copies: what was in the page cache above the devices and not in them is gone, and so
-//! is what the journal had not committed. Writes between are what a load of pushes does, acknowledged up to the cut.
-//!
-//! Needs root.
+//! Each replica has its own ext4 file system on a loop device, and pushes are acknowledged up to the cut. A cut stops
+//! the processes, copies the images and restarts from the copies. This discards unflushed pages and uncommitted journal
+//! transactions.
 
 use std::time::Duration;
 

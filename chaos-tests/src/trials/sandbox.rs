@@ -1,4 +1,4 @@
-//! A run that is ended from outside leaves no process behind.
+//! Sandbox trial: a killed run leaves no process behind.
 
 use std::path::Path;
 

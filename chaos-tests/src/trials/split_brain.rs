@@ -1,4 +1,4 @@
-//! Ordinary operations that could split a cluster's history.
+//! Split-brain trial: routine operations that could fork a cluster's history.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a trial is, and how it runs.
+//! The `Trial` type and its runner.
 
 use std::fmt;
 use std::future::Future;

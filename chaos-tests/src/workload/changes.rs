@@ -1,4 +1,5 @@
-//! Changes of a setting, each only if there was none since a revision that was read; and the node whose setting it is.
+//! Compare-and-set workload: changes to a setting, conditional on a previously read revision, and the node that owns
+//! the setting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! What all clients of the traffic have in common: their time, their names, their tables, and what an error means.
+//! Context shared by workload clients: clock, names, tables and error classification.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

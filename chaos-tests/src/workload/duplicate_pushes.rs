@@ -1,7 +1,7 @@
-//! Nodes whose pushes arrive more than once: at several replicas at one moment, and again when others have followed, as a
-//! network delivers them that repeats, delays and reorders.
+//! Duplicate push workload, which simulates a network that duplicates, delays and reorders requests.
 //!
-//! They speak the protocol themselves, for the SDK sends again only what was not answered.
+//! A push is sent to several replicas concurrently, and again after later pushes. These clients use the protocol
+//! directly because the SDK resends only unanswered requests.
 
 use std::time::Duration;
 

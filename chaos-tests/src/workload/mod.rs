@@ -1,13 +1,13 @@
-//! Clients whose every operation is taken down.
+//! The chaos workload: clients that record every operation in the history.
 //!
-//! - [`writers`]: each is a node of its own that pushes its next value in two tables at once; its agent dies now and then,
-//!   and comes back under a new epoch.
-//! - [`duplicate_pushes`] are nodes whose pushes arrive more than once, at several replicas, and late.
-//! - [`readers`] ask random replicas for one, some or all nodes.
-//! - [`removed_nodes`] are nodes that are removed, and come back.
-//! - [`changes`] are made to the configuration, each only if there was no other since.
+//! - `writers`: one node each, pushing its next value to two tables at once. Their agents occasionally crash and
+//!   restart with a new epoch.
+//! - `duplicate_pushes`: nodes whose pushes arrive repeatedly, at several replicas and late.
+//! - `readers`: queries to random replicas for one, some or all nodes.
+//! - `removed_nodes`: nodes that are removed and register again.
+//! - `changes`: compare-and-set configuration changes.
 //!
-//! No operation is tried twice here: the SDK does that, as it does for users.
+//! Retries are left to the SDK, as in a real application.
 
 mod changes;
 mod context;

@@ -1,4 +1,4 @@
-//! Readers of random nodes at random replicas.
+//! Read workload: queries random replicas for random nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Nodes that push once, are removed, and come back under a new epoch.
+//! Node removal workload: nodes push once, are removed and register again with a new epoch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Writers: a node each, whose agent may die and live again.
+//! Write workload: one node per writer, with simulated agent crashes and restarts.
 
 use std::sync::Arc;
 

@@ -1,6 +1,10 @@
-//! Random changes of configuration files as they are shipped, judged by the programs that read them: `my_print_defaults`, a PostgreSQL
-//! server, a Redis server, `sshd -T`, Python's own TOML and INI, PyYAML, a parser of nginx's files. A change is exactly what was wanted, or is refused with
-//! the file untouched. `UNUM_FILE_CHANGES=400` makes more of them, `UNUM_FILE_SEED` others.
+//! Differential tests of random edits to stock configuration files.
+//!
+//! The reference parsers are `my_print_defaults`, PostgreSQL, Redis, `sshd -T`, Python's TOML and INI modules, PyYAML
+//! and an nginx configuration parser. An edit must have exactly the intended effect, or be rejected with the file
+//! untouched.
+//!
+//! Set `UNUM_FILE_CHANGES=400` for more edits, and `UNUM_FILE_SEED` for different ones.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! A group that is asked over Arrow Flight SQL, by the driver that notebooks and data frames use.
+//! Tests of Arrow Flight SQL with the driver used by notebooks and data frame libraries.
 
 use std::path::Path;
 

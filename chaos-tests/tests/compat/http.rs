@@ -1,4 +1,4 @@
-//! A group that is asked over HTTP: by scripts, and by what people have on every host.
+//! Tests of the HTTP API with scripts and curl.
 
 use std::path::Path;
 

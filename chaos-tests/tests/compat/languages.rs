@@ -1,4 +1,4 @@
-//! Programs in other languages at a replica: by the clients that they have for MySQL, and by the messages of our own protocol.
+//! Tests of MySQL drivers and gRPC clients in other programming languages.
 
 use std::path::Path;
 

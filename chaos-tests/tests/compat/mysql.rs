@@ -1,4 +1,4 @@
-//! Clients of MySQL at a group: those that Rust programs have, and those that people type into.
+//! Tests of the MySQL protocol with Rust drivers and command-line clients.
 
 use std::collections::BTreeSet;
 use std::path::Path;

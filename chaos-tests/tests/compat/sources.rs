@@ -1,4 +1,4 @@
-//! Databases that an agent reads: what Unum says of them is what their own clients say.
+//! Tests of database sources, comparing the agent's tables with the output of each database's native client.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! TiDB's memory tables, read by SQL from what answers as a TiDB: each of their columns is in `information_schema.cluster_*`.
+//! Tests of reading TiDB's memory tables over SQL from a mock TiDB. Every column must appear in
+//! `information_schema.cluster_*`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Agents and replicas on a host where something hangs.
+//! Tests of agents and replicas with a hung mount, agent reload on SIGHUP, and command tables.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

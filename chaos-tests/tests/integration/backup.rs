@@ -1,4 +1,4 @@
-//! What an operator has when a group is gone: a backup, or what is left of its directories.
+//! Tests of disaster recovery from a backup or from surviving data directories.
 
 use std::time::Duration;
 

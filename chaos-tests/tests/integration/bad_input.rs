@@ -1,4 +1,4 @@
-//! Wrong input from outside: a clear error with the value and the remedy, the right exit code, and nothing lost.
+//! Tests of invalid input: the error gives the value and the remedy, the exit code is correct, and no data is lost.
 
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until};
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Table};

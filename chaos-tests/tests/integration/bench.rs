@@ -1,4 +1,4 @@
-//! `unum bench` on a small cluster: every work runs, and says what it did in both formats.
+//! Smoke test of `unum bench` on a small cluster: every workload runs and reports in both output formats.
 
 use unum_chaos_tests::harness::cluster::{Cluster, binary, run};
 

@@ -1,4 +1,4 @@
-//! How a group begins: once, by hand.
+//! Tests of cluster bootstrap, an explicit one-time operation.
 
 use std::io::Read;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A cluster in which everybody shows who he is: who may do what, and who nothing.
+//! Tests of certificate authentication and authorization.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! The checker of registers against a general one (Wing and Gong, as in todc-utils): on random small histories both
-//! accept the same and reject the same.
+//! Differential test of the register checker against a general linearizability checker (Wing and Gong, from todc-utils)
+//! on small random histories.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Three replicas as separate processes: what a user is promised, seen from outside.
+//! End-to-end tests of user-facing guarantees on a cluster of three replica processes.
 
 use std::time::{Duration, Instant};
 

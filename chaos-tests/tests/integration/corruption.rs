@@ -1,8 +1,8 @@
-//! A stopped replica's files are damaged: what is served afterwards is all there, or it is not served.
+//! Tests that a replica with corrupted files serves either complete data or none.
 //!
-//! Each case damages a fresh copy of the same directory in one place, and lets `unumd check` read it as a start would.
-//! Either it refuses, saying that the store is corrupt and how to rejoin; or everything it reads is equal to what was
-//! there: vote, log chain, and the revision and state hash that the whole log leads to. Anything else is silent loss.
+//! Each case corrupts one location in a fresh copy of a stopped replica's data directory and runs `unumd check`, which
+//! reads it as startup does. The check must either report the corruption and how to rejoin, or find the original vote,
+//! log chain, and final revision and state hash. Anything else is silent data loss.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

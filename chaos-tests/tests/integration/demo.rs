@@ -1,4 +1,4 @@
-//! `unumd demo`, as the README's first screen has it.
+//! Tests of `unumd demo`.
 
 use std::process::{Command, Stdio};
 

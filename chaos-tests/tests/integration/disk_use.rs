@@ -1,4 +1,4 @@
-//! What was removed gives back its disk, and nothing that stays is lost over it.
+//! Tests that removing data reclaims disk space and preserves the remaining data.
 
 use unum_chaos_tests::counter::{counter, counter_with, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, until};

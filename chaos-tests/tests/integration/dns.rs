@@ -1,4 +1,4 @@
-//! Replicas that know each other by names, and names that are not found any more.
+//! Tests of replicas addressed by DNS name, including resolution failures.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Tokens by which agents and replicas get their certificates, as operators use them.
+//! Tests of token-based certificate enrollment for agents and replicas.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! A cluster whose certificates an authority of the company has signed, made by OpenSSL: with RSA keys, an authority in between, and names of
-//! its own.
+//! Tests of an external CA created with OpenSSL, with RSA keys, an intermediate CA and its own naming scheme.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! Changes of the nodes' configuration by SQL: real agents of two types with real files and commands, one of them away
-//! during the change, one whose command fails, and a leader that is killed in between.
+//! Tests of fleet configuration through SQL, using real agents of two node types with real files and hooks.
+//!
+//! They cover an agent that is offline during a change, a failing hook and a leader crash mid-change.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Users of a cluster in which everybody shows who he is: each may do what he was granted, at any replica, and no more.
+//! Tests of authorization: on every replica, an authenticated user has exactly the granted privileges.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Agents on hosts that are not as ours is: what they say of them is held against the host's own programs.
+//! Tests of agents in unusual host environments, comparing their tables with the output of system tools.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

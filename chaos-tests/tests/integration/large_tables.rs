@@ -1,4 +1,4 @@
-//! Tables that are larger than a push, and logs that rows are added to.
+//! Tests of tables that exceed one push, and of append-only tables.
 
 use std::fmt::Write as _;
 use std::path::Path;

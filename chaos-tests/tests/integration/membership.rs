@@ -1,4 +1,4 @@
-//! The group changes while it serves: members come and go, the lead moves, and nobody comes back as somebody else.
+//! Tests of online membership changes and leadership transfer. No replica may rejoin under another's identity.
 
 use std::time::Duration;
 

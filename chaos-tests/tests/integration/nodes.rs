@@ -1,4 +1,4 @@
-//! What the catalog knows of nodes: who fell silent, who was removed, whose name it is; and what a session sees.
+//! Tests of node liveness, removal and name leases, and of session consistency.
 
 use std::time::Duration;
 

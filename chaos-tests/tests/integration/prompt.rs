@@ -1,4 +1,4 @@
-//! The prompt in a real terminal: keys go in, and what is on the screen is a golden file.
+//! Golden-file tests of the interactive prompt in a real terminal.
 
 use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
 use unum_chaos_tests::harness::terminal::Terminal;

@@ -1,5 +1,5 @@
-//! Queries as their administrators see them: hostile ones cost nobody the leader, any of them can be ended, and what
-//! ran is in the tables.
+//! Tests of query administration: hostile queries cause no leadership loss, any query can be killed, and executed
+//! queries appear in the system tables.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Directories that are put back to what they were: a machine's snapshot, a folder that was copied.
+//! Tests of rolled-back data directories, as restored from a VM snapshot or a copy.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! `unumd` and agents as services of their system: signals, logs that nobody reads, and a service manager that listens.
+//! Tests of `unumd` and agents as system services: signals, blocked log output and service manager notifications.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A cluster as `unum setup` makes it, by what it says is to be done.
+//! Test that the files and instructions from `unum setup` produce a working cluster.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! A raft snapshot on its way to a replica behind a link that is narrow, and breaks.
+//! Tests of Raft snapshot transfer over a low-bandwidth link with interruptions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

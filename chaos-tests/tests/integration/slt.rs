@@ -1,4 +1,4 @@
-//! The SQL tests of `server/tests/slt/` over gRPC: three replicas, each statement at another one.
+//! The SQL tests of `server/tests/slt/`, run over gRPC with statements rotating across three replicas.
 
 #[path = "../../../server/tests/sql/harness.rs"]
 mod harness;

@@ -1,5 +1,5 @@
-//! What a statement is, the replica says that has parsed it, and nobody else: which may be sent again, and of which nothing
-//! is shown.
+//! Tests of statement classification: only the replica that parses a statement decides whether it may be retried and
+//! whether its text is hidden.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,7 @@
-//! PD, TiKV and TiDB as sources, by programs that answer as they do: in the shapes that PD v8.5 was recorded with, and those of the
-//! others' handlers. What a real one would say beyond that is not held here.
+//! Tests of the PD, TiKV and TiDB sources against mock status ports.
+//!
+//! PD responses follow recordings of v8.5; the others follow the servers' HTTP handlers. Other behaviour of the real
+//! servers is not tested.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,9 @@
-//! TODO
+//! The Unum agent: collects tables from hosts, databases, commands and files, and pushes them to a cluster.
+//!
+//! - [`sources`] reads databases and other programs.
+//! - [`parsers`] converts text to tables.
+//! - [`config`] applies configuration changes through files and hook commands.
+//! - [`runtime`] schedules collection and pushes the results.
 
 pub mod config;
 pub mod parsers;

@@ -1,4 +1,4 @@
-//! Which program the helpers are: this one, started again.
+//! Entry point of helper subprocesses, which re-execute the current program.
 
 use crate::collect::disk_space::SpaceReader;
 use crate::collect::reader::{HostReader, ProcessReader};

@@ -1,4 +1,7 @@
-//! TODO
+//! Operating system support for Unum's programs: host and process metrics, file access, signals and log output.
+//!
+//! Calls that can block forever on a hung mount run in helper subprocesses of the same executable. A program that uses
+//! them must call [`this_program`] at the start of `main`.
 
 pub mod collect;
 mod dispatch;

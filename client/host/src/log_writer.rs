@@ -1,7 +1,7 @@
-//! The log of a daemon: lines on standard error that hold up nobody.
+//! Non-blocking log output to standard error for daemons.
 //!
-//! A thread of its own writes them. Whoever reads standard error may be slow, hang or have gone: then lines are lost, counted and told
-//! of as soon as somebody reads again, and all else goes on.
+//! A dedicated thread does the writing. If the reader is slow, hung or gone, lines are dropped and counted. The count
+//! is reported when output resumes.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::Write;

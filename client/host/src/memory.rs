@@ -1,4 +1,4 @@
-//! How much memory this process may use.
+//! The memory limit of this process.
 
 use std::sync::OnceLock;
 

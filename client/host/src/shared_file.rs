@@ -1,8 +1,8 @@
-//! A file that others write, too, and that may lie on a mount that never answers.
+//! Access to a file that has concurrent writers and may be on a hung mount.
 //!
-//! It is read when it is still: two looks with a pause between them see the same file, so that what somebody is writing is
-//! not taken half. It is replaced in one step, and only if it still is what was read; mode, owner, attributes and access lists
-//! stay. All of it is done in a child process.
+//! To avoid reading a partial write, the file must be unchanged across two checks separated by a pause. It is replaced
+//! atomically, and only if it has not changed since it was read. Mode, owner, extended attributes and ACLs are
+//! preserved. All I/O runs in a helper subprocess.
 
 use std::fs::Metadata;
 use std::io::{Read, Write};

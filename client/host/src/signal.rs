@@ -1,4 +1,4 @@
-//! The signals that ask a process to stop.
+//! Signal handling for shutdown, reload and status requests.
 
 use std::future::Future;
 

@@ -1,7 +1,7 @@
-//! A log file that grows: what is new in it, through rotation.
+//! Log file tailing across rotation.
 //!
-//! A child has it open, as its directory may not answer. Of a file that was moved away the rest is read first, and then the new one at
-//! its place from its start.
+//! A helper subprocess holds the file open because its mount may hang. After rotation, the old file is read to its end,
+//! then the new file from its start.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};

@@ -1,4 +1,4 @@
-//! Text on its way to a terminal: what others wrote must not do anything there.
+//! Escaping of control characters in untrusted text before it is printed to a terminal.
 
 /// The text with every character that a terminal would obey as its escape; line ends stay, tabs are spaces.
 pub fn shown(text: &str) -> String {

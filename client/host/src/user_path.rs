@@ -1,4 +1,4 @@
-//! Where files are that belong to whoever runs a program.
+//! Paths of per-user files (XDG base directories).
 
 use std::path::PathBuf;
 

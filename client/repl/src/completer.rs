@@ -1,7 +1,7 @@
-//! Completion at the cursor: meta commands, tables, columns, functions and keywords.
+//! Completion of meta commands, tables, columns, functions and keywords.
 //!
-//! [`candidates`] is pure: a line, a place in it and the names there are. It looks at the words around the cursor and
-//! does not parse.
+//! `candidates` is a pure function of the line, the cursor position and the known names. It inspects the words around
+//! the cursor without parsing SQL.
 
 use std::collections::BTreeSet;
 

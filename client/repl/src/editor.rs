@@ -1,4 +1,4 @@
-//! The statement before, in the user's editor.
+//! Editing of the previous statement in the user's external editor.
 
 use std::io::{Read, Seek, Write};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! JSON that does nothing in a terminal: what stands in its texts and is a command there is escaped as JSON has it.
+//! Terminal-safe JSON output: control characters in strings are written as JSON escapes.
 
 use std::io::{Result, Write};
 

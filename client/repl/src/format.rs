@@ -1,7 +1,7 @@
-//! Showing a result.
+//! Result formatting.
 //!
-//! `table` and `vertical` are for people and end with a footer; the others are for programs and have nothing but
-//! rows.
+//! `table` and `vertical` are human-readable and end with a footer. The other formats are machine-readable and contain
+//! only rows.
 
 use std::io::Write;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Colours for what is typed.
+//! Syntax highlighting of input.
 
 use nu_ansi_term::{Color, Style};
 use reedline::{Highlighter, StyledText};

@@ -1,4 +1,4 @@
-//! What was typed at the prompt, on disk: its user's alone, and without secrets.
+//! Persistent input history. The file is private to its user and excludes secrets.
 
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;

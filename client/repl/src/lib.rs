@@ -1,10 +1,11 @@
-//! The SQL prompt, and the running of SQL from a file, a pipe or the command line.
+//! The interactive SQL shell, and execution of SQL from a file, a pipe or the command line.
 //!
-//! - [`split`] cuts text into statements and meta commands; [`meta`] knows the latter.
-//! - [`runner`] does one after another; [`format`] shows a result, [`pager`] a long one, [`editor`] edits one again.
-//! - [`prompt`] reads them from the terminal, with [`completer`], [`highlighter`] and [`history`]; [`run_script`] has them all.
+//! - `split` divides input into statements and meta commands; `meta` parses the latter.
+//! - `runner` executes them in order, using `format`, `pager` and `editor`.
+//! - `prompt` reads from the terminal, using `completer`, `highlighter` and `history`.
+//! - [`run_script`] runs non-interactive input.
 //!
-//! It does not parse SQL: that is the replicas'.
+//! SQL is parsed by the replicas, not by this crate.
 
 mod completer;
 mod editor;

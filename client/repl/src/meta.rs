@@ -1,4 +1,4 @@
-//! Meta commands: what the prompt does itself, in psql's spelling (`\d`) and in sqlite's and duckdb's (`.tables`).
+//! Client-side meta commands, in psql syntax (`\d`) and in SQLite and DuckDB syntax (`.tables`).
 
 use std::time::Duration;
 

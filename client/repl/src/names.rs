@@ -1,4 +1,4 @@
-//! The names of the live catalog, for completion.
+//! Names fetched from the live catalog for completion.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Long results, through a pager.
+//! Paging of long results.
 
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};

@@ -1,6 +1,6 @@
-//! The prompt: lines until `;`, completion, colours, a history on disk.
+//! The interactive prompt: multi-line input terminated by `;`, with completion, highlighting and history.
 //!
-//! Ctrl-C ends the query that runs and stays in the prompt; on a line that is typed it takes the line away.
+//! Ctrl-C cancels the running query or discards the current line, without exiting.
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};

@@ -1,6 +1,6 @@
-//! Doing one part after another: statements at a replica, meta commands here.
+//! Sequential execution of statements (on a replica) and meta commands (locally).
 //!
-//! The prompt and the scripts run the same way; only the prompt has a pager, an editor and repetitions.
+//! The prompt and scripts share this code. The pager, the editor and `\watch` are interactive only.
 
 use std::fs::File;
 use std::io::Write;

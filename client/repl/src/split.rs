@@ -1,6 +1,6 @@
-//! Cutting text into statements and meta commands.
+//! Splitting of input into statements and meta commands.
 //!
-//! It knows MySQL's quotes and comments, as far as a `;` in them is none, and nothing else of SQL.
+//! It recognizes only MySQL's quotes and comments, so that a `;` inside them does not end a statement.
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Certificates of a cluster that has some, made as an operator makes them.
+//! The CA and certificates of a secured test cluster, created as an operator would create them.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Finding the binaries under test: beside the test's own.
+//! Lookup of the binaries under test, next to the test executable.
 
 use std::path::PathBuf;
 

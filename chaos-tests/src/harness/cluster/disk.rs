@@ -1,4 +1,4 @@
-//! A disk of its own for each replica: an ext4 in an image file on a loop device.
+//! Per-replica disks: ext4 images on loop devices.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,6 @@
-//! Hosts of their own for the replicas: network namespaces on one bridge, inside the sandbox.
+//! Per-replica hosts: network namespaces on one bridge inside the sandbox.
 //!
-//! The clients are on the bridge itself, so what is done to a host's network is done between replicas, or between a
-//! replica and the clients, as the rule says.
+//! Clients run on the bridge itself, so a rule on a host can target either peer traffic or client traffic.
 
 use std::io::Write;
 use std::process::{Command, Stdio};

@@ -1,7 +1,7 @@
-//! A cluster of `unumd` processes in a temporary directory, and the means to hurt it.
+//! A test cluster of `unumd` processes in a temporary directory, with controls for fault injection.
 //!
-//! Every process is a child of the test and ends with it, also where the test panics. What a test that is killed leaves
-//! running ends with its [sandbox](crate::harness::sandbox), if it has one.
+//! Every process is a child of the test and is stopped when the test ends or panics. If the test is killed, its
+//! [sandbox](crate::harness::sandbox), if any, terminates the remaining processes.
 
 mod authority;
 mod binaries;

@@ -1,4 +1,4 @@
-//! Ports for processes that are started, stopped and started again.
+//! Port allocation for processes that may be restarted.
 
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU16, Ordering};

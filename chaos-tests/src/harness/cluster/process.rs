@@ -1,4 +1,4 @@
-//! Child processes: started with their output in a file, ended with the test.
+//! Child processes that log to a file and are stopped when the test ends.
 
 use std::fs::File;
 use std::io::Write;

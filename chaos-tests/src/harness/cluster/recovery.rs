@@ -1,4 +1,4 @@
-//! Directories that are lost, and a new group from those that are left.
+//! Data directory loss, and recovery of a new cluster from the surviving directories.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! What a cluster is made of.
+//! Test cluster options.
 
 use std::path::{Path, PathBuf};
 

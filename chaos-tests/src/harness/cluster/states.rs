@@ -1,4 +1,4 @@
-//! Whether all replicas came to the same state.
+//! A check that all replicas converged to the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

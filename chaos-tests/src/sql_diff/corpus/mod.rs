@@ -1,10 +1,10 @@
-//! SQLite's sqllogictest corpus, in its MySQL mode, before Unum.
+//! Runner for SQLite's sqllogictest corpus in its MySQL mode.
 //!
-//! MariaDB runs what writes. Before the next query the tables that were written to are read from it and pushed to Unum, and
-//! the query sees them through a common table expression under their own names: without the columns that Unum adds. What
-//! the file expects is right; where MariaDB does not answer that either, nothing follows.
+//! Writes run on MariaDB. Before the next query, the modified tables are copied to Unum. Common table expressions
+//! expose them under their original names, without the columns that Unum adds. The file's expected result is
+//! authoritative, but a query is inconclusive if MariaDB does not match it either.
 //!
-//! The corpus is not part of the repository: the runner takes a path to it.
+//! The corpus is not in the repository; the runner takes a path to it.
 
 mod record;
 

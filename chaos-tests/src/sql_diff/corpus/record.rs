@@ -1,4 +1,4 @@
-//! The records of a sqllogictest file, as MySQL is to see them.
+//! Parser for the sqllogictest records that apply to MySQL.
 
 /// The database that files are read for.
 const DATABASE: &str = "mysql";

@@ -1,4 +1,4 @@
-//! Constructs that belong together.
+//! Groups of related SQL constructs for the list of known differences.
 
 /// Two lists as one of `N`.
 const fn joined<const N: usize>(one: &[&'static str], other: &[&'static str]) -> [&'static str; N] {

@@ -1,6 +1,6 @@
-//! The differences from MySQL that are meant, or that MariaDB has: by construct, each with its reason.
+//! Known differences from MySQL, either intended in Unum or specific to MariaDB, by construct and with reasons.
 //!
-//! They excuse a failing statement only if the shrinker could not get rid of the construct. At most [`MAX`] of them.
+//! An entry excuses a failure only if its construct remains after shrinking. The list is limited to `MAX` entries.
 
 mod constructs;
 mod when;

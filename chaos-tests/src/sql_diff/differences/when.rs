@@ -1,4 +1,4 @@
-//! Which failures of a construct a difference excuses: by what is in the statement, and by what both answered.
+//! Predicates on the statement and both results that restrict which failures a known difference excuses.
 
 use unum_client::Value;
 

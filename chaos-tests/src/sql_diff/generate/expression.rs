@@ -1,4 +1,4 @@
-//! Expressions by chance: typed enough that most mean something.
+//! Random expression generator, with enough type awareness that most expressions are meaningful.
 
 use rand::Rng;
 use rand::rngs::StdRng;

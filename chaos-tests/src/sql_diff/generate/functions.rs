@@ -1,7 +1,7 @@
-//! Every function and operator of the list in MySQL 8.4's reference manual, as data: one line each.
+//! A table of every function and operator listed in the MySQL 8.4 reference manual, one per line.
 //!
-//! A form is what is written, with the letter of a [slot](super::slots) for each argument. Where MariaDB has other words for
-//! the same, they stand behind ` => `, with the same arguments in the same order.
+//! A form is an SQL template with a [slot](super::slots) letter for each argument. If MariaDB's syntax differs, it
+//! follows ` => `, with the same arguments in the same order.
 
 /// Where a function can stand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The matrix: every type in the place of every argument of every function.
+//! Generator of the type matrix: every type in every argument position of every function.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;

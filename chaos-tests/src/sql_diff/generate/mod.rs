@@ -1,9 +1,9 @@
-//! Statements by chance: one seed and one number make one case, whatever else runs.
+//! Random statement generation. The seed and the case number alone determine a case.
 //!
-//! - `functions` and `slots` are data: what MySQL has, and what can stand where.
-//! - `expression` nests functions; each case is about one of them, in turn, so that none is left out.
-//! - `select` makes whole SELECTs: joins, subqueries, groups, windows, set operations.
-//! - `matrix` puts every type into every argument of every function.
+//! - `functions` and `slots` list MySQL's functions and their possible arguments.
+//! - `expression` nests functions. Cases target each function in turn, so all are covered.
+//! - `select` generates full queries with joins, subqueries, grouping, windows and set operations.
+//! - `matrix` puts every type in every argument position of every function.
 
 pub mod expression;
 pub mod functions;

@@ -1,4 +1,4 @@
-//! What can stand in the place of an argument, by the letter that the forms of [`functions`](super::functions) name it by.
+//! Candidate arguments for each slot letter in the templates of [`functions`](super::functions).
 
 use std::borrow::Cow;
 

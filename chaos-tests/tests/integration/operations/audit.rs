@@ -1,4 +1,4 @@
-//! The audit log is complete.
+//! Tests that the audit log is complete.
 
 use unum_chaos_tests::harness::cluster::{Cluster, free_address, until};
 use unum_client::{Address, Change};

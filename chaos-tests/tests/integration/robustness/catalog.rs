@@ -1,4 +1,4 @@
-//! What anybody may push and set: it is bounded, says whose it is, and can be taken out again.
+//! Tests that pushed data and settings are limited by quotas, attributed to their origin and removable.
 
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};

@@ -1,4 +1,4 @@
-//! Who connects: many that say nothing, some that say half of it, one that says something else.
+//! Tests of misbehaving connections: floods of idle clients, partial requests and malformed messages.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;

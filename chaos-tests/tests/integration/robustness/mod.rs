@@ -1,7 +1,8 @@
-//! Nothing that anyone says ends a replica, holds it, or stays for good.
+//! Robustness tests: no input may crash or stall a replica, or leave state that cannot be removed.
 //!
-//! Each test hurts real processes, and then the group has to serve as before. Those that take minutes or gigabytes run by
-//! command: `cargo test -p unum-chaos-tests --test withstand -- --ignored`; docs/RELIABILITY.md has what they found.
+//! Each test sends hostile input to real processes, then checks that the cluster serves as before. Tests that need
+//! minutes or gigabytes are ignored by default, and `docs/RELIABILITY.md` has their results. Run them with
+//! `cargo test --workspace --test integration robustness -- --ignored`.
 
 mod catalog;
 mod connections;

@@ -1,4 +1,4 @@
-//! What anybody may ask: queries that take all that they get, statements that wait for what never comes.
+//! Tests of queries that exhaust resources and statements that wait indefinitely.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What attackers found: statements that took all memory, or all threads, past their end.
+//! Regression tests for statements that could exhaust memory or hold all threads, even after they ended.
 
 use std::time::{Duration, Instant};
 

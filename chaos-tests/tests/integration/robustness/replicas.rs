@@ -1,4 +1,4 @@
-//! What replicas say to each other.
+//! Tests of invalid and forged Raft messages between replicas.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,6 @@
-//! Who comes to a cluster that asks who he is with nothing, with what is over, was taken back or signed by others, or as an agent: each method
-//! of the wire that is not his is closed to him, at both ports.
+//! Tests that a secured cluster denies every unauthorized RPC on both ports.
+//!
+//! Callers present no certificate, an expired, revoked or untrusted one, or an agent's.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Which keys of a node may be set from elsewhere: its own operator has the last word, whoever is granted CONFIG.
+//! Allowlist of the keys that may be set remotely. The node's operator controls it, and it overrides any `CONFIG`
+//! grant.
 
 use std::str::FromStr;
 

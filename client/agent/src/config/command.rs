@@ -1,7 +1,8 @@
-//! A command of the user's, run in a shell: bounded in time and in what is kept of its output.
+//! Shell command execution with a timeout and a limit on captured output.
 //!
-//! Its own end counts, and not that of what it left running with its output open. What does not end in time is ended with all that
-//! it started, and has ended before anybody tries again: what stands in the kernel cannot be, and is left behind.
+//! A command is complete when it exits, even if background processes still hold its output open. On timeout, it and its
+//! descendants are killed and awaited before any retry. Processes in uninterruptible sleep cannot be killed and are
+//! abandoned.
 
 use std::collections::HashMap;
 use std::process::{ExitStatus, Stdio};

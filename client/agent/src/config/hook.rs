@@ -1,9 +1,12 @@
-//! A command that sets keys: `unum agent --on-config`.
+//! The `unum agent --on-config` hook: a shell command that applies a configuration change.
 //!
-//! It runs in a shell, once for all keys of a change, with `UNUM_CONFIG_CHANGE` and `UNUM_CONFIG_ATTEMPT` in its environment, and of one
-//! key alone `UNUM_CONFIG_KEY` and `UNUM_CONFIG_VALUE`. On its standard input is one line of JSON: an object of the keys, each
-//! with its `old` and its `new` value. A line of its standard output may say what came of a key, `log.level=rejected: no such level`; of
-//! the others its exit code does.
+//! It runs once per change, for all of its keys.
+//!
+//! - Environment: `UNUM_CONFIG_CHANGE` and `UNUM_CONFIG_ATTEMPT`, plus `UNUM_CONFIG_KEY` and `UNUM_CONFIG_VALUE` if the
+//!   change has a single key.
+//! - Standard input: a one-line JSON object that maps each key to its `old` and `new` values.
+//! - Standard output: optional per-key results, one per line, such as `log.level=rejected: no such level`. The exit
+//!   code determines the result of all other keys.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

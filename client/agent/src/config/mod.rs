@@ -1,4 +1,4 @@
-//! TODO
+//! Targets for `SET CONFIG` on a node: configuration files and hook commands, restricted by a key allowlist.
 
 pub(crate) mod allowlist;
 pub mod command;

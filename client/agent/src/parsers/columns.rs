@@ -1,8 +1,10 @@
-//! Columns by blanks, as `ps`, `df`, `ss`, `kubectl`, `docker`, `lsblk` and `smartctl` print them for people.
+//! Parser for whitespace-separated columns, as printed by `ps`, `df`, `ss`, `kubectl`, `docker`, `lsblk` and
+//! `smartctl`.
 //!
-//! Where the header is, and which words of it are one name, is told by what is below: columns that are parted by two blanks and
-//! begin below their names (kubectl, docker, tiup), or else words, of which the last column takes the rest (ps, df). A word that is
-//! missing in between is found by what stands above it. Lines before and after the table are left out, and told.
+//! The header line and multi-word column names are inferred from the data rows. Columns are either aligned with their
+//! headers and separated by two spaces (kubectl, docker, tiup), or single words with the last column taking the rest of
+//! the line (ps, df). Missing fields are located by alignment with the header. Lines before and after the table are
+//! skipped and reported.
 
 use unum_proto::model::Invalid;
 

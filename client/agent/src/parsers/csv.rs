@@ -1,5 +1,6 @@
-//! CSV, and its kin with `;`, tabs or `|` between the fields: a header, then a record a line, as RFC 4180 has it. A quoted field may span
-//! lines; blank lines do not count. What `mysql -t` and `psql` draw around tables is left out.
+//! Parser for CSV (RFC 4180) with a header row, also with `;`, tab or `|` as the delimiter.
+//!
+//! Quoted fields may span lines. Blank lines and the table borders of `mysql -t` and `psql` are skipped.
 
 use csv::{ErrorKind, ReaderBuilder};
 use unum_proto::model::Invalid;

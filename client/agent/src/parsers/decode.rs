@@ -1,4 +1,4 @@
-//! The text of some bytes: UTF-8 with or without its mark, or UTF-16; without what terminals make colours of.
+//! Input decoding: UTF-8 with or without a byte order mark, or UTF-16. ANSI colour sequences are stripped.
 
 use unum_proto::model::Invalid;
 

@@ -1,4 +1,4 @@
-//! Which format a text has, by how it begins.
+//! Format detection from the start of the input.
 
 use super::format::Format;
 use super::{csv, json, logfmt, prometheus};

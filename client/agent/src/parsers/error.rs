@@ -1,4 +1,4 @@
-//! Errors about a place in a text.
+//! Parse errors with their position in the input.
 
 use unum_proto::model::Invalid;
 

@@ -1,4 +1,4 @@
-//! How rows may be written.
+//! The supported input formats.
 
 use std::path::Path;
 

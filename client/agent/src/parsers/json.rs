@@ -1,7 +1,7 @@
-//! JSON: an array of objects, an object, or several of them one after the other, however they are laid out.
+//! Parser for JSON: an array of objects, one object, or concatenated objects.
 //!
-//! A path says which objects are the rows: `.items[]`, `.data.result[]`, `[]`. Without one an object that has a single array of
-//! objects in it stands for that; any other is a row.
+//! A path such as `.items[]`, `.data.result[]` or `[]` selects the rows. Without a path, an object that contains
+//! exactly one array of objects yields that array's elements; any other object is one row.
 
 use serde_json::Value as Json;
 use unum_proto::model::Invalid;

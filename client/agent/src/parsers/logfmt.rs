@@ -1,4 +1,4 @@
-//! logfmt: `level=info msg="two words" ok`, a row a line. A name alone is true.
+//! Parser for logfmt (`level=info msg="two words" ok`), one row per line. A key without a value is true.
 
 use unum_proto::model::Invalid;
 

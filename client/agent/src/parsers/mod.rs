@@ -1,15 +1,15 @@
-//! Rows from text: what a program prints or writes becomes a [`Table`] to push.
+//! Parsers that convert command output or file contents to a [`Table`].
 //!
-//! 1. `decode` makes text of the bytes.
-//! 2. [`Format`] is named, or told by a file's name or by how the text begins (`detect`).
-//! 3. A file a format cuts the text into a `Sheet`: column names, made legal, and records of cells that are still text.
-//! 4. `types` decides each column's type: the one that [`Columns`] names, or the narrowest that fits every value.
-//! 5. Every cell is converted. A cell that does not fit is refused with its line, column and value.
+//! 1. `decode` converts the bytes to text.
+//! 2. The [`Format`] is specified, or detected from the file name or the start of the text (`detect`).
+//! 3. The format's parser produces a `Sheet`: normalized column names and untyped cells.
+//! 4. `types` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
+//! 5. Cells are converted. A cell that does not fit is an error that reports its line, column and value.
 //!
-//! NULL is JSON's `null`, a key that an object lacks, an empty field, quoted or not, as CSV cannot tell them apart, and whatever
-//! else is said to be. Inferred types depend on the rows; in the catalog a column becomes as wide as its values need it.
+//! JSON `null`, missing keys, configured null markers and empty fields (quoted or not, as CSV does not distinguish
+//! them) become NULL. Inferred types depend on the data; the catalog widens columns as needed.
 //!
-//! Nothing here reads files or pushes, so nothing here waits.
+//! This module performs no I/O.
 
 mod columns;
 mod csv;

@@ -1,4 +1,4 @@
-//! Names of columns as SQL has them: `%CPU` becomes `pct_cpu`, `Mounted on` becomes `mounted_on`.
+//! Normalization of column names to SQL identifiers: `%CPU` becomes `pct_cpu`, `Mounted on` becomes `mounted_on`.
 
 use std::collections::HashMap;
 

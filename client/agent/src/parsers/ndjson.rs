@@ -1,7 +1,7 @@
-//! NDJSON: an object a line; and rows of any objects. The columns are all keys, in the order in which they first appear.
+//! Parser for NDJSON, and conversion of JSON objects to rows.
 //!
-//! `serde_json::Map` sorts its keys, so lines are visited here instead. Nested values become compact JSON text, with
-//! sorted keys.
+//! The columns are all keys in order of first appearance. This needs a custom visitor because `serde_json::Map` sorts
+//! its keys. Nested values become compact JSON text with sorted keys.
 
 use std::collections::HashMap;
 use std::fmt;

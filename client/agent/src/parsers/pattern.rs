@@ -1,4 +1,4 @@
-//! Lines of a log by a regular expression: its named groups are the columns, and a line is a row.
+//! Regular expression parser for logs: one row per line, one column per named capture group.
 
 use std::str::FromStr;
 

@@ -1,4 +1,5 @@
-//! The text format of Prometheus and OpenMetrics: a row a sample, with its name, its labels as JSON, its value and its type.
+//! Parser for the Prometheus and OpenMetrics text formats. Each sample becomes a row with its name, labels (as JSON),
+//! value and type.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Named columns: `a BIGINT NOT NULL, t TIMESTAMP COMMENT 'when it began'`, as in MySQL's CREATE TABLE.
+//! Column declarations in MySQL's `CREATE TABLE` syntax: `a BIGINT NOT NULL, t TIMESTAMP COMMENT 'start time'`.
 
 use std::str::FromStr;
 

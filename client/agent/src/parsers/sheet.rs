@@ -1,4 +1,4 @@
-//! What a file says, before its types are known.
+//! Intermediate representation of parsed input, before column types are assigned.
 
 use std::collections::HashMap;
 

@@ -1,7 +1,7 @@
-//! Slow query logs of MySQL, MariaDB, Percona Server and TiDB: a row a statement.
+//! Parser for MySQL, MariaDB, Percona Server and TiDB slow query logs, one row per statement.
 //!
-//! What is behind `#` is names and values, several in a line; then come `use`, `SET timestamp` and the statement, up to the next
-//! `#`. A time that is the same as before is not written again.
+//! An entry starts with `#` lines of name-value pairs, followed by `use`, `SET timestamp` and the statement, up to the
+//! next `#`. The log omits the time if it equals that of the previous entry.
 
 use unum_proto::model::Invalid;
 

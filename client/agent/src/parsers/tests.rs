@@ -1,4 +1,4 @@
-//! What texts become, and what is said of those that become nothing.
+//! Tests of parser output and error messages.
 
 use unum_proto::model::Value;
 use unum_proto::model::Value::{Bool, Bytes, Float64, Int64, Null, Text, Timestamp, UInt64};

@@ -1,4 +1,4 @@
-//! Types of cells: which a column has, and what a cell is in it.
+//! Column type inference and cell conversion.
 
 use chrono::{DateTime, NaiveDateTime};
 use unum_proto::model::{Column, DataType, Invalid, Value};

@@ -1,4 +1,5 @@
-//! `unum agent --config agent.toml --check`.
+//! The `unum agent --config agent.toml --check` dry run: reads every source once and reports what would be published,
+//! what is missing and how to fix it.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Clusters as nodes: what a source says of the cluster that its node is of.
+//! Publication of a source's cluster-wide tables under a separate node that represents the monitored cluster.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Tables that commands print: `unum agent --table NAME='command'`.
+//! Tables parsed from command output: `unum agent --table NAME='command'`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The configuration of the agent's node: where its keys come from, and what sets them.
+//! Configuration of the agent's node: reads its keys and applies changes to them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

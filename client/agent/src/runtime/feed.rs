@@ -1,4 +1,4 @@
-//! What goes into a node's pushes: each feed reads by itself, so that one that hangs keeps no other from being heard.
+//! Feeds, which supply the tables that a node pushes. They run independently, so a hung feed does not block the others.
 
 use std::time::Duration;
 

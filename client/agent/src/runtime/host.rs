@@ -1,4 +1,4 @@
-//! The host itself as a node: all that [`HostTables`] reads.
+//! Publication of the host as a node, with the tables that [`HostTables`] collects.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `agent.toml`: which nodes there are, and their sources.
+//! The `agent.toml` file, which declares nodes and their sources.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,8 @@
-//! TODO
+//! The runtime of `unum agent`.
+//!
+//! `supervisor` runs the nodes declared in `agent.toml` (`manifest`). Each node holds a `lease` on its name and has a
+//! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config` and `settings`
+//! apply `SET CONFIG` changes.
 
 pub mod check;
 mod cluster;

@@ -1,4 +1,4 @@
-//! `node_info` of nodes that are programs: the host is read once for all of them.
+//! The `node_info` table for nodes that represent programs. The host is read once for all of them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! One node of an agent: its name, and what its feeds have, pushed one after the other.
+//! The push loop of one node: holds the lease on its name and pushes its feeds' tables sequentially.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

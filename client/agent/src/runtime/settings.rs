@@ -1,5 +1,6 @@
-//! SET CONFIG reaches a node's databases: each key is set by the source that has it, and its new value is in the catalog before it counts as
-//! applied.
+//! `SET CONFIG` for a node's databases.
+//!
+//! Each key is set by the source that owns it. It is reported as applied only after its new value is in the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,5 +1,7 @@
-//! The databases of a node: each is read by itself, under a limit of time; one that fails or hangs is asked less often, and costs only
-//! itself. How they are is the node's table `sources`.
+//! Polling of a node's database sources.
+//!
+//! Each source is polled independently, with a timeout. One that fails or hangs backs off without affecting the others.
+//! The node's `sources` table reports their status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

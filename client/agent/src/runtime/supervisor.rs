@@ -1,7 +1,7 @@
-//! `unum agent --config agent.toml`: the nodes of a host, and the databases that are read for them.
+//! Supervisor of the nodes and sources declared by `unum agent --config agent.toml`.
 //!
-//! The file is read again when it changes and at SIGHUP. What it says of a node decides whether that goes on: one whose words are the same
-//! does. A file with a mistake is told, and the nodes of before go on.
+//! The file is reloaded when it changes and on SIGHUP. Nodes whose definition is unchanged keep running. If the file is
+//! invalid, the error is reported and all existing nodes keep running.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Settings that come as one JSON document: a key is the path to a value.
+//! Flattening of a JSON configuration document into settings keyed by path.
 
 use serde_json::{Map, Value as Json};
 use unum_proto::model::config::parse_boolean;

@@ -1,4 +1,4 @@
-//! A table from what a command prints or a file has, as `unum push` takes it.
+//! Command and file sources, which accept the same input as `unum push`.
 
 use std::sync::Arc;
 

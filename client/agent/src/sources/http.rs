@@ -1,4 +1,4 @@
-//! Status ports: one request a connection, answers of bounded length.
+//! HTTP client for status ports, with one request per connection and a response size limit.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Pages of metrics in the format of Prometheus: which samples are taken, and what they say of the process.
+//! Prometheus metrics handling: sample selection and extraction of process statistics.
 
 use unum_host::process::ProcessFacts;
 use unum_proto::model::{TableSnapshot, Value};

@@ -1,10 +1,14 @@
-//! Databases and other programs as sources: what they know of themselves, as tables that are the same for all kinds.
+//! Sources, which read the state of databases and other programs into a common set of tables.
 //!
-//! A kind is a folder or a file here: what it reads, and what it needs to be allowed to. It gives a [`Reading`]: tables of
-//! [`tables`], whose columns have one name and one unit whoever fills them; what it could not read, with the grant that is missing;
-//! and what the database's process takes of its host. [`SourceSpec`] says where a source is, and how it is read.
+//! Each kind of source has a submodule that documents what it reads and the privileges it needs. [`SourceSpec`] holds
+//! the address and options. A read returns a [`Reading`] with:
 //!
-//! A source waits for others, and so each call of it is given a time by whoever calls: dropping the call ends it. Nothing here pushes.
+//! - tables defined in [`tables`], whose column names and units are the same for every kind;
+//! - the data that could not be read, with the missing grants;
+//! - the resource usage of the database process.
+//!
+//! Sources wait on external systems, so the caller must apply a timeout. Dropping the future cancels the call. This
+//! module does not push.
 
 mod config;
 mod file;

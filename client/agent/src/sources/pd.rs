@@ -1,11 +1,11 @@
-//! A member of PD.
+//! Source for a PD (Placement Driver) member.
 //!
-//! A member hands nearly every question on to the leader, and nothing in the answer tells. So what is a member's own (its version, its
-//! part of `/config`, its metrics, the health of all as it sees it) are that member's rows; and what is the cluster's are rows of the node
-//! `pd/<cluster id>`, read where the member leads, with the member that was asked and the leader whose answer it is. Without a leader the
-//! member's own part goes on.
+//! A member forwards almost every request to the leader, and the response does not show this. Only member-local data
+//! (version, its part of `/config`, metrics, and its view of member health) is therefore published under the member's
+//! node. Cluster-wide data is read while the member leads and is published under the node `pd/<cluster id>`, along with
+//! the queried member and the responding leader. Member-local collection continues when there is no leader.
 //!
-//! It needs no rights; where the cluster has TLS, a certificate.
+//! No privileges are required. A TLS cluster requires a client certificate.
 
 use async_trait::async_trait;
 use serde::Deserialize;

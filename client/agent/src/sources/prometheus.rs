@@ -1,4 +1,4 @@
-//! Any page of metrics in the format of Prometheus. It needs no rights but that of reading the page.
+//! Source for any Prometheus endpoint. It needs only read access to the endpoint.
 
 use async_trait::async_trait;
 use unum_sdk::config::ConfigRequest;

@@ -1,7 +1,7 @@
-//! Statements without what they are about: `?` takes the place of texts and numbers.
+//! SQL redaction: replaces string and numeric literals with `?`.
 //!
-//! Databases cut long statements, so a text may begin and never end: then all that follows is one. What is a name, a keyword or a
-//! comment that has no hint stays or goes, but no literal does ever stay.
+//! No literal may survive. Databases truncate long statements, so an unterminated string extends to the end of the
+//! input. Comments other than hints are removed.
 
 use sha2::{Digest as _, Sha256};
 use unum_proto::model::Value;

@@ -1,7 +1,8 @@
-//! Redis from 6 on, and Valkey.
+//! Source for Redis 6+ and Valkey.
 //!
-//! Least privilege: a user that may run `INFO`, `CLIENT LIST`, `SLOWLOG GET` and `CONFIG GET`
-//! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`); for SET CONFIG `+config|set +config|rewrite`.
+//! Minimum privileges: `INFO`, `CLIENT LIST`, `SLOWLOG GET` and `CONFIG GET`
+//! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`). `SET CONFIG` also needs
+//! `+config|set +config|rewrite`.
 
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{

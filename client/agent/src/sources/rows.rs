@@ -1,4 +1,4 @@
-//! Rows of a published table in the making: values by the names of columns, whatever the source calls them and writes them as.
+//! Row builder that maps a source's column names and value formats to the schema of a published table.
 
 use chrono::{DateTime, NaiveDateTime};
 use serde_json::Value as Json;

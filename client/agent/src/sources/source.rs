@@ -1,4 +1,4 @@
-//! What a source is, what it says, and what is wanted of it.
+//! The `Source` trait and its request and result types.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What is said of a source: where it is, how it is read, and how to get in. As a `[[node.source]]` of `agent.toml` has it.
+//! Source definitions (`[[node.source]]` in `agent.toml`): address, collection options and credentials.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Counters: what they are, and how fast they grow.
+//! The `status` table: counter values and their rates.
 
 use std::collections::HashMap;
 use std::time::Instant;

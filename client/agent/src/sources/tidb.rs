@@ -1,6 +1,6 @@
-//! TiDB's status port: its configuration file as it runs, and its metrics. Its memory tables are read by SQL: kind `mysql`.
+//! Source for TiDB's status port: running configuration and metrics. The `mysql` source reads TiDB's memory tables.
 //!
-//! It needs no rights; where the cluster has TLS, a certificate.
+//! No privileges are required. A TLS cluster requires a client certificate.
 
 use async_trait::async_trait;
 use serde::Deserialize;

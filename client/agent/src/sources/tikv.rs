@@ -1,6 +1,6 @@
-//! TiKV's status port: its configuration, and how it is set; its metrics.
+//! Source for TiKV's status port: reads metrics, and reads and changes the configuration.
 //!
-//! It needs no rights; where the cluster has TLS, a certificate whose common name TiKV allows.
+//! No privileges are required. A TLS cluster requires a client certificate with a common name that TiKV allows.
 
 use async_trait::async_trait;
 use serde_json::{Value as Json, json};

@@ -1,4 +1,4 @@
-//! Encrypted connections to sources: rustls with ring, one configuration for all kinds.
+//! TLS client configuration shared by all sources (rustls with ring).
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Under which address this host is known: the one that its packets to the world come from.
+//! Detection of the host's IP address: the source address of its default route.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 

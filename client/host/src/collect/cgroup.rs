@@ -1,7 +1,7 @@
-//! What the control groups of this process allow it, of version 2 and of version 1: CPU, memory, processes.
+//! CPU, memory and process limits from this process's cgroups (v1 and v2).
 //!
-//! A limit of a group is one of all groups in it, so the narrowest on the way up counts. What the groups above the mount say, as
-//! in a container, cannot be seen from here.
+//! Limits apply to all descendant groups, so the tightest one on the path to the root is effective. Groups above the
+//! mount point, as in a container, are not visible.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,7 @@
-//! The space of each mount, asked where nobody waits for it: one question a mount at a time, each in a child process that is
-//! left behind if there is no answer. Such a mount is not asked again before that child has ended.
+//! Non-blocking collection of disk space per mount.
+//!
+//! Each mount has at most one request in flight, in a helper subprocess. An unresponsive helper is abandoned, and its
+//! mount is skipped until it exits.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The kernel's small files, as text. Where a file is not there, as on every platform but Linux, there is no text.
+//! Reading of kernel pseudo-files as text. A missing file, as on any non-Linux platform, yields no text.
 
 use std::fs::File;
 use std::io::Read;

@@ -1,8 +1,8 @@
-//! What an agent asks of its host, and which of the tables go out when.
+//! Collection and push schedule of the host tables.
 //!
-//! `node_info`, `load` and `processes` move, so they are read each time. `hardware` and `systeminfo` hardly do: they
-//! are read again every minute and go out until a push that has them is acknowledged. After that they go out when they
-//! have changed, and every ten minutes, as the catalog may have been restored to a time before.
+//! `node_info`, `load` and `processes` change constantly and are read every time. `hardware` and `systeminfo` rarely
+//! change: they are read once a minute and sent until a push that contains them is acknowledged. After that they are
+//! sent on change, and every ten minutes in case the catalog was restored to an earlier state.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

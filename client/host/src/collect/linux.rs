@@ -1,4 +1,4 @@
-//! What `sysinfo` does not tell, from `/proc`.
+//! Linux host information from `/proc` that `sysinfo` does not provide.
 
 use procfs::{CurrentSI, KernelStats};
 

@@ -1,14 +1,13 @@
-//! This host's facts as table snapshots.
+//! Collection of host information as table snapshots.
 //!
-//! [`HostTables`] reads `node_info`, one row, and all that an agent publishes besides, each table in a file under `tables`, and
-//! knows which of them have to go out.
+//! [`HostTables`] reads the single-row `node_info` and the tables under `tables`, and tracks which need to be pushed.
 //!
-//! What is asked here may never answer: a mount whose server is gone stops whoever looks at it, for good. So nothing is read in
-//! this process. `reader` and `spaces` have the child processes that read, and whoever asks is told what did not answer.
+//! Accessing a hung mount can block forever, so reads run in helper subprocesses (`reader`, `disk_space`), and the
+//! caller is told which did not respond.
 //!
-//! Collected by `sysinfo`, which works on every platform, and where that has gaps by `linux` and from the kernel's own
-//! files, which are read by `files` and parsed by `proc`, `mounts`, `network` and `cgroup`. What the platform cannot tell is NULL
-//! or a row less, never an error and never 0. Nothing here needs privileges, and nothing here pushes.
+//! Data comes from the portable `sysinfo` crate, supplemented by `linux` and by kernel files that `files` reads and
+//! `proc`, `mounts`, `network` and `cgroup` parse. Unavailable data yields NULL or an omitted row, never an error or 0.
+//! This module needs no privileges and does not push.
 
 mod address;
 mod cgroup;

@@ -1,9 +1,9 @@
-//! Which mounts of this host have space of their own, from `/proc/self/mountinfo`: pure, a line that is not as expected is
-//! left out.
+//! Parser for `/proc/self/mountinfo` that selects the mounts with their own storage. It performs no I/O and skips
+//! malformed lines.
 //!
-//! A device is there once, however often it is mounted or bound: its root counts before a part of it, then the shorter path.
-//! What holds nothing of its own is left out: kernel interfaces, memory, images that are read only, layers over other
-//! mounts. Memory and layers would be counted where they lie.
+//! Each device is listed once, however often it is mounted or bind-mounted: a mount of its root is preferred, then the
+//! shorter path. Pseudo, in-memory and overlay file systems and read-only images are excluded. Including in-memory and
+//! overlay file systems would count their backing storage twice.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsString;

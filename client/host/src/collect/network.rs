@@ -1,5 +1,7 @@
-//! The bytes that this host received and sent, each once: a packet to a container goes through its own device, a bridge and
-//! the card, and only the card counts.
+//! Host network byte counters.
+//!
+//! Container traffic crosses a virtual device, a bridge and the network card. Only the card is counted, so each byte
+//! counts once.
 
 use std::collections::BTreeMap;
 

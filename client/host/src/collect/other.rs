@@ -1,4 +1,4 @@
-//! What only Linux tells, elsewhere: nothing.
+//! Empty stand-ins for the Linux-only collectors on other platforms.
 
 use super::mounts::Mount;
 

@@ -1,4 +1,4 @@
-//! What the texts under `/proc` say. Pure: a line that is not as expected is left out, and nothing panics.
+//! Parsers for `/proc` files. They perform no I/O, skip malformed lines and never panic.
 
 use std::collections::HashMap;
 

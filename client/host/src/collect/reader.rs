@@ -1,6 +1,6 @@
-//! The child processes that read this host: one for all but its processes, and one for those.
+//! Helper subprocesses for host collection: one for the process list and one for everything else.
 //!
-//! They keep what rates are since. One that is left behind takes that along: its successor's rates start anew.
+//! Each holds the previous sample for computing rates, so rates restart when a helper is replaced.
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{NodeDescription, Row};

@@ -1,4 +1,4 @@
-//! What is known of a process, and how it is found.
+//! Types for identifying a process and reporting its resource usage.
 
 use std::path::PathBuf;
 

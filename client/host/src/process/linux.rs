@@ -1,4 +1,4 @@
-//! A process as `/proc` has it, with those that it started.
+//! Resource usage of a process and its children, from `/proc`.
 
 use std::path::Path;
 

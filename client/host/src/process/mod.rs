@@ -1,6 +1,6 @@
-//! What a database's process takes of its host: as it says itself in its metrics, or as `/proc` has it where it runs here.
+//! Resource usage of a database process, from its own metrics or, if it runs locally, from `/proc`.
 //!
-//! A process is read by a child, as all of a host is: what it maps may lie on a mount that does not answer.
+//! Reads run in a helper subprocess because the process may have mapped files on a hung mount.
 
 mod facts;
 #[cfg(target_os = "linux")]

@@ -1,4 +1,4 @@
-//! Where there is no `/proc`, nothing is known of a process but what it says itself.
+//! Stand-in for platforms without `/proc`, where only a process's own metrics are available.
 
 use super::facts::{FoundBy, ProcessFacts};
 

@@ -1,4 +1,4 @@
-//! Both sides of a child: who starts it and asks, and the child itself.
+//! The parent and child sides of a helper subprocess.
 
 use std::io::{Read, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What goes through a pipe between a parent and a child: four bytes of length, and the message.
+//! Message framing on helper pipes: a 4-byte little-endian length, then the postcard-encoded message.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

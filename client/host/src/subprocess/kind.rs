@@ -1,4 +1,4 @@
-//! What a child is asked, and how it is told what it is.
+//! The `Kind` trait, which defines a helper's name, messages and request handler.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,11 +1,11 @@
-//! Child processes of this program that are asked what may never be answered: what lies on a mount whose server is gone.
+//! Helper subprocesses for calls that can block forever, such as I/O on a hung mount.
 //!
-//! A thread that stands in such a call cannot be ended, and neither can its process: it keeps its ports and locks, and the place
-//! of whoever waits for it. So a [`Helper`] asks a child of this same program, one question at a time. A child that does not
-//! answer is left behind, and its kind of question is not asked again before it has ended.
+//! A thread in such a call cannot be killed and keeps its process from exiting, which ties up the process's ports, its
+//! locks and anything waiting for it. A `Helper` therefore sends requests, one at a time, to a child running the same
+//! executable. An unresponsive child is abandoned, and no further request of its kind is sent until it exits.
 //!
-//! A [`Kind`] is what a child is asked and how it finds the answer; whoever asks has the kinds, in `collect` and `config`.
-//! Nothing of the parent is in a child but its arguments, its environment and its directory.
+//! Callers implement `Kind` to define requests and their handler; `dispatch` lists the implementations. A child
+//! receives only its arguments, environment and working directory from the parent.
 
 mod child;
 mod frame;

@@ -1,4 +1,4 @@
-//! Conditions: comparisons, and subqueries in every place that there is for them.
+//! Predicate generator: comparisons, and subqueries in every position that allows them.
 
 use rand::Rng;
 

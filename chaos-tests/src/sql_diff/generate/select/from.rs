@@ -1,4 +1,4 @@
-//! What a SELECT reads: tables, derived tables, and joins of all kinds.
+//! FROM clause generator: tables, derived tables and all join types.
 
 use rand::Rng;
 use unum_client::DataType;

@@ -1,6 +1,6 @@
-//! Whole SELECTs by chance: sources and joins, conditions with subqueries, groups, windows, set operations, order and limit.
+//! Random SELECT generator: joins, predicates, subqueries, grouping, windows, set operations, ORDER BY and LIMIT.
 //!
-//! Values are kept simple here, so that what fails is about the statement and not about a function.
+//! Scalar expressions are kept simple so that failures point to the query structure rather than to a function.
 
 mod conditions;
 mod from;

@@ -1,4 +1,4 @@
-//! What stands in a SELECT's list: columns, simple values, aggregates, windows.
+//! Select list generator: columns, simple values, aggregates and window functions.
 
 use rand::Rng;
 

@@ -1,6 +1,6 @@
-//! Files of lines of words, a name and what it is set to: `redis.conf` and `sshd_config`.
+//! Line-based directive files: `redis.conf` and `sshd_config`.
 //!
-//! A name may come several times: each is one of a list, `save[0]`. Of several words the value is all of them, as they are.
+//! Repeated directives are indexed (`save[0]`). A value with several arguments is kept verbatim.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! What the bytes of a file are as text: UTF-8 with or without its mark, or Latin-1; as it came, so it goes.
+//! Configuration file encodings: UTF-8 with or without a byte order mark, or Latin-1. Writes preserve the encoding.
 
 /// The mark that some editors begin a file with.
 const MARK: &[u8] = b"\xef\xbb\xbf";

@@ -1,7 +1,7 @@
-//! INI, as Grafana, Python, PHP and many others write it: `[section]`, `key = value`, and comments behind `;` or `#`.
+//! Generic INI files (Grafana, Python, PHP): `[section]`, `key = value`, and `;` or `#` comments.
 //!
-//! They do not agree on what a comment behind a value is, or what quotes are. What all of them read the same is written; where
-//! they would not, the change is refused. MySQL, PostgreSQL and systemd have formats of their own.
+//! Dialects disagree on inline comments and quoting, so a change is rejected unless all of them would read it the same
+//! way. MySQL, PostgreSQL and systemd have their own modules.
 
 use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_number, lines, type_of, type_of_text};
 

@@ -1,11 +1,10 @@
-//! A configuration file as a target of `unum agent --config-file`.
+//! Configuration file editing for `unum agent --config-file`.
 //!
-//! Its settings are the node's keys, their names joined by dots. One value at a time is replaced where it stands; all else
-//! of the text stays as it is, comments, encoding and line ends included. What was written is read again, by the same parser, before it
-//! takes the place of the old file: only that one key may differ, and it has exactly the new value. What cannot be written so is
-//! refused.
+//! The file's settings become the node's keys, as dotted paths. Values are replaced in place, one at a time, preserving
+//! all other text, including comments, encoding and line endings. The result is parsed again before it replaces the
+//! file. The edit is rejected unless only the target key changed and it has exactly the new value.
 //!
-//! A format is a file here: what a text says, and how a value stands in it.
+//! Each format has a submodule that parses files and serializes values.
 
 mod deprecated;
 mod directives;

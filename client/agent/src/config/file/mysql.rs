@@ -1,7 +1,7 @@
-//! Option files of MySQL and MariaDB, as `my_print_defaults` reads them (`mysys/my_default.c`).
+//! MySQL and MariaDB option files, parsed as `my_print_defaults` does (`mysys/my_default.c`).
 //!
-//! A `#` outside quotes begins a comment, wherever it stands; a `;` only at the start of a line. A value in quotes of one kind is
-//! what is between them. A backslash escapes `b t n r s \ " '`, also outside quotes, and stays before anything else.
+//! An unquoted `#` starts a comment anywhere; `;` does so only at the start of a line. Matching quotes around a value
+//! are stripped. A backslash escapes `b t n r s \ " '`, even outside quotes, and is literal before any other character.
 
 use std::collections::HashMap;
 

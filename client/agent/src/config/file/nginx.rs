@@ -1,7 +1,7 @@
-//! `nginx.conf`: directives that end in `;`, and blocks of them in braces.
+//! The `nginx.conf` format: directives terminated by `;`, nested in blocks.
 //!
-//! A directive's name has those of its blocks before it, with numbers where several are alike: `http.server[1].listen`. Code in
-//! a block is no configuration: a file that has such is refused.
+//! A key is the path through the enclosing blocks, with indexes for repeated names: `http.server[1].listen`. Files with
+//! embedded code blocks are rejected.
 
 use unum_proto::model::ConfigType;
 

@@ -1,7 +1,7 @@
-//! `postgresql.conf`, as PostgreSQL reads it (`guc-file.l`): `name = value` or `name value`, comments behind `#`.
+//! The `postgresql.conf` format, parsed as PostgreSQL does (`guc-file.l`).
 //!
-//! A value is a word or a number with its unit, or stands in single quotes, where a quote is two and a backslash escapes. Names
-//! are the same in any case, and of several the last counts.
+//! A setting is `name = value` or `name value`, and `#` starts a comment. A value is a word, a number with a unit, or a
+//! single-quoted string with `''` and backslash escapes. Names are case-insensitive, and the last occurrence wins.
 
 use unum_proto::model::ConfigType;
 

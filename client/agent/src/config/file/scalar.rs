@@ -1,4 +1,4 @@
-//! The settings of a configuration file: what they are, and where.
+//! Format-independent representation of a parsed setting: its value, quoting and position in the file.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,6 +1,6 @@
-//! Unit files and other configuration of systemd: `[Section]`, `Key=Value`, comments in lines of their own.
+//! systemd unit and configuration files: `[Section]`, `Key=Value` and whole-line comments.
 //!
-//! A line that ends with a backslash goes on in the next. A key may come several times: each is one of a list, `Key[0]`.
+//! A trailing backslash continues a line. Repeated keys are indexed (`Key[0]`).
 
 use unum_proto::model::ConfigType;
 

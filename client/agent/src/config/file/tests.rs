@@ -1,4 +1,4 @@
-//! What is written in which format, and what is refused.
+//! Tests of accepted and rejected edits in each configuration file format.
 
 use super::*;
 

@@ -1,5 +1,7 @@
-//! TOML. Elements of arrays and tables in lists have their number in their names: `a[0].b`. A comment that is a setting, as in
-//! the templates that TiKV and others ship, is one that is not set.
+//! TOML configuration files.
+//!
+//! Array elements, including tables, are indexed (`a[0].b`). Commented-out settings, as in TiKV's template, are
+//! reported as unset keys.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,10 @@
-//! YAML. Elements of lists have their number in their names, `a[0].b`, and so have documents of a file of several: `[1].kind`.
+//! YAML configuration files.
 //!
-//! A value keeps its type, for readers of YAML 1.1 and of 1.2: `yes` becomes `no` and not `false`, a text that would be something else
-//! to either of them is quoted, and what only one of them takes for a number is left alone.
+//! Sequence elements are indexed (`a[0].b`), as are the documents of a multi-document file (`[1].kind`).
+//!
+//! Edits preserve a value's type under both YAML 1.1 and 1.2: `yes` becomes `no` rather than `false`, strings that
+//! either version would read as another type are quoted, and values that are numbers in only one version are not
+//! edited.
 
 use std::str::FromStr;
 use std::sync::LazyLock;

@@ -1,13 +1,14 @@
-//! MySQL from 8.0, MariaDB from 10.6, and TiDB by SQL.
+//! Source for MySQL 8.0+, MariaDB 10.6+ and TiDB's SQL interface.
 //!
-//! - [`queries`]: what is asked for each table, by what answers.
-//! - [`slow`]: its slow queries, from the table `mysql.slow_log` or from the log file.
-//! - [`replication`]: who copies from whom.
-//! - [`settings`]: its variables, and how they are set.
+//! Minimum privileges:
 //!
-//! Least privilege: `GRANT PROCESS, REPLICATION CLIENT ON *.* TO unum` (MariaDB: `PROCESS, SLAVE MONITOR`),
-//! `GRANT SELECT ON performance_schema.* TO unum`, `GRANT SELECT ON mysql.slow_log TO unum`; for sizes of tables `SELECT` on them; for SET CONFIG
-//! `SYSTEM_VARIABLES_ADMIN` (MariaDB: `SUPER`). What is missing is told with the grant that mends it.
+//! - `GRANT PROCESS, REPLICATION CLIENT ON *.* TO unum` (MariaDB: `PROCESS, SLAVE MONITOR`)
+//! - `GRANT SELECT ON performance_schema.* TO unum`
+//! - `GRANT SELECT ON mysql.slow_log TO unum`
+//! - For table sizes: `SELECT` on those tables
+//! - For `SET CONFIG`: `SYSTEM_VARIABLES_ADMIN` (MariaDB: `SUPER`)
+//!
+//! A missing privilege is reported with the grant that fixes it.
 
 mod queries;
 mod replication;

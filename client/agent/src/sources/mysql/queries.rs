@@ -1,4 +1,4 @@
-//! What is asked for each table, by what answers, and the grant that it needs.
+//! The query and required grant for each table, by server flavour.
 
 use unum_proto::schemas;
 use unum_proto::schemas::PublishedTable;

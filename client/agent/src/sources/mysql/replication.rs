@@ -1,4 +1,4 @@
-//! Who copies from whom: what the server's own replica says, and who copies from the server.
+//! MySQL replication status: the server's upstream sources and downstream replicas.
 
 use mysql_async::Conn;
 use unum_proto::model::{TableSnapshot, Value};

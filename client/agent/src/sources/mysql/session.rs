@@ -1,4 +1,4 @@
-//! A connection to a server, and what is known of who answers there.
+//! A MySQL connection and the detected properties of the server.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Variables of a server, and how they are set.
+//! Reading and setting MySQL system variables.
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

@@ -1,7 +1,6 @@
-//! Slow queries: from `mysql.slow_log`, where the server writes them to its table, or from its log file, where that can be read; from
-//! TiDB's own table.
+//! Slow query collection from `mysql.slow_log`, a readable slow log file, or TiDB's slow query table.
 //!
-//! The last ones are remembered, so the server is asked for new ones only.
+//! Recent entries are cached so that only new ones are fetched.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;

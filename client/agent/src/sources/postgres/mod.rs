@@ -1,12 +1,14 @@
-//! PostgreSQL from 12 on.
+//! Source for PostgreSQL 12+.
 //!
-//! - [`queries`]: what is asked for each table.
-//! - [`settings`]: its settings, and how they are set.
+//! Minimum privileges:
 //!
-//! Least privilege: `GRANT pg_monitor TO unum`; for `statements_summary` the extension `pg_stat_statements` in the database of the url; for
-//! SET CONFIG a superuser, or from 15 on `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`.
+//! - `GRANT pg_monitor TO unum`
+//! - For `statements_summary`: the `pg_stat_statements` extension in the URL's database
+//! - For `SET CONFIG`: superuser, or on 15+ `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and
+//!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 //!
-//! PostgreSQL has no table of slow queries: those are told that were seen running for at least [`SLOW`], with the time for which they were.
+//! PostgreSQL has no slow query table, so the source reports queries that it saw running for at least `SLOW`, with the
+//! observed duration.
 
 mod queries;
 mod session;

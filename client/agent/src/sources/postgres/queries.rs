@@ -1,4 +1,4 @@
-//! What is asked for each table.
+//! The PostgreSQL query for each table.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A connection to a server, and what is known of who answers there.
+//! A PostgreSQL connection and the detected properties of the server.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Settings of a server, and how they are set: `ALTER SYSTEM`, a reload, and the server's own word for what came of it.
+//! Reading and changing PostgreSQL settings. A change runs `ALTER SYSTEM`, reloads the configuration and reads the
+//! outcome back from the server.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! `hardware`: what the host is made of, under TiDB's names.
+//! The `hardware` table: the host's hardware inventory, using TiDB's names.
 //!
-//! The table goes out when it changes, so what moves by itself is held still here: the CPU's frequency is its highest,
-//! or the one at the start, and a disk's `free` and `used` are those of the moment when `used-percent`, in whole
-//! percents, last changed. Table `load` has the space as it is now.
+//! The table is pushed on change, so volatile values are held stable. CPU frequency is the maximum or the value at
+//! startup. A disk's `free` and `used` are updated only when `used-percent`, in whole percent, changes. The `load`
+//! table has current disk space.
 
 use std::collections::HashMap;
 

@@ -1,7 +1,7 @@
-//! `load`: how busy the host is right now, under TiDB's names, and what else moves: pressure stall, and the space on
-//! each disk.
+//! The `load` table: current host load using TiDB's names, plus pressure stall information and disk space.
 //!
-//! Counters of network devices are since they came up, as in TiDB. Rates and shares are since the last read.
+//! As in TiDB, network counters are cumulative since the device came up. Rates and ratios cover the interval since the
+//! previous read.
 
 use std::collections::HashMap;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! The tables that an agent publishes about its host, a file each: its columns, and how its rows are read.
+//! The host tables that an agent publishes. Each submodule defines one table's columns and collects its rows.
 
 pub(super) mod hardware;
 pub(super) mod load;

@@ -1,7 +1,7 @@
-//! `systeminfo`: how the host's system is set up, under TiDB's names: every kernel parameter, and what the system says
-//! of itself.
+//! The `systeminfo` table: kernel parameters and operating system information, using TiDB's names.
 //!
-//! The table goes out when it changes, so parameters that are no settings but measures are left out; so are secrets.
+//! The table is pushed on change, so parameters that are measurements rather than settings are excluded. Secrets are
+//! excluded too.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,9 @@
-//! What programs in Rust do with a MySQL server, done with a replica, by sqlx.
+//! A test client that runs typical sqlx operations against a replica's MySQL port.
 //!
-//! usage: unum-sqlx-client HOST PORT [PASSWORD CA]
-//!        unum-sqlx-client HOST PORT,PORT,…   says "asks", and goes on until another one than the first answers
+//! Usage:
+//!
+//! - `unum-sqlx-client HOST PORT [PASSWORD CA]`
+//! - `unum-sqlx-client HOST PORT,PORT,…` tests failover: prints `asks`, then queries until another replica responds.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
