@@ -1,4 +1,4 @@
-//! How many nodes each address has, without a look at all of them: whoever takes in a new one asks.
+//! Node counts per address, so that admitting a new node does not require a scan of all nodes.
 
 use imbl::OrdMap;
 

@@ -1,8 +1,8 @@
-//! Changes of the catalog that a statement makes, each exactly once for its change key.
+//! Catalog changes made by SQL statements, each applied exactly once per change key (an idempotency key).
 //!
-//! A new one is a variant of [`CatalogChange`] and what it does to the state, beside the others in `transition`. How it is proposed,
-//! told of and found again when it is repeated is the same for all: the key of each that was made is a record. Changes of the nodes'
-//! configuration take time and have a story of their own: [`crate::config`].
+//! To add a kind of change, add a [`CatalogChange`] variant and implement it in `apply`. Proposing, reporting and
+//! deduplication are shared: the key of each applied change is stored as a record. Node configuration changes are
+//! asynchronous and have their own lifecycle; see [`crate::config`].
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! What a Raft log entry carries, and its bytes.
+//! Commands, the payload of Raft log entries, and their encoding.
 //!
-//! The encoding is a disk format: one byte of version, one of compression, then the body. Versions 1 to 6 are
-//! postcard and frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
+//! The encoding is a disk format: a version byte, a compression byte, then the body. Versions 1 to 6 are postcard and
+//! frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
 
 use prost::Message;
 use serde::{Deserialize, Serialize};

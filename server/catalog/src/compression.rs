@@ -1,4 +1,6 @@
-//! zstd over bytes in memory. Each thread keeps what it works with: to make that anew costs half as much as to compress a KiB.
+//! In-memory zstd compression.
+//!
+//! Each thread reuses its contexts, because creating one costs half as much as compressing 1 KiB.
 
 use std::cell::RefCell;
 use std::io;

@@ -1,4 +1,6 @@
-//! What must hold after every apply. A failure here is a bug, never bad input: better no replica than a wrong one.
+//! Invariants that must hold after every apply.
+//!
+//! A violation is a bug, never bad input. Stopping the replica is safer than serving incorrect state.
 
 use std::sync::Arc;
 

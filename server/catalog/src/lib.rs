@@ -1,17 +1,18 @@
-//! The catalog: the replicated state, and the one function that changes it.
+//! The catalog: the replicated state and its transition function.
 //!
-//! - [`Command`] is what a log entry carries, in a versioned encoding of our own.
-//! - [`Proposal`] is a command by the type of its outcome.
-//! - [`State`] is an immutable value: nodes, table schemas, table snapshots. Cloning it is cheap, so every reader
-//!   keeps the revision it started with.
-//! - [`State::apply`] is deterministic: no clock, no randomness, no hash order, no I/O. Time arrives in the entry.
-//! - The state hash is equal on all replicas at equal revision: [`State::hash`].
-//! - [`change`]: what else a statement changes, once for its change key.
-//! - [`config`]: changes of the nodes' configuration, and how far they are.
-//! - [`access`]: users, roles, and what they may do.
-//! - [`columnar`] shows a table of one state as Arrow, built when first asked for.
+//! - [`Command`] is the payload of a log entry, in Unum's own versioned encoding.
+//! - [`Proposal`] is a command typed by its outcome.
+//! - [`State`] is an immutable value with the nodes, table schemas and table snapshots. Cloning is cheap, so every
+//!   reader keeps the revision that it started with.
+//! - [`State::apply`] is deterministic: it uses no clock, randomness, hash iteration order or I/O. The entry supplies
+//!   the time.
+//! - [`State::hash`] is equal on all replicas at the same revision.
+//! - [`change`] has the idempotent catalog changes that statements make.
+//! - [`config`] has node configuration changes and their progress.
+//! - [`rbac`] has users, roles and privileges.
+//! - [`columnar`] has lazily built Arrow views of tables.
 //!
-//! It does not know Raft, storage or SQL. A state is written as its records: [`State::records`].
+//! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::records`].
 
 mod addresses;
 mod apply;

@@ -1,5 +1,8 @@
-//! The state against a model that is as naive as can be, over random histories: late, repeated, reordered and foreign
-//! pushes, tables in parts, logs, publishers that take a name and give it back, silences, removals, dropped tables. And: a state that was restored from its parts goes on as the one it came from.
+//! Property tests that compare the state with a naive model over random histories.
+//!
+//! Histories include late, duplicate and reordered pushes, pushes from other publishers, multipart uploads, append-only
+//! tables, lease acquisition and release, unreachable and removed nodes, and dropped tables. The tests also verify that
+//! a state restored from its records behaves like the original.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A command by the type of its outcome: who proposes pushes is answered with outcomes of pushes.
+//! Commands typed by their outcome, so that a proposer receives the result type that matches its command.
 
 use unum_proto::model::{
     ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,

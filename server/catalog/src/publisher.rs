@@ -1,4 +1,4 @@
-//! Who publishes under a node's name.
+//! The record of the publisher that holds the lease on a node name.
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{Instance, NodeKey};

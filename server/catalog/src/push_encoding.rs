@@ -1,4 +1,6 @@
-//! Pushes as a log entry has them: each schema once. They would be most of the bytes otherwise, and of the time to read them.
+//! The encoding of pushes in a log entry.
+//!
+//! Each schema is stored once, because schemas would otherwise dominate both size and decoding time.
 
 use std::borrow::Cow;
 use std::sync::Arc;

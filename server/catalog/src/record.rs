@@ -1,8 +1,8 @@
-//! The records that a state consists of: what a raft snapshot has, and the state hash adds up.
+//! The records that make up a state: the units of Raft snapshots and of the state hash.
 //!
-//! What a kind of record is stands here: its name, its value, its hash, and the bytes of both. `taken_apart` has where each is in a state.
-//! The bytes are a disk format: a key begins with the kind's letter and `/`, a value is one byte of version and postcard,
-//! or protobuf for the kinds of feature level 2 and later.
+//! This module defines the key, value, hash and encoding of each kind; `snapshot_records` maps them to the state's
+//! fields. The encoding is a disk format. A key starts with the kind's letter and `/`. A value is a version byte
+//! followed by postcard, or by protobuf for the kinds of feature level 2 and later.
 
 use prost::Message;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
-//! What the catalog knows of a table's columns: beyond their types, whether those are known at all, and since when.
+//! Table schemas, with the type inference and widening state of each column.
 //!
-//! A column that never had a value but NULL has no type yet: its publisher could not know it, or had nothing to say. A
-//! column whose nodes push different types has the narrowest that holds all values without loss
-//! ([`DataType::widened`]). Rows stay as they were pushed, and are read as the column's type.
+//! A column that has only ever held NULL has no type yet, because its publisher may not have known it. If nodes push
+//! different types, the column gets the narrowest type that holds all values without loss ([`DataType::widened`]). Rows
+//! are stored as pushed and converted to the column's type on read.
 
 use std::ops::Deref;
 

@@ -1,9 +1,9 @@
-//! Rows of a node's table that came by more than one push.
+//! Segments: the rows of a node's table that arrive in several pushes.
 //!
-//! A table snapshot that is larger than a push comes in parts, and is visible whole with the last one: until then it is
-//! [`Unfinished`]. To a table that is a log each push adds rows. Either way the rows are pieces, records of their own under
-//! numbers in the order in which they came, and the node's [`Snapshot`] has none itself. So a part is written once, and a push
-//! to a log costs what it adds.
+//! A table snapshot that exceeds one push is uploaded in parts. It is [`Unfinished`] until the last part makes it
+//! visible atomically. An append-only table grows with each push. In both cases the rows are separate records
+//! (`Piece`), numbered in arrival order, and the node's [`Snapshot`] holds none. Each part is thus written once, and
+//! the cost of an append is proportional to the rows that it adds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,6 @@
-//! A state as its records, and put together from them.
+//! Conversion between a state and its records.
 //!
-//! Raft snapshots and tests take a state apart by [`State::records`] and put it together by [`State::restore`]; nobody else enumerates what
-//! it has.
+//! Raft snapshots and tests use [`State::records`] and [`State::restore`]. No other code enumerates a state's contents.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The replicated state as one immutable value.
 //!
-//! The maps are persistent (they share what did not change), so a clone costs a few pointers and a reader that
-//! holds an `Arc<State>` sees one revision for as long as it likes.
+//! The maps are persistent (structurally shared), so a clone copies a few pointers, and a reader sees a single revision
+//! for as long as it holds an `Arc<State>`.
 
 use std::sync::Arc;
 

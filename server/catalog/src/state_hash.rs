@@ -1,8 +1,8 @@
-//! The state hash: a sum over all records, kept up to date with every change.
+//! The state hash: an incrementally maintained checksum of all records.
 //!
-//! Each record adds XXH3-64 of its name and its value to a wrapping sum, so an apply costs what it changes and the
-//! order of the changes does not matter. Replicas at the same revision have the same hash, or one of them is wrong.
-//! It guards against bugs and bad disks, not against someone who makes collisions.
+//! It is the wrapping sum of the XXH3-64 of each record's key and value, so updates are order-independent and touch
+//! only the changed records. Replicas with different hashes at the same revision have diverged. The hash detects bugs
+//! and disk corruption; it does not resist deliberate collisions.
 
 use std::ops::{AddAssign, Deref, SubAssign};
 

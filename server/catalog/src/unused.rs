@@ -1,7 +1,7 @@
-//! What nobody has anything in any more, and since when.
+//! Tracking of unused tables and columns for garbage collection.
 //!
-//! A table that no node has rows in, and a column that has nothing but NULL on all nodes, go after a time. The leader looks for
-//! them, and names them in a command; whether it still is so, and for how long, is decided when that is applied.
+//! A table without rows on any node, or a column that is NULL on all nodes, is dropped after a retention period. The
+//! leader proposes candidates in a command. Whether they are still unused, and for how long, is decided at apply time.
 
 use std::collections::BTreeMap;
 

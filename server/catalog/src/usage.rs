@@ -1,4 +1,4 @@
-//! Who holds how much of the catalog.
+//! Quota usage: the tables, rows and bytes that each node holds in the catalog.
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;

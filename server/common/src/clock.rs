@@ -1,4 +1,4 @@
-//! The wall clock. Only the edges read it: `catalog` gets its time in the entry.
+//! The wall clock. Only the outer layers read it; the catalog takes its time from the log entry.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

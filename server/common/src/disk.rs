@@ -1,7 +1,7 @@
-//! How much room the disk under the data directory has.
+//! Free space monitoring for the data directory's file system.
 //!
-//! A full disk is a failed write, and a failed write stops the replica. So pushes are refused while there is still a
-//! reserve: for the log entries that are under way, raft snapshots, and sled's own rewriting.
+//! A full disk fails a write, which stops the replica. Pushes are therefore rejected while a reserve remains for
+//! in-flight log entries, Raft snapshots and sled's own compaction.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

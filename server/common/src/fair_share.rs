@@ -1,4 +1,4 @@
-//! What one of many may have, so that the others find room.
+//! The fair-share limit, which keeps one consumer from exhausting a shared resource.
 
 /// Three quarters of so many.
 pub const fn share(all: usize) -> usize {

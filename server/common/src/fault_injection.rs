@@ -1,7 +1,7 @@
-//! Bugs that can be planted, to see that the chaos tests find them.
+//! Fault injection: deliberate bugs that the chaos tests must detect.
 //!
-//! Without the cargo feature `planted-bugs` nothing of it is in the program. With it, `UNUM_PLANTED_BUG` names the one bug
-//! that the process has. Each is one line where a careless hand could have put it.
+//! They are compiled in only with the Cargo feature `planted-bugs`. `UNUM_PLANTED_BUG` then selects one bug for the
+//! process. Each bug is a plausible one-line mistake.
 
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
-//! What every floor may use: the clock, the disk's free space, the task group, what the process uses and may use, what one of many may
-//! have, when one looks again, files for a while, telemetry, lines that others keep, texts of values, options that change, bugs that are planted for the
-//! chaos tests.
+//! Utilities shared by all server layers: time, disk and process monitoring, task supervision, a thread pool, rate
+//! limits, temporary files, value formatting, runtime options and test support.
 //!
-//! It knows no table, no statement and no protocol; only `planted` names what the chaos tests break.
+//! This crate is independent of tables, statements and protocols. Only `fault_injection` refers to higher layers, to
+//! name the bugs that it injects.
 
 pub mod clock;
 pub mod disk;

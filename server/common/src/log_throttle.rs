@@ -1,4 +1,4 @@
-//! Log lines that somebody else could make many of: one now and then, and how many there would have been.
+//! Rate limiting for log messages that a remote party can trigger, with a count of the suppressed messages.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What this process uses, and may use; as metrics under the names that Prometheus's own clients give them.
+//! Resource usage and limits of this process, exported under the standard Prometheus process metric names.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,4 +1,4 @@
-//! How often each of many may do something.
+//! A token bucket rate limiter with one bucket per key.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

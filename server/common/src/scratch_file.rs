@@ -1,5 +1,7 @@
-//! Files for a while: without a name, and of no use to whoever reads the disk later. What is in one is encrypted with a key that is nowhere but
-//! in this process, whether or not the directory beside it is.
+//! Anonymous, encrypted temporary files.
+//!
+//! The key exists only in this process, so the contents cannot be recovered from the disk later. This applies even if
+//! the data directory is not encrypted.
 
 use std::fs::File;
 use std::io::{self, Write};

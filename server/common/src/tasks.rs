@@ -1,7 +1,7 @@
-//! The background tasks of one replica: named, watched, ended together.
+//! Supervision and shutdown of a replica's named background tasks.
 //!
-//! A task that belongs to the group runs until the group is stopped. One that ends before, by a panic or by
-//! returning, takes the replica down: half a replica is worse than none.
+//! Every task runs until its group is stopped. A task that panics or returns early shuts the replica down, because a
+//! partly working replica is worse than a stopped one.
 
 use std::future::Future;
 use std::sync::Arc;

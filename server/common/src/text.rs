@@ -1,4 +1,4 @@
-//! Values as the text that MySQL shows of them, where both the catalog and SQL need it.
+//! MySQL-compatible text formatting of values, shared by the catalog and the SQL layer.
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, Timelike};
 

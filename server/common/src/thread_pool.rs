@@ -1,13 +1,13 @@
-//! Threads for tasks that may not give them back.
+//! A thread pool for async tasks that may run for a long time without yielding.
 //!
-//! A few threads share the tasks, as long as each comes back within moments. While one does not and others wait, another thread takes its
-//! place; the one that was held ends when it comes back, if there are enough. So whatever a task does, it holds up itself alone, up to
-//! a number of threads.
+//! A few threads share the tasks while each yields promptly. If a task blocks its thread while others wait, the pool
+//! starts a replacement; the blocked thread exits afterwards if it is surplus. Up to the thread limit, a task therefore
+//! delays only itself.
 //!
-//! Tasks that have had much time go to a lane of their own, whose threads have what processors others leave; one that does not come back has
-//! no more of them either.
+//! Long-running tasks move to a separate lane of low-priority threads. A thread whose task does not yield gets the same
+//! low priority.
 //!
-//! What a task waits for with tokio's timers and channels works here, too.
+//! Tasks can use tokio's timers and channels.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;

@@ -1,4 +1,4 @@
-//! When tasks look at things again and again: at common moments, so that a replica that has nothing to do wakes up once for all of them.
+//! Aligned ticks for periodic tasks, so that an idle replica wakes up once for all of them.
 
 use std::sync::LazyLock;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Options that change while the replica runs.
+//! Options that can change at runtime.
 
 use std::sync::Arc;
 

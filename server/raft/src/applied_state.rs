@@ -1,4 +1,4 @@
-//! The newest applied state of this replica, for all who read it or wait for it.
+//! This replica's latest applied state, shared with the tasks that read it or wait for it.
 
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
-//! Cancel-safe calls of Raft: one whose caller is dropped is not left half-way.
+//! Cancel-safe calls into openraft: a call runs to completion even if its caller is dropped.
 //!
-//! The first call that finds Raft stopped waits for its task to end, and keeps for all others why it did. openraft
-//! (0.10.0-alpha.37, `join_core_task`) does not expect that this one is dropped meanwhile: then every later call panics,
-//! the one that stops the process in order among them. Callers here come and go with deadlines, connections and changes of
-//! the leader. So what they leave goes on without them.
+//! The first call that finds Raft stopped joins its task and records the cause for later calls. If that call is dropped
+//! midway, openraft (0.10.0-alpha.37, `join_core_task`) panics in every later call, including graceful shutdown.
+//! Deadlines, disconnects and leader changes routinely cancel callers, so their calls continue in the background.
 //!
-//! A call that waits for a leader that cannot commit waits until another one leads; Raft holds its part of it in any case.
+//! A call that waits on a leader that cannot commit remains pending until the leader changes. Raft retains its side of
+//! the call in any case.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -1,4 +1,4 @@
-//! What can go wrong in the group, by what the caller does next.
+//! Errors of the Raft group, classified by what the caller does next.
 
 use std::time::Duration;
 

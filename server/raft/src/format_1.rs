@@ -1,7 +1,7 @@
 //! Reads a store of data format 1 for `unumd recover`.
 //!
-//! Its log has today's encoding. It differs in the high-water mark, which lacks the committed entry, and in the catalog,
-//! which is stored as individual records instead of a Raft snapshot.
+//! Its log has today's encoding. It differs in the high-water mark, which lacks the committed entry, and in the
+//! catalog, which is stored as individual records instead of a Raft snapshot.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The handle of one replica's membership in the group.
+//! A replica's handle to the Raft group.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

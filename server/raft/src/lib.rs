@@ -1,20 +1,20 @@
-//! The Raft group: one log, the same state on every replica, and reads that are never stale.
+//! The Raft layer: a replicated log, the same state on every replica, and linearizable reads.
 //!
-//! This is the only place that names openraft.
+//! No other server crate uses openraft's API.
 //!
-//! - [`Group`] is the handle that `service` and `frontend` hold: propose a command, take a read barrier, ask who leads.
-//! - `propose` brings commands into the log, here or at the leader.
-//! - `log_store` keeps the log and the vote, `state_machine` applies entries, `raft_snapshot` turns a state into bytes and back, and
-//!   `saved` keeps the newest of these for the next start.
-//! - `compaction` asks for raft snapshots and purges the log behind them; `replica_progress` and `progress_exchange` compare the replicas'
-//!   states;
-//!   `come_back` hears what others remember of this one (`had`); `change` adds, promotes and removes members and moves the lead.
-//! - [`Alarm`] is what is wrong with a replica, `room` how much all of them can hold; `condition` is how they hear of it.
-//! - [`ReadBarrier`] is the coalesced ReadIndex: the arrival order of queries and rounds is what makes it right; `asker_quorum`
-//!   saves most rounds their second half.
+//! - [`Group`] is the handle with which the server proposes commands, takes read barriers and finds the leader.
+//! - `propose` submits commands locally or forwards them to the leader.
+//! - `log` stores the log and the vote, and schedules compaction.
+//! - `state_machine` applies committed entries.
+//! - `snapshot` serializes the state and persists the latest snapshot for the next start.
+//! - `membership` adds, promotes and removes members, and transfers leadership.
+//! - `recovery` handles rolled-back data directories and restores from backups.
+//! - `health` compares the replicas' states and propagates each [`Alarm`] and capacity limit.
+//! - `read` batches ReadIndex rounds ([`ReadBarrier`]); correctness depends on the order of queries and rounds. A fast
+//!   path lets most rounds skip the leader's quorum round trip.
 //! - [`transport`] carries messages between replicas.
 //!
-//! It does not know SQL, nor what a command means: the catalog does.
+//! This crate is independent of SQL and leaves the meaning of commands to `unum_catalog`.
 
 mod applied_state;
 mod cancel_safe;

@@ -1,4 +1,4 @@
-//! Commands on their way into the log: at the leader, or one hop away from it.
+//! Proposing commands, either on the leader or by forwarding them to it over at most one hop.
 
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use unum_catalog::rbac::Denied;

@@ -1,7 +1,7 @@
-//! Applies committed entries to the state in memory.
+//! The Raft state machine, which applies committed entries to the in-memory catalog.
 //!
-//! Readers see the new state before a proposer hears of it. Nothing of it is written: the log has the entries, which are applied again
-//! at start, after the newest raft snapshot (`saved`). Nothing of the log is purged that is not in that one.
+//! Readers see the new state before the proposer gets its reply. Applying does not persist the state: startup replays
+//! the log after the latest Raft snapshot (`snapshot::store`). Only entries that this snapshot covers are purged.
 
 use std::io;
 use std::path::PathBuf;

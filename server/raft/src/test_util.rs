@@ -1,4 +1,4 @@
-//! A group of one replica, in memory, for tests.
+//! An in-memory, single-replica Raft group for tests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A change of one tree, all or nothing.
+//! An atomic write batch for one tree.
 
 use std::collections::BTreeMap;
 

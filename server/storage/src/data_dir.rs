@@ -1,8 +1,12 @@
-//! A replica's directory: its lock, its format version, whose it is.
+//! A replica's data directory, with its lock, format version and identity.
 //!
-//! `<dir>/LOCK` is held by the running process. `<dir>/sled/` is sled's, `<dir>/high-water` the mark beside it, `<dir>/store-key` the key of one that is encrypted. The
-//! identity is written once: a directory of another cluster or replica is refused, as is a format that this build does
-//! not know.
+//! - `LOCK` is held by the running process.
+//! - `sled/` is the database (`sled.N/` after defragmentation).
+//! - `high-water` is the high-water mark.
+//! - `store-key` is the wrapped key of an encrypted directory.
+//!
+//! The identity is written once. A directory is rejected if it belongs to another cluster or replica, or if this build
+//! does not support its format.
 
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};

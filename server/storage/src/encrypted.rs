@@ -1,7 +1,8 @@
-//! An engine whose values are encrypted: AES-256-GCM, over the key and the tree that a value belongs to.
+//! Encryption at rest: an engine wrapper that encrypts values with AES-256-GCM.
 //!
-//! Keys are not: they are numbers of log entries and names of records (`keys`), and have nothing that anybody sent. What takes a value's place
-//! does not open, but for an older value of the same key: who can write the disk can set it back.
+//! Record keys are not encrypted: they are log indexes and record names (see `keys`) and contain no user data. The tree
+//! and the record key are authenticated as associated data, so a substituted value fails to decrypt unless it is an
+//! older value of the same key. An attacker with write access to the disk can therefore roll data back.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a store of ordered keys has to do for Unum.
+//! The storage engine interface: an ordered key-value store.
 
 /// A tree: a key space of its own. A batch changes one tree; the trees share one physical log, so what is
 /// durable is always a prefix of all writes in the order they were made.

@@ -1,11 +1,12 @@
-//! A small record outside sled: what the store must at least have.
+//! The high-water mark: a small record outside sled of the minimum that the store must contain.
 //!
-//! sled finds the end of its log at the first batch that does not check, so a bad sector in the middle silently takes
-//! away all that came later. Whoever opens the store holds what is there against this mark.
+//! sled treats the first corrupt batch as the end of its log, so one bad sector silently discards all later writes.
+//! Comparing the store with this mark on open detects the loss.
 //!
-//! The file has two slots that are written in turn, so a torn write leaves the one before. A mark is written after
-//! what it speaks of was synced. It is synced itself at most every [`SYNC_INTERVAL`], because it is a second device
-//! flush: after a loss of power it may be that much behind, never ahead.
+//! The file has two slots that are written alternately, so a torn write leaves the previous mark intact. A mark is
+//! written after the data that it covers is synced. Syncing the mark costs a second device flush, so unless the caller
+//! requires durability, it happens at most once per `SYNC_INTERVAL`. After a power loss the mark may lag by that much,
+//! but it is never ahead.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};

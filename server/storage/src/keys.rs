@@ -1,4 +1,4 @@
-//! Every key of every tree.
+//! The key layout of all trees.
 
 use unum_proto::model::ReplicaId;
 

@@ -1,14 +1,14 @@
-//! Bytes that survive: ordered trees of records, on sled or in memory.
+//! Durable storage: ordered trees of records, on sled or in memory.
 //!
-//! - [`Engine`] is what a key-value store has to do. [`SledEngine`] and [`MemoryEngine`] are held to the same tests.
-//! - [`Batch`] changes one tree at once. Its records may be of any length: they are split over keys, because sled
-//!   keeps values past some 6 KiB in files of their own that nothing syncs, and each part carries a checksum.
-//! - [`Store`] owns the writer thread, the only place that writes. What is acknowledged was synced before.
-//! - A high-water mark outside the trees tells what they must at least hold: sled loses its end without a word.
-//! - [`keys`] has every key, [`DataDir`] the directory with its lock and identity.
-//! - Values may be encrypted between the two ([`encrypted`]), under a key that a file elsewhere opens ([`store_key`]).
+//! - [`Engine`] is the key-value interface. [`SledEngine`] and [`MemoryEngine`] pass the same tests.
+//! - [`Batch`] updates one tree atomically. Records are split into checksummed parts of about 6 KiB, because larger
+//!   values can end up in blob files that sled never syncs.
+//! - [`Store`] owns the only writer thread. It syncs a durable write before acknowledging it.
+//! - A high-water mark outside the trees detects when sled silently loses the tail of its log.
+//! - [`keys`] defines all keys. [`DataDir`] is the data directory with its lock and identity.
+//! - `encrypted` optionally encrypts values, with a key that an external key file unlocks (`store_key`).
 //!
-//! It does not know what the records mean: that is the business of `consensus`.
+//! Records are opaque to this crate; `unum_raft` interprets them.
 
 mod batch;
 mod data_dir;

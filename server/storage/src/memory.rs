@@ -1,4 +1,4 @@
-//! The engine in memory: for tests, and as the model that sled is held to.
+//! An in-memory engine, used in tests and as the reference model for the sled engine.
 
 use std::collections::BTreeMap;
 

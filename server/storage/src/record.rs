@@ -1,8 +1,8 @@
-//! How a record of any length becomes keys and values of the engine.
+//! The encoding of a variable-length record as key-value pairs of the engine.
 //!
-//! A record `key` of n parts is kept as `key ++ be16(0)` … `key ++ be16(n-1)`. A part is
-//! `crc32 (4, little endian) ++ parts that follow (2, little endian) ++ payload`, the checksum over the key, the
-//! count and the payload. So a missing, foreign or altered part does not pass as data.
+//! A record `key` with n parts is stored under `key ++ be16(0)` … `key ++ be16(n-1)`. Each part is
+//! `crc32 (4, little endian) ++ remaining parts (2, little endian) ++ payload`. The checksum covers the key, the count
+//! and the payload, so a missing, misplaced or altered part is detected.
 
 use crate::encrypted::ADDED_BYTES;
 use crate::{Error, Pairs};

@@ -1,8 +1,8 @@
-//! The writer thread, which makes group commits, and the handle to it.
+//! The writer thread, which performs group commits, and its handle.
 //!
-//! One thread makes all writes in the order they were asked for. It takes what has queued up, writes it, syncs
-//! once if anybody asked for it, then answers all: a group commit. The first failure is the last write: what the disk holds is
-//! not known any more, so every later write gets the same error and the replica stops.
+//! The thread executes all writes in submission order. It writes what is queued, syncs once if any write requires it,
+//! and then acknowledges them all. After a failure the disk's contents are unknown, so every later write returns the
+//! same error and the replica stops.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

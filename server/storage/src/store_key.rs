@@ -1,7 +1,8 @@
-//! The key of an encrypted directory: drawn once, and kept in it as only a key file outside can open it.
+//! The data encryption key of a directory: generated once, and stored in it wrapped by a key from an external file.
 //!
-//! The key file has a key a line, as `openssl rand -base64 32` prints it. What the first one has not encrypted yet, and another one opens, is
-//! encrypted by the first from then on: so a key is replaced by a new first line, and the old line may go after the next start.
+//! The key file has one key per line, as printed by `openssl rand -base64 32`. A data key that was wrapped by a later
+//! line is rewrapped with the first. To rotate the wrapping key, add a new first line, restart, and remove the old
+//! line.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};

@@ -1,4 +1,4 @@
-//! How long the rounds of the writer take, for somebody who looks now and then.
+//! Latency tracking of the writer thread's group commits, for periodic sampling.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! A column of a pushed table leaves the catalog, or gets another type.
+//! Dropping a column of a pushed table, or changing its type.
 
 use std::sync::Arc;
 

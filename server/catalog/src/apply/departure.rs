@@ -1,4 +1,4 @@
-//! Nodes fall silent, are removed, and are forgotten.
+//! Node departure: marking nodes as down, removing them and garbage-collecting their records.
 
 use unum_proto::model::NodeKey;
 

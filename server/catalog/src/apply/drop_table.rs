@@ -1,4 +1,4 @@
-//! A pushed table leaves the catalog.
+//! Dropping a pushed table.
 
 use unum_proto::model::{CONFIG_TABLE, TableName};
 

@@ -1,18 +1,18 @@
-//! The transition of the state. Deterministic: the same commands in the same order give the same value and the
-//! same outcomes on every replica, today and after a replay.
+//! The state transition function, which applies commands to the catalog.
 //!
-//! A [`Transition`] is one command on its way into the state. All that can refuse comes before all that changes.
+//! It is deterministic: the same command sequence yields the same state and outcomes on every replica and on replay. A
+//! `Transition` applies one command, and finishes all validation before it changes anything.
 //!
-//! - [`push`]: a push is applied, once, whole or not at all.
-//! - [`rows`]: its rows replace those that were there, are added to them, or wait for the last part.
-//! - [`unchanged`]: its tables that are as they were.
-//! - [`departure`]: nodes fall silent, are removed, and are forgotten.
-//! - [`registration`]: a publisher takes a node's name, or gives it back.
-//! - [`audit`]: a change adds its audit log entry.
-//! - [`level`]: the feature level is raised.
-//! - [`sweep`]: tables and columns that are unused for long go.
-//! - `change`: what a statement changes, once for its change key; [`drop_table`] and [`alter_table`] are such changes.
-//! - `config::change` and `config::converge`: changes of the nodes' configuration.
+//! - `push`: applies a push atomically and at most once.
+//! - `rows`: replaces rows, appends them, or stages them until the last part arrives.
+//! - `unchanged`: handles tables that a push declares unchanged.
+//! - `departure`: marks nodes as down, removes them and garbage-collects them.
+//! - `registration`: grants and releases a publisher's lease on a node name.
+//! - `audit`: appends a change's audit log entry.
+//! - `level`: raises the feature level.
+//! - `sweep`: garbage-collects unused tables and columns.
+//! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
+//! - `crate::config`: applies node configuration changes.
 
 mod alter_table;
 mod audit;

@@ -1,4 +1,4 @@
-//! A push: refused, or applied once; what is accepted of it, whole.
+//! Validating and applying a push. Its accepted tables are applied atomically and at most once.
 
 use std::cmp::Ordering;
 use std::sync::Arc;

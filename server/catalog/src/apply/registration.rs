@@ -1,7 +1,7 @@
-//! A publisher takes a node's name, or gives it back.
+//! Publisher registration: acquiring and releasing the lease on a node name.
 //!
-//! The epoch comes from here and from no clock: it is above all that the name had, and the revision of this entry at least,
-//! so that no two publishers are ever given the same.
+//! Epochs are assigned here, without a clock. A new epoch exceeds all earlier epochs of the name and is at least the
+//! entry's revision, so no two publishers of a name share one.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Rows come into a node's table: all of them, a part of them, or more of a log. And pieces of them go.
+//! Row updates of a node's table: full replacement, multipart upload, append and segment removal.
 
 use std::sync::Arc;
 

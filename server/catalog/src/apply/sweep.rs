@@ -1,4 +1,4 @@
-//! What is unused for long goes.
+//! Garbage collection of tables and columns that have long been unused.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! Tables of a push that are as they were: it names them by the revision of the push that brought their rows.
+//! Unchanged tables, which a push references by the revision that stored their rows.
 //!
-//! Only when they were read last is new. A push that says nothing else needs no log entry of its own:
-//! [`State::is_repeated_by`] says whether it is one.
+//! Only their collection time is updated. A push that contains nothing else needs no log entry of its own;
+//! [`State::is_repeated_by`] detects this case.
 
 use std::sync::Arc;
 

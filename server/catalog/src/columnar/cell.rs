@@ -1,4 +1,4 @@
-//! Values of rows as a column: each as the column's type, which is at least as wide as its own.
+//! Conversion of row values to an Arrow column, whose type is at least as wide as that of each value.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,10 +1,9 @@
-//! A pushed table in chunks: each covers the rows of some tens of nodes, and is built when somebody asks for it.
+//! The columnar cache of a pushed table: lazily built chunks, each with the rows of a few dozen nodes.
 //!
-//! A push makes one chunk anew, and the others are shared with the state before. Of a chunk only the columns that are
-//! asked for are built. Who reads all of a table gets its columns in one piece, built of the chunks and kept until the
-//! table changes.
+//! A push invalidates one chunk; the others are shared with the previous state. Only requested columns are built. For a
+//! full scan, the chunks of a column are concatenated and cached until the table changes.
 //!
-//! It is no part of the replicated state: how nodes are spread over chunks says nothing, and is not hashed.
+//! The cache is not replicated state: the assignment of nodes to chunks has no meaning and is not hashed.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,9 +1,9 @@
-//! A pushed table as Arrow.
+//! Arrow views of a pushed table.
 //!
-//! [`chunks`] has `cluster_T`: all nodes' rows and their provenance, built when first asked for and kept until they
-//! change. [`local_batch`] is `T` on one node, without provenance.
+//! `chunks` provides `cluster_T`: the rows of all nodes with provenance columns, built on first use and cached until
+//! they change. [`local_batch`] provides `T`: the rows of one node, without provenance.
 //!
-//! It does not filter; it knows which chunks cannot have a text.
+//! This module does not filter rows, but it supports pruning chunks that cannot contain a given string.
 
 mod cell;
 pub mod chunks;

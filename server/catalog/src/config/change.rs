@@ -1,4 +1,4 @@
-//! A change begins, goes on behind its canaries, is cancelled, or is rolled back. Whole, or not at all.
+//! The lifecycle of a configuration change: start, resume after the canaries, cancel, roll back. Each step is atomic.
 
 use std::collections::{BTreeMap, BTreeSet};
 

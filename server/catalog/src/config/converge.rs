@@ -1,4 +1,4 @@
-//! Nodes come to what is wanted of them: what they say, and what their pushes show.
+//! Convergence of nodes to their desired configuration, tracked through their reports and pushes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Nothing is wanted of a setting any more: its nodes keep what they have, and may change it.
+//! Removing a setting's desired value. The nodes keep their current value and are free to change it.
 
 use super::records::{ConfigRecordKey, Setting};
 use crate::apply::Transition;

@@ -1,18 +1,18 @@
-//! Changes of the nodes' configuration: what is wanted, how far each node is, and what each key was.
+//! Node configuration changes: desired values, per-node progress and the history of each key.
 //!
-//! A change is one command: it names the settings of all its nodes, is checked whole, and is then a fact. Nodes hear of it
-//! whenever they ask, and say what came of it; each step is a record.
+//! A change is one command that lists the settings of all target nodes and is validated and applied atomically. Nodes
+//! fetch it and report their outcome; each step is stored as a record.
 //!
-//! - [`records`]: what is kept, and under which name.
-//! - [`rows`]: a node's configuration as it published it.
-//! - [`change`]: a change begins, goes on, is cancelled or rolled back.
-//! - [`converge`]: what nodes say of it, and what their pushes show.
-//! - [`forget`]: nothing is wanted of a setting any more.
-//! - [`inherit`]: a new replica gets the cluster-wide settings.
-//! - [`sealed`]: secrets, which only their node can read.
+//! - `records`: the stored records and their keys.
+//! - `rows`: the configuration that a node published.
+//! - `change`: starting, resuming, cancelling and rolling back a change.
+//! - `converge`: progress according to the nodes' reports and pushes.
+//! - `forget`: removing a desired value.
+//! - `inherit`: cluster-wide settings for new replicas.
+//! - `sealed`: secrets that only the target node can decrypt.
 //!
-//! It knows no SQL: which nodes a statement means was found out before, at a version of the configuration that the
-//! command names.
+//! This module is independent of SQL. The caller resolves a statement's target nodes, and the command carries the
+//! configuration version at which they were resolved.
 
 mod change;
 mod converge;

@@ -1,4 +1,4 @@
-//! What is kept of changes and of the configuration's past. The order of fields and variants is a disk format.
+//! Stored records of configuration changes and history. The order of fields and variants is a disk format.
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, NodeKey};

@@ -1,4 +1,4 @@
-//! A node's configuration as its rows of the table `config` have it.
+//! A node's published configuration, parsed from its rows in the `config` table.
 
 use std::collections::BTreeMap;
 

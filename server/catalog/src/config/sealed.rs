@@ -1,5 +1,7 @@
-//! Secrets that are set on nodes: sealed before they are in any command, so that the log, its snapshots and every copy of them have nothing
-//! that anybody but the node could read.
+//! Encryption (sealing) of secret settings for their target node.
+//!
+//! A secret is sealed before it enters a command, so only that node can read it from the log, a snapshot or any copy of
+//! them. If the node has no sealing key, the secret is rejected, or stored in plaintext if authentication is disabled.
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_proto::model::{ConfigValue, NodeKey};

@@ -1,5 +1,7 @@
-//! Changes against a small cluster: what is refused changes nothing, what is done is done once, and a state that was
-//! restored from its records goes on as the one it came from.
+//! Tests of configuration changes on a few nodes.
+//!
+//! A rejected change has no effect, an accepted one is applied once, and a state restored from its records behaves like
+//! the original.
 
 use unum_proto::model::{
     CONFIG_COLUMNS, CONFIG_TABLE, ChangeId, ConfigOutcome, ConfigReport, ConfigValue, MASK, NodeDescription, NodeKey,

@@ -1,4 +1,4 @@
-//! A user or a role as it is kept, and the roles that are there from the start.
+//! Stored users and roles, and the built-in roles.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! Whether a command may be applied for the user who asked for it.
+//! Authorization of a command for the user who issued it.
 //!
-//! This is decided when its turn comes, on all replicas alike: between a look before and the log a grant may have been taken away. Whoever
-//! proposes a command finds out the same on a draft, so there is one place that says who may change what.
+//! Every replica checks at apply time, because a grant may be revoked between an earlier check and the commit. The
+//! proposer runs the same check on a draft state, so the rules are defined in one place.
 
 use unum_proto::model::{ChangeId, NodeKey, UserName};
 

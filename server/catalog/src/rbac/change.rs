@@ -1,4 +1,4 @@
-//! Users and roles come, change and go.
+//! Creating, altering and dropping users and roles, and changing their grants.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

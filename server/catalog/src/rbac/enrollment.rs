@@ -1,7 +1,8 @@
-//! Tokens by which agents and replicas get their first certificates: each is good for some of them, some times, and for a while.
+//! Enrollment tokens, with which agents and replicas obtain their first certificates.
 //!
-//! Only a hash of its secret is kept. Who asks again after a lost answer, with the same key and for the same node, has not used it once more,
-//! unless his certificates were revoked since. A token is as good as the right of whoever made it.
+//! A token has a scope, a use limit and an expiry time, and is valid only while its creator has the required
+//! privileges. Only a hash of its secret is stored. A retry with the same key for the same node does not count as
+//! another use, unless the node's certificates were revoked in between.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

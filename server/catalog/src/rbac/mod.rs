@@ -1,14 +1,15 @@
-//! Who may do what: users, roles, and what they were granted.
+//! Role-based access control (RBAC): users, roles and grants.
 //!
-//! - [`privilege`]: what can be granted, and what includes what.
-//! - [`account`]: a user or a role as it is kept, and the roles that are there from the start.
-//! - [`password`]: what a password is known by. It is never kept itself.
-//! - [`rights`]: all that somebody may do at one revision.
-//! - [`permit`]: whether a command may be applied for the user who asked for it. Whoever looked before looked at an older state.
-//! - [`change`]: users and roles come, change and go.
-//! - [`revoked`]: certificates that count no more; [`enrolment`]: tokens by which agents get new ones.
+//! - `privilege`: the privileges, and which imply others.
+//! - `account`: stored users and roles, and the built-in roles.
+//! - `password`: password hashes. Passwords themselves are never stored.
+//! - `rights`: a user's effective privileges at one revision.
+//! - `authorize`: authorization of commands at apply time, since any earlier check saw an older state.
+//! - `change`: creating, altering and dropping users and roles.
+//! - `revocation`: certificate revocation.
+//! - `enrollment`: tokens for obtaining certificates.
 //!
-//! It does not know how somebody has shown who he is.
+//! This module is independent of how a user authenticated.
 
 mod account;
 mod authorize;

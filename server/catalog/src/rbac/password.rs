@@ -1,8 +1,8 @@
-//! What a password is known by.
+//! Password hashes (verifiers).
 //!
-//! As MySQL's `caching_sha2_password` has it, it is 5000 rounds of SHA-256 over salt and password: the same text as `openssl passwd -5` makes.
-//! Old clients know only `mysql_native_password`, whose verifier is as good as the password for whoever has it, so it is there for those users
-//! alone that are made for it.
+//! As in MySQL's `caching_sha2_password`, a hash is 5000 rounds of SHA-256 over salt and password; its text matches the
+//! output of `openssl passwd -5`. Old clients support only `mysql_native_password`. That verifier is as sensitive as
+//! the password, so it is stored only for users who are explicitly set up for it.
 
 use std::fmt;
 

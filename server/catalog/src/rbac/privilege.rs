@@ -1,4 +1,4 @@
-//! What can be granted.
+//! Grantable privileges and their scopes.
 
 use std::fmt;
 

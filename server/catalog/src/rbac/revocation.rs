@@ -1,4 +1,4 @@
-//! Certificates that count no more: all that were made for somebody up to a moment.
+//! Certificate revocation, which invalidates all certificates issued to a subject up to a given time.
 
 use std::sync::Arc;
 

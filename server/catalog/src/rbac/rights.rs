@@ -1,4 +1,4 @@
-//! All that somebody may do at one revision: what was granted to him and to his roles, and to theirs.
+//! A user's effective privileges at one revision: direct grants and those inherited transitively from roles.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

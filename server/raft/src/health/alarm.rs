@@ -1,4 +1,6 @@
-//! What is wrong with replicas. Each says it of itself with its progress, so that all know, also while nothing can be written.
+//! Replica health alarms.
+//!
+//! Each replica sends its alarms with its progress reports, so they propagate even when the cluster cannot commit.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! How large a catalog the voters can hold: it has to fit into the smallest.
+//! The cluster's catalog capacity, which is limited by the smallest voter.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Says in the log what an operator asks of the group: who leads since when, and who is not heard.
+//! Logging of leader changes and unreachable members for operators.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! The replicas tell each other how far they are, and who must not go on.
+//! The exchange of progress reports and eviction notices between replicas.
 //!
-//! A follower reports to the leader; without a leader to any other member, because it may have been removed while it
-//! was away. No replica ends because one other says so: it asks the others, and heeds most of them.
+//! A follower reports to the leader. Without a leader it reports to any other member, because it may have been removed
+//! while offline. A replica confirms an eviction notice with its other peers. It exits if a majority of them agree, or
+//! if all reachable peers report its removal for several consecutive rounds.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

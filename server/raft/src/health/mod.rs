@@ -1,4 +1,4 @@
-//! TODO
+//! Cluster health: alarms, replication progress, divergence detection and capacity.
 
 pub(crate) mod alarm;
 pub(crate) mod capacity;

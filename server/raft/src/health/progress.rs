@@ -1,9 +1,8 @@
-//! How far each replica is, and whether all have the same state.
+//! Replication progress of each replica, and detection of state divergence.
 //!
-//! Every follower tells the leader now and then which revision it has and the hash of its state there. Each replica
-//! remembers the hash of each of its own recent revisions: where another one has another hash at the same revision, one of the
-//! two is wrong, and the one that differs from most must not go on. The leader's answer has the reports of all, so that every
-//! replica can show them.
+//! Each follower periodically reports its revision and state hash to the leader, and every replica keeps the hashes of
+//! its own recent revisions. If two hashes differ at the same revision, the replica that disagrees with the majority
+//! must stop. The leader replies with all reports, so that every replica can display them.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! How this replica is, as far as others have to know, and what they say of themselves; and what can be asked of its store.
+//! The health API of `Group`: local and cluster-wide alarms, capacity, store statistics and defragmentation.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! The disk formats of Raft's own things: entries, log ids, votes, memberships.
+//! The disk formats of Raft entries, log ids, votes and memberships.
 //!
-//! They are ours, not openraft's serde: an upgrade of openraft must not change what is on disk. Each starts with a
-//! version byte.
+//! Each starts with a version byte. They do not use openraft's serde implementations, so upgrading openraft cannot
+//! change the data on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

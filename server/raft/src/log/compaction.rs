@@ -1,7 +1,7 @@
-//! When a raft snapshot is built, and how much log stays behind it.
+//! Log compaction: when to build a Raft snapshot, and how much log to retain.
 //!
-//! Both are bounded by bytes and by entries: an entry can be some bytes or half a megabyte. openraft's own policies
-//! count entries only, so they are off, and this loop asks for both.
+//! Both thresholds count bytes as well as entries, because an entry ranges from a few bytes to half a megabyte.
+//! openraft's policies count only entries, so they are disabled and this loop triggers snapshots and purges.
 
 use std::sync::Arc;
 use std::time::Duration;

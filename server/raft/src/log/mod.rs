@@ -1,4 +1,4 @@
-//! TODO
+//! The Raft log: storage, encoding, compaction and fork detection.
 
 pub(crate) mod codec;
 pub(crate) mod compaction;

@@ -1,4 +1,4 @@
-//! Changes of the group by hand: who is in it, and who leads.
+//! Membership changes and leadership transfers requested by an operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Why a replica must not go on, as replicas tell each other.
+//! Eviction notices, with which peers tell a replica that it must stop, and why.
 
 use unum_proto::model::ReplicaId;
 

@@ -1,8 +1,9 @@
 //! Keeps a second copy of a replica, or of a whole cluster, from taking part.
 //!
-//! A cloned data directory has the same ids as its original, so each process also draws a random id. A replica that finds
-//! another process of itself at its recorded address exits, and the leader does not move a member that still responds at
-//! its old address. A cluster that `unumd recover` has replaced is fenced when it contacts the recovered replica.
+//! A cloned data directory has the same ids as its original, so each process also draws a random id. A replica that
+//! finds another process of itself at its recorded address exits, and the leader does not move a member that still
+//! responds at its old address. A cluster that `unumd recover` has replaced is fenced when it contacts the recovered
+//! replica.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Who is in the group, as one replica knows it.
+//! Cluster membership as seen by one replica.
 
 pub(crate) mod change;
 pub(crate) mod eviction;

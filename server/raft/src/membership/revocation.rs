@@ -1,7 +1,7 @@
 //! The quorum check before a replica's certificates are revoked.
 //!
-//! Revocation extends to the certificates that the replica signed. A TLS handshake with each voter shows both that it is
-//! running and who signed its certificate, whatever version it runs.
+//! Revocation extends to the certificates that the replica signed. A TLS handshake with each voter shows both that it
+//! is running and who signed its certificate, whatever version it runs.
 
 use std::time::Duration;
 

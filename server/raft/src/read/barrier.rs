@@ -1,15 +1,15 @@
-//! The read barrier: many queries, one ReadIndex round.
+//! The read barrier, which batches many queries into one ReadIndex round.
 //!
-//! At most one round is in flight on a replica. A query joins the round that *starts after* it arrives, never one
-//! already sent: the index of an older round may be older than a write that was acknowledged before the query came.
-//! That is the whole protocol, and it is kept by one loop: take all that wait, run a round, answer them, repeat.
+//! A replica has at most one round in flight. A query joins a round that *starts after* it arrives, because an earlier
+//! round's index may precede a write that was acknowledged before the query. One loop enforces this: take all waiting
+//! queries, run a round, reply, repeat.
 //!
-//! Every retry is a fresh round under a fresh id. A round ends early when the leader or term changes, and its late
-//! reply goes nowhere: the future that waited for it is gone.
+//! Each retry is a new round with a new id. A leader or term change aborts the round and drops its future, so a late
+//! reply is discarded.
 //!
-//! Under load a round waits a moment for company before it starts: that only makes it start later.
+//! Under load, a round waits briefly to batch more queries, which is safe because it only starts later.
 //!
-//! It does not wait until the index is applied: each query does that by itself, with its own deadline.
+//! The barrier does not wait for the index to be applied. Each query does so under its own deadline.
 
 use std::future::Future;
 use std::time::Duration;

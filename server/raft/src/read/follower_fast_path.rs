@@ -1,20 +1,18 @@
-//! A read index that the leader and the asker confirm between the two of them.
+//! A ReadIndex fast path for when the leader and the requesting follower form a quorum.
 //!
-//! ReadIndex asks a majority whether the leader still leads. The replica that asks is a member itself: where its own
-//! word and the leader's make a majority, as in a group of three, nobody else has to be asked, and a round is one message
-//! there and one back.
+//! ReadIndex confirms leadership with a quorum. If these two replicas suffice, as with three voters, a round takes a
+//! single round trip.
 //!
-//! The asker's word is the term of its stored vote, read when the round starts. That is enough: a write that was
-//! acknowledged, or seen by anybody, before then under a later term would have a majority that had promised that term,
-//! and every majority has the asker or the leader in it. What was committed in this term, the leader's Raft knows before
-//! any replica hears of it; what was committed in earlier ones stands in its log before the first entry of its own term,
-//! which has to be committed.
+//! The follower sends the term of its stored vote, read when the round starts. This is safe: any write acknowledged or
+//! observed before then in a later term required a quorum in that term, and every quorum includes the follower or the
+//! leader. The leader knows of commits in its own term before any other replica does. Commits of earlier terms precede
+//! the first entry of its term, which must be committed.
 //!
-//! So the leader's part is read inside its Raft, where vote, membership and committed index are of one moment, and the
-//! index is the committed one. What it has applied would not do: a follower may be quicker to apply, and a read there
-//! has then seen more.
+//! The leader's check runs inside the Raft core, where vote, membership and commit index are read atomically. It
+//! returns the commit index. Its applied index would be unsafe, because a follower may apply faster and may already
+//! have served newer data.
 //!
-//! Where that is not so, or cannot be told at once, Raft runs a round with all members.
+//! If these conditions do not hold or cannot be checked immediately, Raft runs a normal round with all members.
 
 use openraft::RaftState;
 use unum_proto::model::ReplicaId;

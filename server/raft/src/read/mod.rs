@@ -1,4 +1,4 @@
-//! TODO
+//! Linearizable reads with the ReadIndex protocol.
 
 pub(crate) mod barrier;
 pub(crate) mod follower_fast_path;

@@ -1,6 +1,6 @@
-//! ReadIndex rounds of one replica: it asks itself when it leads, else the leader over the link.
+//! Execution of ReadIndex rounds: locally on the leader, otherwise by a request to the leader.
 //!
-//! A round is over when the leader or the term changes: what it would still say is of no use.
+//! A leader or term change aborts the round, because its result would be obsolete.
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};

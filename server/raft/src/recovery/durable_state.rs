@@ -1,7 +1,7 @@
-//! What a replica has for good, and has said that it has.
+//! Durable Raft state (vote term and last committed entry) as reported to peers.
 //!
-//! Raft counts on it: on a vote, that it is given once a term, on an entry, that it stays. A directory that was put back to what it was, by a
-//! machine's snapshot or from a copy, has less than its replica said.
+//! Raft requires that a replica votes once per term and keeps acknowledged entries. A data directory that was rolled
+//! back to a machine snapshot or a copy violates this, and is detected because it holds less than its replica reported.
 
 use unum_storage::{Error, Store};
 

@@ -1,4 +1,4 @@
-//! What a replica's store holds, for people.
+//! Offline inspection of a replica's store, with a human-readable summary.
 
 use std::fmt;
 

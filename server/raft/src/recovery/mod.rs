@@ -1,4 +1,4 @@
-//! TODO
+//! Recovery: safe rejoin after a data directory rollback, restore from a backup, and offline inspection.
 
 pub(crate) mod durable_state;
 pub(crate) mod inspect;

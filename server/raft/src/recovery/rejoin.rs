@@ -1,7 +1,8 @@
-//! A replica that starts hears what the others remember of it before it takes part.
+//! Rollback detection at startup: a replica asks its peers for its last reported durable state before it participates.
 //!
-//! Its directory may be from the past. Then it gets back what it had from the leader; until then it stands for no election, and votes only for those
-//! who have it. A copied directory says that somebody put it there: its replica has no vote before all other voters were heard.
+//! If its data directory was rolled back, it catches up from the leader. Until then it does not campaign, and votes
+//! only for candidates that have the lost entries. A replica whose directory was copied does not vote until all other
+//! voters have responded.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! A store that begins with a state: that of a backup, or of a replica whose group is gone.
+//! Initializing a new store from the state of a backup, or of a replica whose cluster is permanently lost.
 //!
-//! It is as if the replica had been sent that state as a raft snapshot, by a group whose only member it is.
+//! The result is equivalent to installing that state as a Raft snapshot in which this replica is the only member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

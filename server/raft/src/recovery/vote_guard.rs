@@ -1,9 +1,11 @@
-//! What a replica that came back may take part in.
+//! Voting restrictions for a replica whose data directory may have been rolled back.
 //!
-//! What the others remember of it, and it lacks, counts as if it were there: it votes for nobody who lacks it, too, and in no term in which it may
-//! have voted. Where it lacks nothing, Raft decides.
+//! The replica acts as if it still had the state that its peers remember: it rejects candidates that lack those
+//! entries, and does not vote in a term in which it may already have voted. If it lost nothing, the normal Raft rules
+//! apply.
 //!
-//! What they remember is a moment old. Whose directory was copied may have had all entries that they have themselves.
+//! The peers' information lags slightly, so a replica with a copied directory is assumed to have had every entry that
+//! they have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

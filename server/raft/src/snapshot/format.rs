@@ -1,7 +1,8 @@
-//! A whole state as bytes: for the next start, and for a replica that is too far behind for the log.
+//! The Raft snapshot format: the serialized state, for restarts and for replicas too far behind to use the log.
 //!
-//! Built from the immutable state, so it holds up nobody. The newest one is in a file without a name, from which it is sent, and in
-//! the store (`saved`). What another replica sends is read whole before Raft hears of it.
+//! A snapshot is built from an immutable state, so it blocks neither reads nor writes. The latest one is kept in an
+//! anonymous file for sending, and in the store (`snapshot::store`). A received snapshot is fully decoded before it is
+//! passed to Raft.
 
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Raft snapshots on their way: the log after them has to be there when they have arrived, or they were sent for nothing.
+//! Log retention during snapshot transfers. A receiver can catch up only if the entries after the snapshot still exist.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! TODO
+//! Raft snapshots: format, persistence, and support for transfers between replicas.
 
 pub(crate) mod format;
 pub(crate) mod log_pin;

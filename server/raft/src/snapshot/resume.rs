@@ -1,4 +1,4 @@
-//! A raft snapshot on its way here. If it breaks off, the next transfer goes on where it ended.
+//! A partially received Raft snapshot, kept so that an interrupted transfer can resume.
 
 use std::io;
 use std::sync::Arc;

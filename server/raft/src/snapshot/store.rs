@@ -1,8 +1,9 @@
-//! The raft snapshot that a start begins with, in the store's tree `Catalog`.
+//! Persistence of the latest Raft snapshot in the `Catalog` tree.
 //!
-//! Of the catalog nothing else is on disk: a start applies again what the log has after it. It is written in pieces, between the writes
-//! of the log, into whichever of two slots is not in use; then one record says that this slot is the one. When that is on the medium, the pieces
-//! of the former one go, and Raft may purge the log. So a loss of power leaves one of the two whole, with the log after it.
+//! Startup rebuilds the catalog solely from this snapshot and the log after it. A snapshot is written in chunks,
+//! interleaved with log writes, to the inactive one of two slots; one record then activates that slot. Once that record
+//! is durable, the old chunks are deleted and Raft may purge the log. A power loss therefore leaves one complete
+//! snapshot and the log after it.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};

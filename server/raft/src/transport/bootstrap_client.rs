@@ -1,4 +1,4 @@
-//! What replicas say to each other before they are a group.
+//! The RPC client that initial members use to bootstrap a cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! The connections to other replicas. Made once, kept, reconnected by tonic when they break.
+//! Long-lived gRPC channels to peers, which tonic reconnects after a failure.
 //!
-//! They are of a replica, and not of an address: one that moves is followed. Where somebody else answers, or nobody, the other addresses are tried
-//! that the replica had, or that the operator named.
+//! A channel belongs to a replica rather than an address, so it follows a replica that moves. If an address is
+//! unreachable or the wrong server answers, it tries the replica's earlier addresses and those that the operator
+//! specified.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! How a replica makes connections to others: timeouts and keepalive. What it asks as a client, to join and to publish
-//! itself, goes through the SDK, which has a dialer of its own.
+//! Connection setup for peers, with timeouts and keepalive.
+//!
+//! Requests that a replica makes as a client, to join or to publish its own tables, use the SDK's dialer instead.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Why a message of another replica is not handled.
+//! Errors for rejected peer messages.
 
 use unum_proto::model::ReplicaId;
 

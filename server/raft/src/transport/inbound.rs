@@ -1,4 +1,4 @@
-//! The receiving side of what replicas say to each other. `frontend` hands it the wire's messages.
+//! The receiving side of the peer protocol, called by the server's `frontend` module.
 
 use std::path::PathBuf;
 use std::sync::Arc;

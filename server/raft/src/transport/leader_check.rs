@@ -1,11 +1,11 @@
-//! Whose claim to the lead is believed.
+//! Verification of leadership claims.
 //!
-//! Raft takes whoever says so for the leader of a new term, and for one whom the old leader sent. Here a replica that has not voted
-//! for it asks the others: one that was elected has their votes. So one member that lies gets no lead, as long as two others are
-//! there.
+//! Raft trusts any member that claims to lead a new term or to be the target of a leadership transfer. Here, a replica
+//! that did not vote for the claimant asks the other voters whether they did, and a transfer requires the old leader's
+//! notice. A single Byzantine member thus cannot seize leadership while two others are reachable.
 //!
-//! It is no proof against several that lie. And who does not answer may have voted for it: a leader must not lose a follower over a link
-//! between two others.
+//! This does not protect against several Byzantine members. An unreachable voter counts as a possible vote for the
+//! claimant, so that a broken link between two followers does not cost the leader a follower.
 
 use std::sync::Arc;
 use std::time::Duration;

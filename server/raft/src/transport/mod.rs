@@ -1,15 +1,16 @@
-//! How replicas talk: openraft's messages and our own over gRPC.
+//! The peer transport: openraft's messages and Unum's own RPCs over gRPC.
 //!
-//! - `dialer` makes connections; `channels` holds the long-lived ones: one each for heartbeats, log and raft snapshots to every
-//!   replica, so that none waits behind another, and one for ReadIndex and relayed pushes. They follow a replica that moves.
-//! - `network` is openraft's client side, [`PeerClient`] ours; [`inbound`] is the receiving side, which `frontend` calls.
-//! - [`FounderClient`] is what replicas have before they are a group.
-//! - Who may say something is in [`roster`], what can be true at all in [`legal`], whose lead is believed in [`lead`]: Raft trusts
-//!   whatever it is told.
-//! - `standing` is what a replica that came back may do.
-//! - [`Peers`] keeps a wiped replica from coming back as itself, and what others say of this one.
-//! - `codec` turns messages into bytes: postcard behind a version byte. A message of another version is refused, so
-//!   a rolling upgrade across versions of this format is a restart of the group.
+//! - `dialer` opens connections, and `channels` keeps them and follows replicas that move. To avoid head-of-line
+//!   blocking, each peer has one each for heartbeats, log entries, snapshots, and other RPCs such as ReadIndex and
+//!   forwarded pushes.
+//! - `network` is the client for openraft's messages, and [`PeerClient`] for Unum's own.
+//! - `inbound` and `snapshot_transfer` are the receiving side, which the server's `frontend` module calls.
+//! - [`FounderClient`] is the client for cluster bootstrap.
+//! - Raft trusts its input, so `roster` checks the sender, `validate` the content and `leader_check` leadership claims.
+//!   `recovery::vote_guard` restricts a rejoining replica.
+//! - [`Peers`] keeps a wiped replica from rejoining under its old id, and collects eviction notices for this one.
+//! - `codec` encodes messages as a version byte and postcard. Other versions are rejected, so changing the version
+//!   requires a full cluster restart instead of a rolling upgrade.
 
 mod bootstrap_client;
 mod channels;

@@ -1,4 +1,4 @@
-//! openraft's client side.
+//! The network client through which openraft sends its messages to peers.
 
 use std::future::Future;
 use std::io;

@@ -1,5 +1,4 @@
-//! What one replica asks another: of the leader the read index, to take in pushes, to make a change, to compare states; of
-//! any other the end of a query.
+//! The client for Unum's own peer RPCs, such as ReadIndex, forwarded pushes and proposals, progress reports and `KILL`.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Who is in the group, as far as this replica knows: who may say something to it.
+//! The members from which this replica accepts messages.
 //!
-//! It knows the members that its log names. One that was away for long may lack those that came meanwhile: it asks a member that it
-//! knows, who vouches for them. A replica that is on its way in has no log yet, and is told by the one that it joins at, or by those who
-//! founded the group with it.
+//! They come from its log. After a long absence it may not know newer members, so it asks a known member to vouch for
+//! them. A new replica has no log yet; it gets the list from the member that it joins through, or from the other
+//! initial members at bootstrap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

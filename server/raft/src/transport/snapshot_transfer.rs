@@ -1,4 +1,7 @@
-//! TODO
+//! The receiving side of a Raft snapshot transfer: a header followed by checksummed chunks.
+//!
+//! Only one transfer runs at a time, and an interrupted one can resume. The snapshot is written to a temporary file and
+//! decoded before Raft installs it.
 
 use std::io;
 use std::sync::Arc;

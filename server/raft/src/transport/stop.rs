@@ -1,4 +1,4 @@
-//! A [`Stop`] on the wire: in a reply of its own, or in the details of a status that refuses a message.
+//! The wire encoding of an eviction notice ([`Stop`]), sent as a reply or in the details of a gRPC error status.
 
 use prost::Message;
 use tonic::{Code, Status};

@@ -1,12 +1,12 @@
-//! Which data directory each replica has: what keeps a wiped replica from coming back as itself.
+//! Tracking of each replica's data directory id, which keeps a wiped replica from rejoining under its old replica id.
 //!
-//! A replica that lost its directory has lost its votes and its log. Under its old id it could help to elect a leader
-//! that lacks what was acknowledged. So every message names the sender's directory, and the receiver's as the sender
-//! knows it. Each replica keeps, on disk, the first directory that it heard of for each id; a message that names
-//! another one is refused, and the replica that is refused by its peers for this ends itself: by most of them, for one alone may
-//! be wrong, or lie.
+//! A wiped replica has lost its votes and log, and could help elect a leader that lacks acknowledged writes. Every
+//! message therefore carries the sender's store id and the one that it expects of the receiver. Each replica persists
+//! the first store id that it learns for a peer and rejects messages with another. A replica exits when a majority of
+//! its peers reject it for this reason; a single peer could be faulty or malicious.
 //!
-//! It keeps, too, what each said that it has on its disk: one whose directory is put back to what it was hears so when it comes back.
+//! Each peer's last reported durable state is also kept, so that a peer with a rolled-back directory finds out when it
+//! rejoins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

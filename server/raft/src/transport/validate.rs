@@ -1,7 +1,7 @@
-//! What a message of Raft may say, whoever sends it.
+//! Validation of incoming Raft messages, whatever their sender.
 //!
-//! openraft takes for granted that replicas speak the truth: a term is stored for good, and what contradicts it ends the
-//! process. So what comes from outside is held here against what can be true at all, before Raft sees it.
+//! openraft assumes honest peers: it stores any term permanently, and a contradictory message terminates the process.
+//! Impossible messages are therefore rejected before they reach it.
 
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};

@@ -1,7 +1,7 @@
-//! Which directory has the store that is in use.
+//! The pointer to the active sled directory.
 //!
-//! `sled` is the first. One that is written anew (`successor`) has a number behind it, and the file `current` names it from the moment on at
-//! which it takes over: the file is renamed into its place, so that it names the old one or the new one.
+//! The first directory is `sled`; defragmentation (`defrag`) creates `sled.N`. A new directory becomes active when the
+//! file `current` names it. That file is replaced by an atomic rename, so it names either the old or the new directory.
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};

@@ -1,4 +1,4 @@
-//! The trees in one directory of sled.
+//! One open sled database and its trees.
 
 use std::fs::File;
 use std::ops::Bound;

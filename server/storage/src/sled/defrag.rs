@@ -1,7 +1,7 @@
-//! A new store that takes the place of the one in use, when it has all that is there: sled gives no disk back.
+//! Online defragmentation: copies the active store into a replacement, because sled does not reclaim disk space.
 //!
-//! One thread writes, and copies between its writes. What is written meanwhile goes to both, as far as it was copied before; the rest
-//! comes with the copy.
+//! The writer thread copies between its writes. A write to a key range that is already copied goes to both stores; the
+//! copy picks up all other writes later.
 
 use std::path::PathBuf;
 

@@ -1,12 +1,10 @@
-//! The engine on sled 0.34.
+//! The storage engine on sled 0.34.
 //!
-//! What was measured and why each rule stands: `docs/design/storage.md`. In short: sled's `flush` does not
-//! reach the medium on Linux, so it is followed by a `sync_data` of sled's own file; sled's background flusher is
-//! off; nobody calls `flush_async`.
+//! sled's `flush` is not durable on Linux, so it is followed by `sync_data` on sled's file. The background flusher is
+//! disabled, and `flush_async` is never called. See `docs/design/storage.md` for the reasons.
 //!
-//! Without that flusher, sled only truncates free segments at the end of its file. So a store is
-//! periodically rewritten beside the one in use (`successor`), and takes its place
-//! when a file names it (`current`).
+//! Without the flusher, sled only truncates free segments at the end of its file. The store is therefore periodically
+//! copied to a new directory (`defrag`), which then becomes the active one (`current`).
 
 mod current;
 mod db;

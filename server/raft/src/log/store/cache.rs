@@ -1,4 +1,4 @@
-//! What is known of the log without asking the store: its ends, its newest entries, its size.
+//! The in-memory cache of the log's bounds, size and latest entries.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;

@@ -1,7 +1,7 @@
-//! The chain over log entries: each carries a hash of itself and of all before it.
+//! The hash chain over log entries: each record has a hash of its entry and all preceding ones.
 //!
-//! An entry that vanished, came back from an older page, or stands where another was, breaks it. It begins at a seed,
-//! goes on from the last purged entry, and begins anew where a raft snapshot took the place of the log.
+//! A missing, stale or misplaced entry breaks the chain. It starts from a seed, continues from the last purged entry,
+//! and restarts where a Raft snapshot replaced the log.
 
 use unum_storage::Error;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};

@@ -1,11 +1,11 @@
-//! The Raft log and the vote, on `storage`.
+//! Persistence of the Raft log and the vote on `unum_storage`.
 //!
-//! An append is acknowledged after its sync. Reads come from memory: the newest entries are kept up to a bound, older
-//! ones are read back from the store. Up to which entry all are committed stands in the high-water mark, so that a start applies them
-//! before anybody is served; what was committed last may be missing there, and openraft learns it from the leader.
+//! An append is acknowledged after it is synced. A bounded cache serves the latest entries; older ones are read from
+//! the store. The high-water mark records the commit index, so that startup applies committed entries before serving
+//! clients. The recorded index may lag, in which case openraft learns the rest from the leader.
 //!
-//! What is there when it is opened is held against a chain over all entries (`chain`) and against the high-water mark
-//! outside the store: sled loses records, or its end, without a word.
+//! sled can silently lose records or the tail of its log, so opening the log verifies it against the hash chain
+//! (`chain`) and the high-water mark.
 
 mod cache;
 mod chain;
