@@ -1,7 +1,7 @@
-//! The engine: a statement is prepared, and a read that was prepared is executed over a view.
+//! The SQL engine: prepares statements and executes prepared reads against a view.
 //!
-//! Each of the two has a half that never takes long, for where requests come in: [`Engine::kept`] finds what is prepared
-//! already, [`Engine::look_up`] answers a lookup.
+//! Each step has a fast path that is cheap enough to run in the request handler: [`Engine::kept`] finds an already
+//! prepared statement, and [`Engine::look_up`] executes a point lookup.
 
 use std::borrow::Cow;
 use std::sync::Arc;

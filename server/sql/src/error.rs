@@ -1,4 +1,4 @@
-//! What can be wrong with a statement, by what its author does next.
+//! Statement errors, grouped by what the user should do next.
 
 use datafusion::error::DataFusionError;
 use sqlparser::parser::ParserError;

@@ -1,4 +1,4 @@
-//! Messages of DataFusion's in the words of who wrote SQL: without its types, its operators and its own advice.
+//! Rewrites DataFusion error messages in SQL terms, without DataFusion's types, operators and hints.
 
 /// What follows the name of a table that is called otherwise in the plan. Nobody sees it.
 pub const RENAMED: char = '\u{200b}';

@@ -1,18 +1,19 @@
-//! SQL over one immutable state.
+//! SQL engine over an immutable snapshot of the catalog state.
 //!
-//! How a SELECT travels here:
-//! 1. [`Engine::prepare`] reads the text into tokens ([`syntax`]) and decides what the statement is ([`statement`]): a read, a
-//!    change of the session, the end of a query, a change of configuration or of the catalog, or refused. SHOW and DESC become SELECTs over
-//!    `information_schema`; `mysql` puts MySQL's operators and functions into DataFusion's. A statement that differs from an
-//!    earlier one in its values only finds the plan of that one in the plan cache (`plan`), by its fingerprint.
-//! 2. [`Engine::execute`] plans it over a [`View`]: a state, and what the answering replica knows besides (its own name, the
-//!    members of the group, what it runs). The plan runs under limits of memory, rows and bytes; its batches are a stream
-//!    (`run`). One that only looks up rows by the texts of columns is answered without operators ([`Engine::look_up`]).
+//! A statement goes through two steps:
 //!
-//! What a statement is, is decided once, in `prepare`; [`Prepared`] says it to everybody else.
+//! 1. [`Engine::prepare`] tokenizes the text (`syntax`) and classifies it ([`statement`]) as a read, a session change,
+//!    a KILL, or a configuration or catalog change, or rejects it. SHOW and DESC become SELECTs over
+//!    `information_schema`, and `mysql` maps MySQL's operators and functions onto DataFusion's. Statements that differ
+//!    only in their literals have the same fingerprint and share an entry in the plan cache (`plan`).
+//! 2. [`Engine::execute`] plans a read against a [`View`]: the snapshot plus replica-local information (the replica's
+//!    name, the cluster members, running queries). The plan streams record batches under memory, row and byte limits
+//!    (`exec`). Point lookups by string equality bypass the physical operators ([`Engine::look_up`]).
 //!
-//! It does not know how fresh the state is, nor who asks: `service` has taken the read barrier before. So its tests
-//! need no cluster.
+//! Only `prepare` classifies statements; all other code relies on the resulting [`Prepared`].
+//!
+//! Read consistency and authentication are the caller's job: `unum_server::service` passes the read barrier first. This
+//! crate's tests therefore need no cluster.
 
 mod analyzer;
 mod engine;

@@ -1,4 +1,4 @@
-//! How much one query may take. The defaults stand in `config`.
+//! Per-query resource limits. The defaults are in `unum_server::config`.
 
 /// The limits of a query.
 #[derive(Debug, Clone, Copy)]

@@ -1,6 +1,6 @@
-//! A statement that was prepared: what it is, what it asks for, what may be shown of it.
+//! A prepared statement: its kind, the action it requests and the text that is safe to display.
 //!
-//! Everybody who has to know what a statement is asks this value, and nobody else looks at its text.
+//! Callers classify a statement through this type, never by inspecting its text.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The nearest known name to one that is not known.
+//! "Did you mean" suggestions: the known name closest to an unknown one.
 
 use crate::Error;
 use crate::error::Named;

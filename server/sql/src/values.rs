@@ -1,4 +1,4 @@
-//! The values of a result, for whoever sends them in another form than Arrow's.
+//! Row-wise access to result values, for protocols that do not send Arrow.
 
 use arrow::array::{ArrayRef, RecordBatch};
 

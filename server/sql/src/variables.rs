@@ -1,6 +1,6 @@
-//! Session variables: what SET takes, what `@@name` and SHOW VARIABLES show.
+//! Session variables, assigned by SET and read by `@@name` and SHOW VARIABLES.
 //!
-//! Their values travel with the request (`SqlSession`); a replica remembers none.
+//! Their values are sent with each request (`SqlSession`); the engine does not store them.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
-//! Tables that are called as a column of another one: `v.k` is no part of a column `v`.
+//! Renames table aliases when one conflicts with a column name, so that `v.k` is not read as field `k` of a column `v`.
 //!
-//! DataFusion looks for columns around a subquery first; with names that no column has there is nothing to mistake.
+//! DataFusion resolves a name in a subquery against outer columns first. Aliases that match no column are unambiguous.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! Names in GROUP BY, once the tables are known.
+//! Resolves names in GROUP BY to table columns or select-list aliases.
 
 use sqlparser::ast::{
     Expr, GroupByExpr, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr,

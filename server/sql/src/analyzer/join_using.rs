@@ -1,5 +1,7 @@
-//! NATURAL JOIN and USING, once the tables are known: which columns are joined, which of the two a name stands for, and what
-//! `*` is. Columns that the catalog adds to every table (provenance) join nothing and are in no such `*`.
+//! Resolves NATURAL JOIN and USING: the join columns, the side an unqualified name refers to, and the expansion of `*`.
+//!
+//! NATURAL JOIN ignores the provenance columns that the catalog adds to every table, and `*` over these joins omits
+//! them.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! A statement that is being executed: what is known of its result at once, and its rows, under limits.
+//! An executing statement: its result metadata, available immediately, and its row stream, subject to the query limits.
 
 use std::sync::Arc;
 

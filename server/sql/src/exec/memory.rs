@@ -1,4 +1,4 @@
-//! The memory of one query: its limit, its peak, and its end when the query is ended.
+//! Per-query memory pool: limit, peak usage and cancellation. Also tracks the budget shared by a replica's queries.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Running a plan: its memory, and its result under limits.
+//! Plan execution: memory accounting and result streaming under the query limits.
 
 pub mod execution;
 pub mod memory;

@@ -1,7 +1,6 @@
-//! Arithmetic: a chain of operators is one function, so that a plan is no deeper than its statement nests.
+//! Arithmetic operators. A chain of them is one function call, so plan depth is bounded by the statement's nesting.
 //!
-//! Whole numbers and decimals are exact, and what is out of their range is an error, as in MySQL; what is divided by 0 is
-//! NULL.
+//! As in MySQL, integer and decimal arithmetic is exact, overflow is an error, and division by zero returns NULL.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};

@@ -1,7 +1,7 @@
-//! `@name := value` in the columns of a SELECT, and `@name` behind it, as drivers ask for the columns of tables.
+//! User variable assignment (`@name := value`) in a select list, as used by drivers' column metadata queries.
 //!
-//! MySQL fills a variable while it reads a row, from left to right. Here what it would have stands where it is read. Whatever would go from one row
-//! to the next is refused.
+//! MySQL assigns from left to right within a row. This module substitutes the assigned expression for later references
+//! to `@name`. Uses that would carry a value from one row to the next are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

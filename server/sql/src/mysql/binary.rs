@@ -1,4 +1,4 @@
-//! Operators between two sides, and between rows of values.
+//! Rewrites binary operators on scalars and row values.
 
 use sqlparser::ast::{BinaryOperator, Expr};
 

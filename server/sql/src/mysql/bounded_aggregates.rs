@@ -1,6 +1,7 @@
-//! Aggregates whose values grow with their rows. As a window each row has one: a few thousand rows make gigabytes, and nobody asks for memory.
+//! Cancellation checks and memory accounting for aggregates whose result grows with their input.
 //!
-//! Here each looks whether its statement is over, and counts what it makes.
+//! As window functions they produce one such value per row, so a few thousand rows can allocate gigabytes outside the
+//! memory pool.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Functions as they are evaluated: row by row over columns, with a type that was decided when the plan was lowered.
+//! Row-by-row evaluation of scalar functions over columns, with the return type fixed during lowering.
 
 use std::any::Any;
 use std::hash::{Hash, Hasher};

@@ -1,4 +1,4 @@
-//! Calls of MySQL's functions that are not planned as they are typed: other names, other shapes, what the session knows.
+//! Rewrites MySQL function calls that cannot be planned as written: aliases, special forms and session functions.
 
 use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,

@@ -1,4 +1,4 @@
-//! Columns as values, and values as columns.
+//! Conversion between Arrow columns and MySQL values.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! How two values of any types compare, and in which form two columns do.
+//! Comparison rules for values of any two types, and the common representation in which two columns are compared.
 
 use std::cmp::Ordering;
 

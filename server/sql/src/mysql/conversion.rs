@@ -1,4 +1,4 @@
-//! Conversions that are functions: what CAST does, and what an operator needs of its sides.
+//! Type conversion functions, for CAST and for implicit operand coercion.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What all functions of ours have in common when they are called: constants are folded, arguments become columns.
+//! Invocation logic shared by the MySQL functions: folds constants and converts arguments to columns.
 
 use arrow::array::ArrayRef;
 use datafusion::common::{Result, ScalarValue};

@@ -1,4 +1,4 @@
-//! Parts of trees: literals, calls, operators between two sides.
+//! AST helpers for literals, function calls and binary operators.
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint, JoinOperator, ObjectName,

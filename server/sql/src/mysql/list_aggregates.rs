@@ -1,6 +1,6 @@
-//! Aggregates that make one value of all rows of a group: GROUP_CONCAT, JSON_ARRAYAGG, JSON_OBJECTAGG.
+//! Aggregates that collect all rows of a group into one value: GROUP_CONCAT, JSON_ARRAYAGG and JSON_OBJECTAGG.
 //!
-//! Each sorts its rows itself, so that several of different orders stand beside each other.
+//! Each sorts its own input, so one query can use several with different orderings.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;

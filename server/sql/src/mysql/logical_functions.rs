@@ -1,6 +1,6 @@
-//! Operators and functions as DataFusion plans them: any types of arguments, and MySQL's type of the result.
+//! Planning-time stand-ins for operators and functions: they accept any argument types and report MySQL's result type.
 //!
-//! None of them is ever evaluated: a plan is lowered before it is optimized ([`super::lower`]).
+//! They are never evaluated, because `lower` replaces them before optimization.
 
 use std::any::Any;
 use std::hash::{Hash, Hasher};

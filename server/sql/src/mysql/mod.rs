@@ -1,14 +1,13 @@
-//! MySQL on DataFusion, in three steps:
+//! MySQL semantics on top of DataFusion, in three steps:
 //!
-//! 1. [`rewrite`]: in the tree of a statement, operators and functions become calls of ours, of which nothing is known yet
-//!    but their names.
-//! 2. DataFusion plans that tree. Each call has MySQL's type for the types of its arguments ([`planned`], [`operator`],
-//!    [`types`]).
-//! 3. [`lower`]: where the plan has its columns, calls become DataFusion's own expressions where those mean the same, and
-//!    else functions over values ([`call`], [`arithmetic`], [`comparison`], [`conversion`], [`functions`]).
+//! 1. `rewrite` replaces operators and functions in the AST with untyped calls to internal functions.
+//! 2. DataFusion plans the AST. Each call derives MySQL's result type from its argument types (`logical_functions`,
+//!    `operator`, `types`).
+//! 3. `lower` replaces the calls with native DataFusion expressions where the semantics match, and otherwise with
+//!    Unum's implementations (`call`, `arithmetic`, `comparison`, `conversion`, `functions`).
 //!
-//! [`value`] knows what a value is as another type, [`columns`] what a column holds. What MySQL answers with NULL and a
-//! warning is NULL, and [`warnings`] tell it.
+//! `value` converts values between types, and `columns` maps them to and from Arrow. Where MySQL returns NULL with a
+//! warning, so does this module (`warnings`).
 
 mod arithmetic;
 mod assignment;

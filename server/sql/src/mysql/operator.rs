@@ -1,7 +1,6 @@
-//! MySQL's operators, and functions that are no plain ones: what decides their type, and what of them is evaluated at all.
+//! MySQL's operators and special-form functions: their type rules, and which of their operands are evaluated.
 //!
-//! Trees of SQL call them by a name that nobody can type ([`super::rewrite`]); they are gone when a plan is lowered
-//! ([`super::lower`]).
+//! `rewrite` inserts them into the AST under internal names, and `lower` removes them from the plan.
 
 use super::functions::definition::{ANY, Argument};
 use super::types::Type;

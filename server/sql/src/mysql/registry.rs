@@ -1,4 +1,4 @@
-//! The functions that a statement may call.
+//! The registry of functions that statements may call.
 
 use std::sync::Arc;
 

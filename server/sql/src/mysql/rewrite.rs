@@ -1,7 +1,7 @@
-//! MySQL's dialect as one that DataFusion plans: the syntax tree is rewritten, never the text.
+//! Rewrites a MySQL AST into one that DataFusion can plan. The SQL text is never modified.
 //!
-//! Operators become calls of ours ([`super::operator`]), for their types are known only when there are columns. What is
-//! only another name or another shape for something that there is, is mended here.
+//! Operators become internal function calls (`operator`), because their types are unknown until columns are resolved.
+//! Synonyms and alternative syntax for supported features are normalized here.
 
 use std::ops::ControlFlow;
 

@@ -1,7 +1,7 @@
-//! The statement that runs, as functions find it around them: whether anybody still wants its result, and what it has told.
+//! The running statement's context, through which functions check for cancellation and record warnings.
 //!
-//! A statement runs in a [`scope`]. Tasks that DataFusion starts for it are in it, too, and run where the statement's own do. Outside
-//! of one, as where plans are tested, nothing is over and nobody listens.
+//! A statement runs in a [`scope`]. Tasks that DataFusion spawns for it inherit the scope and run on the same thread
+//! pool. Outside a scope, as in plan tests, nothing is cancelled and warnings are discarded.
 
 use std::any::Any;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! `SLEEP(seconds)`: it holds no thread, and ends with its query.
+//! `SLEEP(seconds)`, which does not block a thread and is cancelled with its query.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

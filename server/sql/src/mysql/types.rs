@@ -1,8 +1,7 @@
-//! MySQL's types over Arrow's: which value a column holds, and which type comes of several.
+//! The mapping of MySQL types to Arrow types, and the rules for the common type of several.
 //!
-//! The two JSON texts and dates of different precision are told apart by Arrow's own types, so that a type goes through
-//! every operator of a plan: JSON is `LargeUtf8`, what has 0, 3 or 6 digits of a second is of that unit, a TIME is a
-//! duration.
+//! Distinctions are encoded in the Arrow type itself so that they survive every plan operator: JSON is `LargeUtf8`,
+//! fractional second precision (0, 3 or 6 digits) is the time unit, and TIME is a duration.
 
 use arrow::datatypes::{DataType, TimeUnit};
 

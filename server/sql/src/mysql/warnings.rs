@@ -1,6 +1,7 @@
-//! Warnings about values: a text that is no number or no time, a division by 0. The rows go on, as in MySQL.
+//! Evaluation warnings: invalid numbers, invalid times and division by zero. Execution continues, as in MySQL.
 //!
-//! What is told while a [statement runs](super::running) is [`taken`] at its end. It keeps the first [`SESSION_WARNINGS_MAX`] and does not count the rest.
+//! Warnings accumulate in the [statement's context](super::running) and are drained by [`taken`] when it ends. The
+//! first [`SESSION_WARNINGS_MAX`] are kept; the rest are dropped without being counted.
 
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 

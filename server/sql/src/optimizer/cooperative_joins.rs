@@ -1,9 +1,9 @@
-//! Joins give other queries their turn.
+//! Physical optimizer rule that makes joins yield to other queries.
 //!
-//! DataFusion lets a query yield where it scans. A join that makes a million rows of one batch scans nothing meanwhile,
-//! and would hold a thread past its deadline and past KILL: here each join yields too, after every few batches that it
-//! makes. One kind cannot, because it may look at a billion pairs before it makes its first batch ([`is_cooperative`]): its condition looks
-//! whether the statement is over.
+//! DataFusion yields in scans. A join that expands one batch into a million rows scans nothing meanwhile, and would
+//! hold its thread past the deadline or a KILL. This rule makes every join yield after a few output batches. That is
+//! not enough for a join that may test a billion row pairs before its first batch (see `is_cooperative`), so join
+//! filters also check for cancellation.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

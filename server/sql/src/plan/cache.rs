@@ -1,4 +1,4 @@
-//! The plan cache: the plans of a replica, by fingerprint.
+//! The per-replica plan cache, keyed by statement fingerprint.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

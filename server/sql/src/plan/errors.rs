@@ -1,7 +1,7 @@
-//! What is wrong with a statement that does not plan, in the words of who typed it.
+//! Translates planning errors into user-facing messages.
 //!
-//! DataFusion speaks of its own types, signatures and fields. What it finds most often is said again here with the
-//! column, the call and the nearest name; the rest goes through as it is.
+//! DataFusion's errors refer to its own types, signatures and fields. The most common ones are restated with the
+//! column, the call and the closest known name; the others pass through.
 
 use std::ops::ControlFlow;
 

@@ -1,12 +1,13 @@
-//! Plans that are used again.
+//! Query planning and the plan cache.
 //!
-//! Planning takes most of the time of a small query. A statement that differs from an earlier one only in the values that
-//! columns are compared with has the same plan: the [fingerprint](crate::syntax::fingerprint) is what two such statements share, [`parameterize`] plans with
-//! the values left open, and [`cache`] keeps what was planned. [`texts`] finds the fingerprint of a statement with parameters without reading it. A plan names its tables and knows no state; it is bound to a
-//! view, and to its values, each time it runs.
+//! Planning dominates the run time of a small query, so statements that differ only in the literals compared with
+//! columns share a plan. `syntax::fingerprint` computes the cache key, `parameterize` replaces those literals with
+//! parameters, and `cache` stores the plans. `text_cache` finds the fingerprint of a parameterized statement without
+//! tokenizing it. A plan refers to tables by name and holds no data; each execution binds it to a view and to parameter
+//! values.
 //!
-//! A plan is kept only if nothing but the statement's text, its values, and the schemas of its tables went into it: not
-//! what asks for the session, the user or the clock. When a schema grows, the plan is made anew.
+//! A plan is cached only if it depends on nothing but the statement's text, its values and the schemas of its tables:
+//! not on the session, the user or the clock. A schema change causes replanning.
 
 mod apply;
 pub mod cache;

@@ -1,4 +1,4 @@
-//! Of which table's which column each column of a result is: clients of MySQL nest rows by table, and edit what is of one.
+//! The source table and column of each result column. MySQL clients use them to nest rows by table and to edit results.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! Values that are left open in a plan.
+//! Replaces literals with plan parameters.
 //!
-//! A literal that a column is compared with in a WHERE is left open; anywhere else its value may decide what is planned
-//! (LIMIT, ORDER BY 1, the format of a date) or what a column is called. It is a placeholder while the logical plan is made,
-//! and from then on a call of a function that only [`crate::tables::parameter::fill`] replaces.
+//! Only literals compared with a column in WHERE are replaced. Elsewhere the value may affect the plan (LIMIT,
+//! `ORDER BY 1`, a date format) or a column name. A parameter is a placeholder during logical planning, and afterwards
+//! a function call that only `tables::parameter::fill` replaces.
 
 use std::collections::HashMap;
 use std::sync::Arc;

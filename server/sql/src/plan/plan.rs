@@ -1,4 +1,4 @@
-//! A plan: physical operators that know no state, and what is to be known of their result.
+//! A reusable plan: physical operators that are not bound to a view, and result metadata.
 
 use std::sync::Arc;
 

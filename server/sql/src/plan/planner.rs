@@ -1,4 +1,4 @@
-//! The planner: from a SELECT over a view to a plan, with DataFusion.
+//! The planner: uses DataFusion to turn a SELECT over a view into a physical plan.
 
 use std::collections::HashMap;
 use std::sync::Arc;

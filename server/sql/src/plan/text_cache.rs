@@ -1,4 +1,4 @@
-//! Statements with parameters by their text: who asks the same again with other values is not read word by word.
+//! Cache of parameterized statements, keyed by SQL text, so that a repeat with other values skips tokenizing.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

@@ -1,14 +1,20 @@
-//! Users, roles and grants.
+//! Parser for user, role and grant statements.
 //!
 //! ```sql
-//! CREATE USER [IF NOT EXISTS] u [, …] [IDENTIFIED [WITH method] BY 'password'] · ALTER USER u IDENTIFIED … · DROP USER [IF EXISTS] u [, …]
-//! CREATE ROLE [IF NOT EXISTS] r [, …] · DROP ROLE [IF EXISTS] r [, …]
-//! GRANT what [, …] TO u [, …] · REVOKE what [, …] FROM u [, …] · SET ROLE ALL | NONE | r [, …]
-//! -- what: a role · SELECT ON * | cluster_t · SELECT (column [, …]) ON cluster_t · CONFIG ON nodes · PUSH AS nodes · PROCESS and the like · ALL
+//! CREATE USER [IF NOT EXISTS] u [, …] [IDENTIFIED [WITH method] BY 'password']
+//! ALTER USER u IDENTIFIED …
+//! DROP USER [IF EXISTS] u [, …]
+//! CREATE ROLE [IF NOT EXISTS] r [, …]
+//! DROP ROLE [IF EXISTS] r [, …]
+//! GRANT item [, …] TO u [, …]
+//! REVOKE item [, …] FROM u [, …]
+//! SET ROLE ALL | NONE | r [, …]
+//! -- item: role | SELECT ON {* | cluster_t} | SELECT (column [, …]) ON cluster_t
+//! --     | CONFIG ON nodes | PUSH AS nodes | PROCESS or a similar privilege | ALL
 //! -- nodes: ALL | TYPE tikv | NODE 'tikv/tikv_1'
 //! ```
 //!
-//! Here they are parsed, names as they were typed; `catalog::access` says who may have it.
+//! Names are kept as written. Authorization is in `unum_catalog::rbac`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `ALTER TABLE cluster_t DROP COLUMN c` and `ALTER TABLE cluster_t MODIFY c type`.
+//! Parser for `ALTER TABLE cluster_t DROP COLUMN c` and `ALTER TABLE cluster_t MODIFY c type`.
 
 use unum_catalog::change::CatalogChange;
 use unum_proto::model::{ColumnName, DataType};

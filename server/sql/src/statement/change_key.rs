@@ -1,4 +1,4 @@
-//! `CHANGE KEY 'text'`: what tells a repetition of a statement from another one.
+//! Parser for `CHANGE KEY 'text'`, the idempotency key that distinguishes a retry from a new statement.
 
 use sqlparser::tokenizer::Token;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;

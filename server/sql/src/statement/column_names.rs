@@ -1,6 +1,6 @@
-//! The names of a result's columns: as the author of the statement typed them.
+//! Result column names, as the user wrote them.
 //!
-//! What is planned has other names: in lower case, and after rewriting.
+//! The plan's own names differ because they are lowercased and derived from the rewritten statement.
 
 use std::collections::HashMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! `DESCRIBE t`: the columns of a table, or those whose names are LIKE something. Where a statement stands behind it, it is EXPLAIN.
+//! `DESCRIBE t`: lists a table's columns, optionally filtered by a LIKE pattern. `DESCRIBE statement` means EXPLAIN.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};

@@ -1,4 +1,4 @@
-//! `DROP NODE [IF EXISTS] 'type/id'` and `DROP REPLICA id`.
+//! Parser for `DROP NODE [IF EXISTS] 'type/id'` and `DROP REPLICA id`.
 
 use sqlparser::tokenizer::Token;
 use unum_catalog::change::CatalogChange;

@@ -1,4 +1,4 @@
-//! `DROP TABLE [IF EXISTS] cluster_t`.
+//! Parser for `DROP TABLE [IF EXISTS] cluster_t`.
 
 use sqlparser::ast::ObjectNamePart;
 use unum_catalog::change::CatalogChange;

@@ -1,7 +1,7 @@
-//! The heads of statements: a row for each that there is.
+//! The table of supported statements, identified by their leading keywords ("heads").
 //!
-//! The parser goes by this table, and so do the error for a SHOW that is not known, `information_schema.keywords`, from which
-//! the prompt completes, and the table of statements in docs/SQL.md.
+//! It drives the parser, the error for an unknown SHOW, `information_schema.keywords` (used for REPL completion) and
+//! the statement table in docs/SQL.md.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use unum_catalog::change::CatalogChange;

@@ -1,7 +1,7 @@
-//! What a statement is: one match shows all that there are.
+//! Statement parsing and classification.
 //!
-//! The statement is parsed twice when it quotes names: once as it was typed, for the names of the result's columns, and
-//! once in lower case, for the plan.
+//! A statement with quoted identifiers is parsed twice: as written, for the result column names, and lowercased, for
+//! planning.
 
 mod account;
 mod alter_table;

@@ -1,4 +1,4 @@
-//! `RESET CONFIG ALL | type | 'node' key`: nothing is wanted of a setting any more.
+//! Parser for `RESET CONFIG ALL | type | 'node' key`, which clears a setting's desired value.
 
 use sqlparser::tokenizer::Token;
 use unum_catalog::change::{CatalogChange, Nodes};

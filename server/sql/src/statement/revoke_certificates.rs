@@ -1,4 +1,4 @@
-//! `REVOKE CERTIFICATES OF 'node/tikv/tikv_1'`, `REVOKE TOKENS`.
+//! Parser for `REVOKE CERTIFICATES OF 'node/tikv/tikv_1'` and `REVOKE TOKENS`.
 
 use unum_catalog::change::CatalogChange;
 

@@ -1,4 +1,4 @@
-//! A statement that is answered with rows, as a SELECT: also SHOW and DESC are one by now.
+//! A statement that returns rows: a SELECT, or a SHOW or DESC rewritten into one.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;

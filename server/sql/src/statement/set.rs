@@ -1,11 +1,12 @@
-//! USE and SET: the session as they leave it.
+//! USE and SET, which produce an updated session.
 //!
 //! ```sql
 //! SET [SESSION] name = value, @name := value, NAMES utf8mb4 [COLLATE c], …
-//! SET CHARACTER SET utf8mb4 · SET [SESSION] TRANSACTION ISOLATION LEVEL … | READ ONLY | READ WRITE
+//! SET CHARACTER SET utf8mb4
+//! SET [SESSION] TRANSACTION ISOLATION LEVEL … | READ ONLY | READ WRITE
 //! ```
 //!
-//! A value is a literal, a bare word, DEFAULT, or an expression, which is evaluated as a SELECT would.
+//! A value is a literal, a bare word, DEFAULT, or an expression, which is evaluated as in a SELECT.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! What is shown of a statement to others than its author.
+//! Statement text for the process list, slow query log and statement summaries, with possible secrets redacted.
 
 use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
 use unum_proto::model::secrets::{is_secret, is_secret_value};

@@ -1,4 +1,4 @@
-//! Calls of functions in trees.
+//! Constructors for function call AST nodes.
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName,

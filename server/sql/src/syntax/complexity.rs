@@ -1,7 +1,7 @@
-//! How large a statement may be, beyond its bytes: what is planned grows faster than the text.
+//! Statement complexity limits. A length limit is not enough, because a plan can grow faster than its text.
 //!
-//! A chain of operators is a tree as deep as the chain is long, and walking or dropping it takes stack; a common table
-//! expression that is read twice is planned twice, and one that reads it twice four times.
+//! An operator chain parses into a tree as deep as the chain is long, and visiting or dropping it uses stack. A common
+//! table expression is planned once per reference, so nested references grow exponentially.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;

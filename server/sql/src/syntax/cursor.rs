@@ -1,5 +1,4 @@
-//! A cursor over the tokens of a statement, for the grammars that are ours. sqlparser parses what it knows: names and
-//! conditions.
+//! A token cursor for Unum's own statement grammars. Names and predicates are delegated to sqlparser.
 
 use sqlparser::ast::{Expr, ObjectName, Statement as Ast};
 use sqlparser::parser::{Parser, ParserError};

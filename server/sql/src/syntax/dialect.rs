@@ -1,4 +1,4 @@
-//! MySQL's grammar: sqlparser's, with what it lacks of it and what it reads wrongly.
+//! sqlparser's MySQL dialect, extended with the syntax that it lacks or parses incorrectly.
 
 use std::any::TypeId;
 

@@ -1,4 +1,4 @@
-//! The digest of a statement: what is the same for all statements that differ in their values only.
+//! Statement digests: a normalized text and its hash, shared by statements that differ only in their literals.
 
 use sqlparser::tokenizer::{Token, Tokenizer};
 use xxhash_rust::xxh3::xxh3_128;

@@ -1,5 +1,4 @@
-//! The fingerprint of a statement: what it shares with those that differ from it in their values only. Their plan is kept
-//! under it.
+//! Statement fingerprints: the plan cache key, shared by statements that differ only in their literals.
 
 use std::fmt::Write;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The items of a SELECT as they were typed: what has no other name is called so, to the letter.
+//! The exact source text of select-list items, which names result columns that have no other name.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};

@@ -1,4 +1,4 @@
-//! What a text is, before anything is known of tables or plans: tokens, names, and how much of them there may be.
+//! Tokenizing, parsing, identifiers and complexity limits. Nothing here depends on tables or plans.
 
 pub mod call;
 pub mod complexity;

@@ -1,7 +1,9 @@
-//! `sql_mode`: how a session wants its statements read.
+//! The `sql_mode` session variable.
 //!
-//! Two of MySQL's modes give quotes and backslashes another meaning. Whoever SET one escapes by it, so what he sends is split as he means it where it
-//! comes in, and written as it is read behind that: there a text has one meaning. The other modes are of what is not here, or say what is so anyway.
+//! `ANSI_QUOTES` and `NO_BACKSLASH_ESCAPES` change the meaning of quotes and backslashes, and clients escape
+//! accordingly. Incoming SQL is therefore tokenized in the session's mode and rewritten in the default syntax, so that
+//! later stages are independent of the mode. The other accepted modes concern unsupported features or match the default
+//! behavior.
 
 use std::any::TypeId;
 use std::borrow::Cow;

@@ -1,4 +1,4 @@
-//! Names: of the catalog and its schemas, of tables, of variables.
+//! Catalog, schema, table and variable names.
 
 use sqlparser::ast::ObjectName;
 use unum_proto::model::{CLUSTER_PREFIX, SqlSession};

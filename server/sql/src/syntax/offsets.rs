@@ -1,4 +1,4 @@
-//! Where a place that tokens have is in their text.
+//! Converts token locations to byte offsets in the source text.
 
 use sqlparser::tokenizer::Location;
 

@@ -1,4 +1,4 @@
-//! Several statements in one text, and the places for values in one.
+//! Splits multi-statement text, and counts and binds `?` placeholders.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use unum_proto::model::Value;

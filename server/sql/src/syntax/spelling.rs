@@ -1,4 +1,4 @@
-//! What MySQL spells in a way that sqlparser does not read, as one that it reads.
+//! Rewrites MySQL tokens that sqlparser cannot parse into equivalents that it can.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};

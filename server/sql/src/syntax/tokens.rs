@@ -1,7 +1,7 @@
-//! The tokens of a statement, and its tree.
+//! Tokenizes a statement and parses it into an AST.
 //!
-//! Names are not case-sensitive, as in MySQL: what backticks quote is put in lower case among the tokens, what is bare by
-//! the planner.
+//! Identifiers are case-insensitive, as in MySQL. Backtick-quoted ones are lowercased here, unquoted ones by the
+//! planner.
 
 use sqlparser::ast::Statement as Ast;
 use sqlparser::parser::{Parser, ParserError};

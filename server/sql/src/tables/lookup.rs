@@ -1,9 +1,8 @@
-//! Lookups: the few rows whose columns equal given texts, as in `WHERE id = 'tikv_1'`.
+//! Fast path for point lookups by string equality, such as `WHERE id = 'tikv_1'`.
 //!
-//! They are most of what programs ask, over and over. Their plan is one scan, and a scan of so little needs none of the
-//! machinery around operators: the rows are there when [`Lookup::rows`] returns.
-//!
-//! What would read much is no lookup, whatever it looks like. Then nothing was done, and it runs as any other plan.
+//! These are the most frequent application queries. Their plan is one small scan, so [`Lookup::rows`] returns the rows
+//! synchronously, without physical operators. A lookup that would read too much is abandoned without side effects and
+//! runs as a regular plan.
 
 use std::sync::Arc;
 

@@ -1,12 +1,12 @@
-//! The tables that SQL sees.
+//! The tables visible to SQL.
 //!
-//! - System tables, one file each: its columns with their comments, and a function that reads its rows.
-//! - For every pushed table `T`: `T`, what the answering replica pushed itself, and `cluster_T`, all nodes'.
-//! - [`information_schema`]: the tables about tables, in MySQL's shape, and TiDB's `cluster_*` tables.
-//! - [`mysql_user`]: the one table of MySQL's own that there is.
+//! - System tables, one per file, each with commented columns and a function that produces its rows.
+//! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
+//! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
+//! - [`mysql_user`]: the only table in the `mysql` schema.
 //!
-//! A [`view::View`] is what they read: one state, and what the answering replica knows besides; `shown` says how much of it is there for whom. Names are compared in lower
-//! case; a table says in which case its columns are shown.
+//! All of them read from a [`view::View`], which `visibility` filters by the user's privileges. Names are compared in
+//! lowercase; each table defines the case in which its columns are displayed.
 
 pub mod information_schema;
 pub mod lookup;

@@ -1,4 +1,4 @@
-//! `mysql.user`: the accounts, where tools for MySQL look for them.
+//! `mysql.user`: accounts, for compatibility with MySQL tools.
 
 use unum_catalog::rbac::{Account, Kind, Privilege};
 use unum_proto::model::Row;

@@ -1,4 +1,4 @@
-//! Values that a scan waits for: it is planned without them, and has them when it runs.
+//! Scan parameters: values that are unknown at planning time and bound at execution.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A view as DataFusion's catalog.
+//! Exposes a `View` as a DataFusion catalog.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Whoever reads, and what he may do.
+//! The user running a query, and their privileges.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! The tables that the server makes itself, of all schemas.
+//! The registry of system tables in all schemas.
 
 use super::view::SystemTable;
 use super::{information_schema, mysql_user, unum};

@@ -1,8 +1,7 @@
-//! Reading a table: what DataFusion plans, and what runs.
+//! Table scans: DataFusion planning and execution.
 //!
-//! A plan names its tables and has no rows, so that it serves every state: [`TableScan::bound`] gives a scan the view that
-//! it reads. Conditions on the table's columns are judged here, and chunks that cannot have what is looked for are not
-//! read.
+//! A plan refers to tables by name and holds no rows, so it can run against any snapshot: [`TableScan::bound`] binds a
+//! scan to a view. The scan evaluates pushed-down predicates and prunes chunks that cannot match.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What a statement reads: one state, and what the answering replica knows besides.
+//! The view that a statement reads: a snapshot of the catalog state plus replica-local information.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! What of the catalog is there for whoever reads it.
+//! Filters the catalog by the user's privileges.
 //!
-//! Planning, scans, lists of tables and suggestions all find tables through [`View::source`] and [`View::table`]. What somebody may not see
-//! is not there for any of them, so no system table has to think of it.
+//! Planning, scans, table listings and suggestions all resolve tables through [`View::source`] and [`View::table`].
+//! Objects that the user may not see are hidden from all of them, so system tables need no checks of their own.
 
 use unum_catalog::rbac::{Denied, Privilege, Rights, Seen};
 use unum_catalog::{Table, columnar};

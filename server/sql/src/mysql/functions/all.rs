@@ -1,4 +1,4 @@
-//! The one list of all scalar functions.
+//! The list of all scalar functions.
 
 use crate::mysql::functions::definition::Definition;
 use crate::mysql::functions::{

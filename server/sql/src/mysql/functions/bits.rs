@@ -1,4 +1,4 @@
-//! Functions of bits. The operators of bits are the planner's.
+//! `BIT_COUNT`. Bitwise operators are handled by the planner.
 
 use crate::mysql::functions::definition::{Call, Definition, Outcome};
 use crate::mysql::functions::returns;

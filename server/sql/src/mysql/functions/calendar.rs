@@ -1,6 +1,6 @@
-//! The calendar as MySQL has it: day numbers, weeks, months. Pure, and without a clock.
+//! MySQL's calendar arithmetic: day numbers, weeks and months. Pure functions that do not read the clock.
 //!
-//! Texts of times are in [`super::time_format`], spans of time in [`super::interval`].
+//! See `time_format` for formatting and `interval` for intervals.
 
 use chrono::{Datelike, Days, Duration, Months, NaiveDate, NaiveDateTime, NaiveTime};
 

@@ -1,4 +1,4 @@
-//! The shape of a function: what it takes and returns, and its value for one row. It knows no columns.
+//! The definition of a scalar function: arguments, return type and evaluation of one row, independent of columns.
 
 use std::borrow::Cow;
 use std::cell::RefCell;

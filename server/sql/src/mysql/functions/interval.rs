@@ -1,4 +1,4 @@
-//! Spans of time: the units of INTERVAL, how many of one a value is, and times so much later. Pure.
+//! INTERVAL units, parsing of interval values, and adding them to temporal values. Pure functions.
 
 use chrono::{Datelike, Months, NaiveDateTime};
 

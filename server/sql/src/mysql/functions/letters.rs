@@ -1,7 +1,7 @@
-//! Texts and bytes as the same thing to functions of texts: a row of letters.
+//! A common representation of character strings and binary strings.
 //!
-//! MySQL's functions of texts work on characters of text and on the bytes of what is binary. Here a byte of what is
-//! binary is the character of that number, so that each function is written once. It owns no function.
+//! MySQL's string functions operate on the characters of text and on the bytes of binary strings. Mapping each byte to
+//! the character with that code point lets one implementation serve both.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What belongs nowhere else.
+//! Miscellaneous functions: `INTERVAL()`, `CHARSET` and `COLLATION`.
 
 use std::cmp::Ordering;
 

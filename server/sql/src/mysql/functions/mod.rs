@@ -1,8 +1,8 @@
-//! MySQL's scalar functions, one row at a time.
+//! MySQL's scalar functions, evaluated one row at a time.
 //!
-//! [`definition`] is the shape of a function, [`all`] the one list of them. Each other file has those of a topic; the ones
-//! that own no function are what several topics share: [`calendar`], [`interval`], [`time_format`], `letters`, `returns`.
-//! Operators, aggregates, conditions, and what needs a clock or a session are the planner's.
+//! `definition` describes a function and `all` lists them. `calendar`, `interval`, `time_format`, `letters` and
+//! `returns` are shared helpers; the other modules group functions by topic. The planner handles operators, aggregates,
+//! conditionals, and functions that need the clock or the session.
 
 pub mod all;
 pub mod bits;

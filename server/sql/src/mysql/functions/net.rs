@@ -1,4 +1,4 @@
-//! Addresses of networks as numbers, bytes and text.
+//! Functions that convert IP addresses between integer, binary and text form.
 
 use std::net::Ipv6Addr;
 

@@ -1,6 +1,4 @@
-//! Functions of numbers: rounding, which is exact where the number is, and what is computed with doubles.
-//!
-//! How numbers are written for people is in [`super::number_format`].
+//! Numeric functions: rounding (exact for exact types) and floating-point math. Formatting is in `number_format`.
 
 use arrow::datatypes::i256;
 

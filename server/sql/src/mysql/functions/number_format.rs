@@ -1,4 +1,4 @@
-//! `FORMAT`: numbers with their digits in groups, as locales write them.
+//! `FORMAT`: number formatting with locale-specific digit grouping.
 
 use crate::mysql::functions::definition::{Call, Definition, Outcome};
 use crate::mysql::functions::number::{rounded_decimal, rounded_double};

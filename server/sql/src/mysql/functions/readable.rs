@@ -1,4 +1,4 @@
-//! Amounts and times in the unit that fits, for people.
+//! Functions that format byte counts and durations in human-readable units.
 
 use crate::mysql::functions::definition::{Call, Definition, Outcome};
 use crate::mysql::functions::returns;

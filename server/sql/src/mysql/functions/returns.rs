@@ -1,6 +1,6 @@
-//! The types that functions return, for those whose type is the same whatever they take, and what several share.
+//! Fixed return types, and return type rules shared by several functions.
 //!
-//! A type that is one function's own stands beside that function.
+//! A rule used by only one function is defined next to that function.
 
 use crate::mysql::functions::definition::Argument;
 use crate::mysql::types::Type;

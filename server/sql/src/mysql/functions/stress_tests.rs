@@ -1,6 +1,7 @@
-//! Every function with large and odd values, under a deadline: each is back soon after it.
+//! Stress test: every function, given large and unusual arguments, must return soon after its deadline.
 //!
-//! `cargo test --workspace --lib every_function_is_back -- --ignored --nocapture`; `UNUM_SEED` and `UNUM_CALLS` (for each function) for others.
+//! Run it with `cargo test --workspace --lib every_function_is_back -- --ignored --nocapture`. `UNUM_SEED` sets the
+//! random seed and `UNUM_CALLS` the number of calls per function.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
-//! Functions that make a text of texts: pieces, paddings, repetitions, lengths.
+//! String functions: substrings, padding, repetition and length.
 //!
-//! All count characters, and bytes of what is binary (see [`super::letters`]). Where texts are found in each other is in
-//! [`super::text_search`], what they are in other notations in [`super::text_codes`].
+//! They count characters, or bytes for binary strings (see `letters`). Searching is in `text_search` and encoding in
+//! `text_codes`.
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, Stop};
 use crate::mysql::functions::letters::{count, is_binary, letters, made};

@@ -1,4 +1,4 @@
-//! Texts in other notations: numbers of characters, digits of other bases, base 64, quotes, sounds.
+//! String encoding functions: character codes, base conversion, Base64, quoting and Soundex.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};

@@ -1,7 +1,7 @@
-//! Functions that find texts in texts: positions, lists, LIKE, regular expressions.
+//! String search functions: positions, list membership, LIKE and regular expressions.
 //!
-//! Texts compare by their bytes, as the server's one collation has it. Regular expressions are those of the `regex`
-//! crate: MySQL's without looking around and without references back.
+//! Strings compare bytewise, which is the server's only collation. Regular expressions use the `regex` crate, which,
+//! unlike MySQL, supports neither lookaround nor backreferences.
 
 use std::cmp::Ordering;
 

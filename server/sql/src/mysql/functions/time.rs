@@ -1,5 +1,7 @@
-//! Functions that take times apart and put them together. Arithmetic is in [`super::time_arithmetic`], zones in
-//! [`super::zone`]. There is no clock here: what a TIME is as a date is NULL, since today is not known.
+//! Functions that construct dates and times and extract their fields.
+//!
+//! They do not read the clock, so converting a TIME to a date returns NULL. Arithmetic is in `time_arithmetic` and time
+//! zones are in `zone`.
 
 use chrono::{Datelike, NaiveDate, Timelike};
 

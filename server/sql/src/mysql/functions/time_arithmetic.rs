@@ -1,4 +1,4 @@
-//! Functions that add times, subtract them, and take parts of them by a unit.
+//! Date and time arithmetic functions: addition, subtraction and extraction by unit.
 
 use chrono::{Datelike, NaiveDateTime, NaiveTime};
 

@@ -1,4 +1,4 @@
-//! Times as text by a format, and text as a time by one: the letters of DATE_FORMAT, TIME_FORMAT and STR_TO_DATE. Pure.
+//! Formatting and parsing with the format specifiers of DATE_FORMAT, TIME_FORMAT and STR_TO_DATE. Pure functions.
 
 use chrono::{Datelike, NaiveDate, NaiveDateTime, Timelike};
 

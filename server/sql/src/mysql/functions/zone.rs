@@ -1,4 +1,4 @@
-//! Functions that know zones of time. The session's zone comes as an argument: nothing here has a setting.
+//! Time zone functions. They read no settings: the session time zone is passed as an argument.
 
 use std::str::FromStr;
 

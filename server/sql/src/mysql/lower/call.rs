@@ -1,4 +1,4 @@
-//! A call of an operator or a function as an expression of DataFusion's.
+//! Lowers an operator or function call to a DataFusion expression.
 
 use arrow::datatypes::Date32Type;
 use datafusion::common::{DFSchemaRef, Result, ScalarValue, plan_err};

@@ -1,4 +1,4 @@
-//! Comparisons: both sides in one form, and then DataFusion's own operator wherever there is such a form.
+//! Lowers comparisons, using DataFusion's native operator wherever the operands have a common representation.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

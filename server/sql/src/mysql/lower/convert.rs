@@ -1,4 +1,4 @@
-//! Values of one type as those of another: with a cast of DataFusion's where that is the same as MySQL's.
+//! Lowers type conversions, using a DataFusion cast where it matches MySQL's semantics.
 
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::Cast;

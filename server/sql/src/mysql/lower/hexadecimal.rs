@@ -1,4 +1,4 @@
-//! Hexadecimal literals: bytes, where a number is wanted the number that they are, and text beside a column's text.
+//! Typing of hexadecimal literals: binary by default, a number in numeric context, and text alongside a text column.
 
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::Expr;

@@ -1,4 +1,4 @@
-//! What conditions are in JSON documents.
+//! Lowers boolean arguments of JSON functions: predicates become `true` or `false`, BOOLEAN columns become numbers.
 
 use datafusion::common::{DFSchema, ExprSchema, Result, ScalarValue};
 use datafusion::logical_expr::Expr;

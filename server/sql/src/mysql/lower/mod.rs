@@ -1,7 +1,7 @@
-//! A plan with MySQL's operators becomes one of DataFusion's: every value has its type by then, so nothing is coerced any more.
+//! Lowers a plan with MySQL operators to a fully typed DataFusion plan that needs no further coercion.
 //!
-//! It goes from the tables up, so that the types below an expression are those that there will be. What compares columns
-//! becomes DataFusion's own comparison, which joins, filters and pruning know; the rest becomes functions of a fixed type.
+//! Lowering runs bottom-up, so an expression's input types are final. Column comparisons become native DataFusion
+//! comparisons, which joins, filters and pruning recognize; everything else becomes a function with a fixed type.
 
 mod call;
 mod compare;

@@ -1,4 +1,4 @@
-//! Types of expressions, and literals.
+//! Helpers for expression types and literals.
 
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};

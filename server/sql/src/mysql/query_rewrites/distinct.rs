@@ -1,4 +1,4 @@
-//! `SELECT DISTINCT … ORDER BY`: what rows are ordered by is what is shown.
+//! Rewrites the ORDER BY expressions of a SELECT DISTINCT as references to the matching result columns.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! HAVING: it knows the names of result columns, and stands where nothing is grouped.
+//! Rewrites HAVING clauses that use select-list aliases or appear without grouping.
 
 use std::ops::ControlFlow;
 

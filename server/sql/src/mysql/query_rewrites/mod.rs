@@ -1,5 +1,7 @@
-//! Shapes of queries that DataFusion does not have, as ones that it has: `x > ALL (SELECT …)`, `(a, b) IN (SELECT …)`,
-//! `EXCEPT ALL`, `GROUP BY 1 WITH ROLLUP`, HAVING on names of result columns.
+//! Rewrites query forms that DataFusion lacks into ones that it supports.
+//!
+//! These include `x > ALL (SELECT …)`, `(a, b) IN (SELECT …)`, `EXCEPT ALL`, `GROUP BY 1 WITH ROLLUP` and aliases in
+//! HAVING.
 
 mod distinct;
 mod having;

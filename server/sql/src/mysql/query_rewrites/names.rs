@@ -1,4 +1,4 @@
-//! What the columns of a derived table are called.
+//! Names a derived table's unaliased columns after their expressions, as MySQL does.
 
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr};
 

@@ -1,4 +1,4 @@
-//! `SELECT w.v AS k … ORDER BY w.k`: a column of a table beside a column of the result of the same name.
+//! Disambiguates a qualified ORDER BY column from a result column of the same name: `SELECT w.v AS k … ORDER BY w.k`.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! `x > ALL (SELECT …)` and `(a, b) IN (SELECT …)`: queries for one truth value.
+//! Rewrites quantified comparisons such as `x > ALL (SELECT …)` and `(a, b) IN (SELECT …)` as boolean subqueries.
 
 use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value};
 

@@ -1,4 +1,4 @@
-//! `GROUP BY … WITH ROLLUP`.
+//! Rewrites `GROUP BY … WITH ROLLUP`, resolving positional keys.
 
 use sqlparser::ast::{Expr, GroupByExpr, GroupByWithModifier, Select, SelectItem, Value, ValueWithSpan};
 

@@ -1,4 +1,4 @@
-//! Queries that are made: SELECTs from a derived table whose columns have names that nobody can have typed.
+//! Builders for generated SELECTs over a derived table with internal column names (`#1`, `#2`, …).
 
 use sqlparser::ast::{
     Expr, Function, FunctionArguments, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, TableAlias,

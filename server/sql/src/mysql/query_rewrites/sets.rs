@@ -1,4 +1,4 @@
-//! `EXCEPT ALL` and `INTERSECT ALL`.
+//! Rewrites `EXCEPT ALL` and `INTERSECT ALL` by numbering duplicate rows.
 
 use sqlparser::ast::{Expr, SelectItem, SetExpr, SetOperator, SetQuantifier, WindowSpec, WindowType};
 

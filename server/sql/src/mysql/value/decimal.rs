@@ -1,4 +1,4 @@
-//! Exact decimals, as MySQL's DECIMAL: up to 65 digits, 30 of them behind the point.
+//! Exact decimals matching MySQL's DECIMAL: precision up to 65, scale up to 30.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,7 +1,7 @@
-//! One SQL value as MySQL has it, and what it is as another type.
+//! A single MySQL value and its type conversions, independent of columns.
 //!
-//! All of MySQL's conversions are here, each once: text as the number that it begins with, a number as text, text as a
-//! time, a time as a number. Functions take any value and ask it for what they need. Nothing here knows columns.
+//! Each conversion is implemented once, here: string to number (by numeric prefix), number to string, string to
+//! temporal, and temporal to number. Functions accept any value and convert it to the type they need.
 
 mod decimal;
 mod number;

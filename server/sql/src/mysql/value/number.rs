@@ -1,4 +1,4 @@
-//! A number of any kind.
+//! A value of any numeric type.
 
 use std::cmp::Ordering;
 

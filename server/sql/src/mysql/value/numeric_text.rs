@@ -1,4 +1,4 @@
-//! Numbers in text, and numbers as text.
+//! Parsing and formatting of numbers.
 
 use super::decimal::Decimal;
 use super::number::Number;

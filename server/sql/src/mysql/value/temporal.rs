@@ -1,4 +1,4 @@
-//! Times as text and as numbers, and text and numbers as times, as MySQL reads and writes them.
+//! Conversion of dates and times to and from strings and numbers, following MySQL's rules.
 
 use arrow::datatypes::i256;
 use chrono::{Datelike, Duration, NaiveDate, NaiveDateTime, NaiveTime, Timelike};

@@ -1,8 +1,7 @@
-//! What has each value once in the result of an aggregate is not known above it.
+//! Hides an aggregate's uniqueness constraints from the operators above it.
 //!
-//! DataFusion takes the columns that an aggregate groups by for unique, and keeps their positions when a projection moves
-//! them: of `SELECT c, k` over groups by `k` it says that `c` has each value once, and leaves out what rows are sorted by behind `c`
-//! (docs/design/sql.md).
+//! DataFusion marks group keys as unique but does not remap their indices when a projection reorders columns. For
+//! `SELECT c, k` over `GROUP BY k` it considers `c` unique and drops the sort keys after `c` (docs/design/sql.md).
 
 use std::sync::Arc;
 

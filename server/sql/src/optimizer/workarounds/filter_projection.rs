@@ -1,8 +1,7 @@
-//! A filter that leaves out columns becomes a filter of all and a projection, before projections are moved.
+//! Splits a filter with an embedded projection into a filter and a projection, before projection pushdown.
 //!
-//! DataFusion's `ProjectionPushdown` moves a projection below a filter as if the filter had all columns of its input: what it
-//! finds at a position among those that are left is taken for what is at that position below, and the condition may then
-//! read another column of that name (docs/design/sql.md). Without such filters there is nothing to mistake.
+//! DataFusion's `ProjectionPushdown` assumes that a filter outputs all of its input columns. It treats output indices
+//! as input indices, so the predicate may end up reading another column of the same name (docs/design/sql.md).
 
 use std::sync::Arc;
 

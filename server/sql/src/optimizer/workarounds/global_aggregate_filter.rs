@@ -1,7 +1,7 @@
-//! An aggregate without groups below a condition says that it is one row: `LIMIT 1`.
+//! Inserts `LIMIT 1` between a filter and an aggregate without GROUP BY, to block filter pushdown.
 //!
-//! DataFusion moves a condition on no column below any aggregate, also below one that makes a row of no rows: `1 = 2` then
-//! leaves out what is counted, and not the count (docs/design/sql.md). Nothing is moved below a limit.
+//! DataFusion pushes a predicate that references no column below any aggregate, even one that returns a row for empty
+//! input. `1 = 2` then removes the counted rows instead of the count (docs/design/sql.md).
 
 use std::sync::Arc;
 

@@ -1,13 +1,15 @@
-//! Groups are by the keys that their author typed, by all of them and by no more.
+//! Keeps DataFusion's functional dependency analysis from adding or dropping group and sort keys.
 //!
-//! Where a column determines others of its input, DataFusion takes it in an aggregate for one that determines all of its
-//! columns, also those of the other side of a join: `SELECT DISTINCT q.k, r.v … ORDER BY q.k, r.v`, where `q` is grouped by
-//! `k`, was then ordered by `k` alone; and a SELECT around that, grouped by `k`, was grouped by `v` too
-//! (docs/design/sql.md).
+//! If a column determines some columns of an aggregate's input, DataFusion assumes that it determines all output
+//! columns, even those from the other side of a join. With `q` grouped by `k`,
+//! `SELECT DISTINCT q.k, r.v … ORDER BY q.k, r.v` would be sorted by `k` alone, and an enclosing `GROUP BY k` would
+//! also group by `v` (docs/design/sql.md).
 //!
-//! Two things mend that. Such a column comes to the aggregate by a function that gives back what it gets, through which
-//! nothing is known of it ([`rewrite`]). And what DataFusion adds to GROUP BY before anything can be changed stands behind a
-//! mark, and goes ([`mark`], [`unmark`]).
+//! The workaround has two parts:
+//!
+//! - `keep` passes such a column through an opaque identity function, which hides its dependencies.
+//! - DataFusion appends keys to GROUP BY while it builds the plan, before any rewrite can run. `mark` puts a marker
+//!   after the user's keys, and `unmark` removes it, along with the appended keys if their dependency is unreliable.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;

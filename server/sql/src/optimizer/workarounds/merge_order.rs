@@ -1,9 +1,8 @@
-//! A sort of parts that are merged sorts by the whole order of the merge.
+//! Restores the full sort key of a top-k sort below a sort-preserving merge.
 //!
-//! DataFusion leaves out of a sort what is one value within each part, as `'a' o` is in a part of a UNION ALL, and that is
-//! right: the merge orders the parts. But where only the first rows are wanted, the parts also share the last value that any
-//! of them still has a place for, and by an order without `o` one part then loses rows to another one
-//! (docs/design/sql.md). With the whole order, what they share is what they are compared by.
+//! DataFusion drops sort keys that are constant within each partition, such as `'a' o` in a UNION ALL branch, and
+//! leaves them to the merge. With a limit, however, the partitions share a top-k threshold. A threshold without `o`
+//! lets one partition discard rows of another that belong in the result (docs/design/sql.md).
 
 use std::sync::Arc;
 

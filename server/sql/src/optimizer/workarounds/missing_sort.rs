@@ -1,7 +1,7 @@
-//! Every operator whose input has to be sorted has a sorted input.
+//! Adds a sort wherever an operator's required input ordering is not satisfied.
 //!
-//! DataFusion leaves sorts out where it takes an input for sorted, as of parts of a UNION whose constants differ, and finds
-//! in its last check that it is not: the statement would be refused. Here the sort is put back.
+//! DataFusion removes sorts from inputs that it wrongly considers sorted, such as UNION branches with different
+//! constants, and then rejects the plan in its final sanity check.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
-//! What an outer join fills with NULL is not known to be one value.
+//! Hides the constants and equivalences of an outer join's NULL-padded inputs.
 //!
-//! DataFusion takes what is one value, or equal to another, in an input of an outer join for so in its result: sorts by
-//! `d.c` of `… LEFT JOIN (SELECT 0 AS c …) d` were left out, and NULL and 0 came as they were found (docs/design/sql.md).
-//! Here such an input says nothing of its values.
+//! DataFusion propagates them to the join's output. For `… LEFT JOIN (SELECT 0 AS c …) d` it would drop a sort on `d.c`
+//! and return NULL and 0 in arbitrary order (docs/design/sql.md).
 
 use std::sync::Arc;
 

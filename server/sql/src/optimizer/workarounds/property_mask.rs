@@ -1,4 +1,4 @@
-//! An operator that hands rows on, and of what is known of them less.
+//! A pass-through operator that hides its input's equivalence properties, or only its constraints, from the optimizer.
 
 use std::fmt;
 use std::sync::Arc;

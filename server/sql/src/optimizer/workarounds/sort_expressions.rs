@@ -1,8 +1,8 @@
-//! Conditions that rows are sorted by, in windows and at the end, are columns of what is sorted.
+//! Projects predicates used as sort keys, in windows and ORDER BY, into columns of the sort's input.
 //!
-//! DataFusion asks an expression for the range of its values when it looks whether rows are sorted by it. A comparison with
-//! something whose range has no type, a function's or a CASE's, fails there; such rows are then never sorted enough, and the
-//! plan is refused in its last check (docs/design/sql.md). A column is compared with nothing.
+//! DataFusion computes an expression's value range to check an ordering. This fails for a comparison with an operand
+//! whose range is untyped, such as a function call or CASE. The ordering is then never satisfied, and the final sanity
+//! check rejects the plan (docs/design/sql.md). Sorting by a plain column avoids this.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
-//! What a window aggregates is not known to rise or fall.
+//! Hides the monotonicity of window aggregates by passing them through an opaque identity function.
 //!
-//! DataFusion says of `MIN(x) OVER (ORDER BY y)` that it falls from row to row, also where it is NULL up to the first `x`, and
-//! leaves out the sort that this would serve (docs/design/sql.md). Such values come by a function that gives back what it
-//! gets, through which nothing is known of them.
+//! DataFusion considers `MIN(x) OVER (ORDER BY y)` descending, although it is NULL until the first non-NULL `x`, and
+//! removes sorts on it (docs/design/sql.md).
 
 use std::sync::Arc;
 

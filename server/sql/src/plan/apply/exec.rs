@@ -1,4 +1,4 @@
-//! The operator as it runs: for each row, the answers to its subqueries, each combination of values asked once.
+//! The physical Apply operator: evaluates subqueries for each input row, memoized by the correlated values.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Takes subqueries out of the expressions of a plan.
+//! Extracts subqueries from a plan's expressions into Apply nodes.
 
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
-//! Subqueries that are asked for each row.
+//! The Apply operator, which evaluates subqueries row by row.
 //!
-//! A subquery that is a value (`(SELECT …)`, `EXISTS`, `IN` anywhere but in a plain condition) becomes a column of an
-//! operator of ours, [`node::Apply`], below the operator that has it in an expression. It runs once for each combination of
-//! values that the rows around it have, and once in all if it asks for none: whatever can be planned can be answered so, with
-//! SQL's three truth values. What is only a condition, `EXISTS (…)` or `x IN (…)` between ANDs with equalities inside, stays
-//! what it is, for DataFusion joins it.
+//! A subquery used as a value (a scalar subquery, or `EXISTS` or `IN` outside a simple filter) becomes a column of an
+//! `Apply` node below the operator that references it. A correlated subquery runs once per distinct combination of
+//! outer values; an uncorrelated one runs once. This handles any subquery that can be planned, with three-valued logic.
+//!
+//! `EXISTS (…)` and `x IN (…)` conjuncts correlated only by equalities are left for DataFusion to turn into joins.
 
 mod exec;
 mod extract;

@@ -1,4 +1,4 @@
-//! The operator in a logical plan: its input, with a column more for each subquery.
+//! The logical Apply node: its input plus one column per subquery.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Columns of the rows around a subquery become slots for their values.
+//! Replaces the outer column references of a correlated subquery with parameter slots.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

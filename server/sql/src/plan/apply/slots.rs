@@ -1,4 +1,4 @@
-//! Values that a subquery has from the row that asks it.
+//! Parameter slots that pass the current outer row's values to a correlated subquery.
 
 use datafusion::common::{Column, ScalarValue};
 use parking_lot::Mutex;

@@ -1,4 +1,4 @@
-//! What a statement that changes configuration asks for.
+//! The parsed form of a configuration statement.
 
 use std::time::Duration;
 

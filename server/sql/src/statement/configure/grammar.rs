@@ -1,4 +1,4 @@
-//! The grammar, word by word. sqlparser parses what it knows: an UPDATE, a condition.
+//! Token-level parser for configuration statements. UPDATE and predicates are delegated to sqlparser.
 
 use std::time::Duration;
 

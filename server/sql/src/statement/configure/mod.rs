@@ -1,13 +1,15 @@
-//! Statements that change the configuration of nodes: what sqlparser does not know of SQL.
+//! SQL extensions that change node configuration.
 //!
 //! ```sql
 //! SET CONFIG ALL | type | 'node' key = value [, key = value …] [options]
 //! UPDATE cluster_config SET value = value WHERE condition [options]
-//! RESUME CHANGE id [WAIT 10s] · CANCEL CHANGE id · ROLLBACK CHANGE id [DRY RUN] [WAIT 10s]
-//! -- options, in any order: DRY RUN · CANARY 10% · CANARY 1 · IF REVISION = n · ENFORCE · WAIT 10s · CHANGE KEY 'text'
+//! RESUME CHANGE id [WAIT 10s]
+//! CANCEL CHANGE id
+//! ROLLBACK CHANGE id [DRY RUN] [WAIT 10s]
+//! -- options, in any order: DRY RUN, CANARY 10%, CANARY 1, IF REVISION = n, ENFORCE, WAIT 10s, CHANGE KEY 'text'
 //! ```
 //!
-//! Here they are parsed; `service::configure` finds the nodes and makes the change.
+//! This module parses them; `unum_server::service::node_config` selects the nodes and applies the change.
 
 mod change;
 mod grammar;

@@ -1,4 +1,4 @@
-//! What each SHOW shows: a new one is a value here, and its words are in `heads`.
+//! Declarations of the SHOW statements. To add one, declare it here and list its keywords in `heads`.
 
 use crate::statement::select::ResultKind;
 

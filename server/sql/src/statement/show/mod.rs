@@ -1,6 +1,6 @@
-//! SHOW and DESC, as SELECTs over `information_schema`: a SHOW is one value that says what it shows.
+//! Translates SHOW and DESC, as declared in `kinds`, into SELECTs over `information_schema`.
 //!
-//! [`kinds`] has them; here their words become a SELECT. What the user typed is put into the tree of the SELECT as it is, and never into its text.
+//! User input is inserted into the SELECT's AST, never into its SQL text.
 
 mod kinds;
 

@@ -1,5 +1,4 @@
-//! What MySQL has and a catalog has not: keys, views, triggers, procedures. Clients that show a schema ask for all of them, and find that there are
-//! none.
+//! Empty tables for MySQL features that Unum lacks: keys, views, triggers and procedures. Schema browsers query them.
 
 use unum_proto::model::DataType::{self, Int64, Text, Timestamp, UInt64};
 

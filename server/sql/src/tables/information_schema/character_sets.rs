@@ -1,4 +1,4 @@
-//! `information_schema.character_sets`: what text is in, in MySQL's shape.
+//! `information_schema.character_sets`: supported character sets (MySQL-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

@@ -1,4 +1,4 @@
-//! `information_schema.cluster_config`: how each node is configured, in TiDB's shape.
+//! `information_schema.cluster_config`: each node's configuration (TiDB-compatible).
 
 use unum_proto::model::{CONFIG_TABLE, DataType};
 

@@ -1,4 +1,4 @@
-//! `information_schema.cluster_deadlocks`: the last deadlocks of every TiDB, in TiDB's shape.
+//! `information_schema.cluster_deadlocks`: recent deadlocks on each TiDB node (TiDB-compatible).
 
 use unum_proto::schemas;
 

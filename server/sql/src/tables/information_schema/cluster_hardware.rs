@@ -1,4 +1,4 @@
-//! `information_schema.cluster_hardware`: what each node's host is made of, in TiDB's shape.
+//! `information_schema.cluster_hardware`: the hardware of each node's host (TiDB-compatible).
 
 use unum_proto::model::DataType;
 

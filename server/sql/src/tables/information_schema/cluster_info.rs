@@ -1,4 +1,4 @@
-//! `information_schema.cluster_info`: every node, in TiDB's shape.
+//! `information_schema.cluster_info`: all nodes (TiDB-compatible).
 
 use unum_catalog::{Node, NodeStatus, Publisher};
 use unum_proto::model::Row;

@@ -1,4 +1,4 @@
-//! `information_schema.cluster_load`: how busy each node's host is, in TiDB's shape.
+//! `information_schema.cluster_load`: the load on each node's host (TiDB-compatible).
 
 use super::{cluster_hardware, pushed};
 use crate::syntax::names::INFORMATION_SCHEMA;

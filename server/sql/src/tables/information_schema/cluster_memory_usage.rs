@@ -1,4 +1,4 @@
-//! `information_schema.cluster_memory_usage`: the memory of every TiDB, in TiDB's shape.
+//! `information_schema.cluster_memory_usage`: each TiDB node's memory usage (TiDB-compatible).
 
 use unum_proto::schemas;
 

@@ -1,4 +1,4 @@
-//! `information_schema.cluster_processlist`: what every node runs now, in TiDB's shape.
+//! `information_schema.cluster_processlist`: the statements running on each node (TiDB-compatible).
 
 use unum_proto::schemas;
 

@@ -1,4 +1,4 @@
-//! `information_schema.cluster_slow_query`: the slow statements of every node, in TiDB's shape.
+//! `information_schema.cluster_slow_query`: each node's slow queries (TiDB-compatible).
 
 use unum_proto::schemas;
 

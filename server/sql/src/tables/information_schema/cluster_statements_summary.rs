@@ -1,6 +1,6 @@
-//! `information_schema.cluster_statements_summary` and its history: the statements of every node by digest, in TiDB's shape.
+//! `information_schema.cluster_statements_summary` and its history table: per-node statement statistics by digest.
 //!
-//! The columns are all of TiDB's, which TiDB Dashboard asks for; other databases fill what they know.
+//! They have all of TiDB's columns, because TiDB Dashboard queries them. Other databases fill a subset.
 
 use unum_proto::schemas;
 

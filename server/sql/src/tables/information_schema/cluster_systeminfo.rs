@@ -1,4 +1,4 @@
-//! `information_schema.cluster_systeminfo`: how each node's operating system is set up, in TiDB's shape.
+//! `information_schema.cluster_systeminfo`: each node's operating system settings (TiDB-compatible).
 
 use unum_proto::model::DataType;
 

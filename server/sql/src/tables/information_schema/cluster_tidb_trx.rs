@@ -1,4 +1,4 @@
-//! `information_schema.cluster_tidb_trx`: the open transactions of every TiDB, in TiDB's shape.
+//! `information_schema.cluster_tidb_trx`: open transactions on each TiDB node (TiDB-compatible).
 
 use unum_proto::schemas;
 

@@ -1,4 +1,5 @@
-//! `information_schema.collation_character_set_applicability`: which comparison goes with which text, in MySQL's and MariaDB's shape.
+//! `information_schema.collation_character_set_applicability`: the character set of each collation (MySQL- and
+//! MariaDB-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

@@ -1,4 +1,4 @@
-//! `information_schema.collations`: how text is compared, in MySQL's shape.
+//! `information_schema.collations`: supported collations (MySQL-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

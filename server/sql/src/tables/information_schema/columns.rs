@@ -1,4 +1,4 @@
-//! `information_schema.columns`: every column of every table, in MySQL's shape.
+//! `information_schema.columns`: the columns of all tables (MySQL-compatible).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `information_schema.create_statements`: each table as a CREATE TABLE, as SHOW CREATE TABLE shows it.
+//! `information_schema.create_statements`: each table's definition, for SHOW CREATE TABLE.
 
 use std::sync::Arc;
 

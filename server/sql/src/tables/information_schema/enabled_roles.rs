@@ -1,4 +1,4 @@
-//! `information_schema.enabled_roles`: which of his roles whoever asks makes use of.
+//! `information_schema.enabled_roles`: the current user's active roles.
 
 use unum_catalog::rbac::ActiveRoles;
 use unum_proto::model::{Row, UserName};

@@ -1,4 +1,4 @@
-//! `information_schema.engines`: what keeps tables, in MySQL's shape.
+//! `information_schema.engines`: storage engines (MySQL-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

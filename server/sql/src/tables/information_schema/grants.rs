@@ -1,4 +1,4 @@
-//! `information_schema.grants`: what was granted to whom.
+//! `information_schema.grants`: grants and their grantees.
 
 use std::collections::BTreeSet;
 

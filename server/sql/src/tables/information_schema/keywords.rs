@@ -1,4 +1,4 @@
-//! `information_schema.keywords`: every word that may be typed, in MySQL's shape. The prompt completes from it.
+//! `information_schema.keywords`: SQL keywords, used for REPL completion (MySQL-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

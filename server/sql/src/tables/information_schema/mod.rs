@@ -1,7 +1,7 @@
-//! `information_schema`: tables about tables in MySQL's shape, and TiDB's `cluster_*` tables.
+//! `information_schema`: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
 //!
-//! The columns of TiDB's tables are exactly TiDB's, in its order and case, so that queries written for it run as they
-//! are. [`pushed`] fills them from what nodes pushed; what no node says is NULL.
+//! The TiDB tables match TiDB's column names, order and case, so queries written for TiDB run unchanged. [`pushed`]
+//! fills them from pushed tables; columns that no node reports are NULL.
 
 pub mod absent;
 pub mod accounts;

@@ -1,4 +1,4 @@
-//! `information_schema.privileges`: what can be granted.
+//! `information_schema.privileges`: the privileges that can be granted.
 
 use unum_catalog::rbac::KINDS;
 use unum_proto::model::Row;

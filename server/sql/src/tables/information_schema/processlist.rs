@@ -1,4 +1,4 @@
-//! `information_schema.processlist`: what the answering replica runs at this moment, in TiDB's shape.
+//! `information_schema.processlist`: the statements running on the local replica (TiDB-compatible).
 
 use unum_proto::model::{Row, Value};
 

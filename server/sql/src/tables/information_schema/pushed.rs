@@ -1,4 +1,4 @@
-//! TiDB's tables from pushed ones: a column is the pushed column of the same name, in any case.
+//! Fills TiDB-compatible tables from pushed tables, matching column names case-insensitively.
 
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, Node, Snapshot};

@@ -1,4 +1,4 @@
-//! `information_schema.schemata`: the schemas, in MySQL's shape.
+//! `information_schema.schemata`: all schemas (MySQL-compatible).
 
 use unum_proto::model::Row;
 use unum_proto::model::typed::Null;

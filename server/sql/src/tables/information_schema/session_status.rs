@@ -1,4 +1,4 @@
-//! `information_schema.session_status`: what SHOW STATUS shows of the answering replica.
+//! `information_schema.session_status`: the local replica's status variables, for SHOW STATUS.
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

@@ -1,4 +1,4 @@
-//! `information_schema.session_variables`: the variables of the session, as SHOW VARIABLES shows them.
+//! `information_schema.session_variables`: session variables, for SHOW VARIABLES.
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

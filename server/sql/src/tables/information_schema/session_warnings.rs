@@ -1,4 +1,4 @@
-//! `information_schema.session_warnings`: the warnings of the statement before, as SHOW WARNINGS shows them.
+//! `information_schema.session_warnings`: the previous statement's warnings, for SHOW WARNINGS.
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

@@ -1,4 +1,4 @@
-//! `information_schema.tables`: every table, in MySQL's shape.
+//! `information_schema.tables`: all tables (MySQL-compatible).
 
 use unum_proto::model::typed::Null;
 use unum_proto::model::{NodeKey, Row};

@@ -1,4 +1,4 @@
-//! `unum.cluster_agents`: what is wrong with the publishers of nodes, as far as the catalog knows.
+//! `unum.cluster_agents`: problems with node publishers, as recorded in the catalog.
 
 use unum_catalog::{Node, Publisher, State, reworded};
 use unum_proto::model::{NodeKey, Row};

@@ -1,4 +1,4 @@
-//! `unum.alarms`: what is wrong in the group.
+//! `unum.alarms`: active cluster alarms.
 
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

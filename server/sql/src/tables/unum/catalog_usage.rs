@@ -1,4 +1,4 @@
-//! `unum.catalog_usage`: who holds how much of the catalog.
+//! `unum.catalog_usage`: quota usage for the whole catalog, each address and each node.
 
 use std::collections::BTreeMap;
 

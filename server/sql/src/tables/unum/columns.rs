@@ -1,4 +1,4 @@
-//! `unum.columns`: the columns that nodes pushed, and how their types became what they are.
+//! `unum.columns`: pushed columns and how their types evolved.
 
 use unum_catalog::{ColumnFacts, Table};
 use unum_proto::model::{Column, Row, TableName};

@@ -1,4 +1,4 @@
-//! `unum`: the tables about nodes, replicas, tables and configuration.
+//! The `unum` schema: system tables for nodes, replicas, tables and configuration.
 
 pub mod agents;
 pub mod alarms;

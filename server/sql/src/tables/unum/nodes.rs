@@ -1,4 +1,4 @@
-//! `unum.nodes`: every node that pushed, the removed ones that are remembered included.
+//! `unum.nodes`: all nodes that have pushed, including removed nodes whose records are retained.
 
 use unum_catalog::Node;
 use unum_proto::model::Row;

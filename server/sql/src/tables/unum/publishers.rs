@@ -1,4 +1,4 @@
-//! `unum.publishers`: who publishes under the name of each node, and who else wants to.
+//! `unum.publishers`: the publisher that holds each node's lease, and any competing publisher.
 
 use unum_catalog::{NodeStatus, Publisher, State};
 use unum_proto::model::{NodeKey, Row};

@@ -1,4 +1,4 @@
-//! `unum.replicas`: the members of the Raft group, as the answering replica knows them.
+//! `unum.replicas`: the Raft group's members, as seen by the local replica.
 
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;

@@ -1,4 +1,4 @@
-//! `unum.tables`: what was pushed and what it costs.
+//! `unum.tables`: pushed tables and their sizes.
 
 use unum_catalog::Table;
 use unum_proto::model::{Row, TableName};

@@ -1,4 +1,4 @@
-//! What the functions of JSON take and give: documents, paths, `one` or `all`.
+//! Argument and result helpers for JSON functions: documents, paths and the `one`/`all` flag.
 
 use crate::mysql::functions::definition::{Call, Outcome, Stop};
 use crate::mysql::functions::json::path::Path;

@@ -1,4 +1,4 @@
-//! Functions that make a document of another one by changing what is at paths.
+//! Functions that modify a JSON document at given paths.
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, Stop};
 use crate::mysql::functions::json::args::{document, shown, single_path};

@@ -1,4 +1,4 @@
-//! Functions that make JSON of SQL values.
+//! Functions that construct JSON from SQL values.
 
 use std::collections::BTreeMap;
 

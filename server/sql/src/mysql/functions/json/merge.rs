@@ -1,4 +1,4 @@
-//! Functions that make one document of several.
+//! Functions that merge JSON documents.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Functions of JSON, by what they do: make it, read it, search it, change it.
+//! JSON functions: construction, inspection, search and modification.
 //!
-//! A document is read from its text for each call and shown as MySQL shows it ([`value`]). Paths are in [`path`]. Text
-//! that should be a document and is none is an error, as in MySQL.
+//! Each call parses its documents from text and serializes the result in MySQL's format (`value`). Path expressions are
+//! in `path`. An invalid document is an error, as in MySQL.
 
 mod args;
 mod change;

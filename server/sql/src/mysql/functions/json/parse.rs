@@ -1,7 +1,7 @@
-//! JSON read from text.
+//! JSON parser.
 //!
-//! It is read here rather than by `serde_json`, so that numbers are the same to the last digit whatever features other
-//! crates ask of that one, and faults are those that MySQL names.
+//! It is used instead of `serde_json` so that errors match MySQL's and number precision does not depend on the
+//! `serde_json` features that other crates enable.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Paths into JSON, as MySQL writes them: `$.a."b c"[0]`, `$[last-1]`, `$[1 to 3]`, `$.*`, `$[*]`, `$**.a`.
+//! MySQL JSON path expressions: `$.a."b c"[0]`, `$[last-1]`, `$[1 to 3]`, `$.*`, `$[*]`, `$**.a`.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! Functions that read JSON: its parts, its size, its types, its scalars as values of SQL.
+//! Functions that inspect JSON: extraction, size, type, and conversion of scalars to SQL values.
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, RESULT_BYTES_MAX, Stop, some};
 use crate::mysql::functions::json::args::{document, path, shown, single_path};

@@ -1,4 +1,4 @@
-//! Functions that ask whether, and where, JSON has something.
+//! JSON containment and search functions.
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, Stop, some};
 use crate::mysql::functions::json::args::{document, path, says_all, shown, single_path};

@@ -1,4 +1,4 @@
-//! A JSON value as MySQL has it: shown as text, compared. It is read from text in [`super::parse`]. It knows no functions.
+//! The JSON value type, with MySQL's serialization and comparison rules. The parser is in `parse`.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

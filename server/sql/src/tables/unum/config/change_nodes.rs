@@ -1,4 +1,4 @@
-//! `unum.config_change_nodes`: what each change sets, and how far each node is with it.
+//! `unum.config_change_nodes`: the values that each change sets, and its progress on each node.
 
 use unum_catalog::State;
 use unum_catalog::config::{Setting, Target, config_row};

@@ -1,4 +1,4 @@
-//! `unum.config_changes`: every change of the nodes' configuration.
+//! `unum.config_changes`: all node configuration changes.
 
 use unum_catalog::State;
 use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};

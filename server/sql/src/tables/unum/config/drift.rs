@@ -1,4 +1,4 @@
-//! `unum.config_drift`: settings that are not what is wanted of them, or not what their peers have.
+//! `unum.config_drift`: settings that differ from their desired value or from the value on peer nodes.
 
 use std::collections::BTreeMap;
 

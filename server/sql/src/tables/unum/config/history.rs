@@ -1,4 +1,4 @@
-//! `unum.config_history`: every value that a setting had, and since when it has the one it has.
+//! `unum.config_history`: each setting's past values, and when its current value took effect.
 
 use std::collections::BTreeSet;
 

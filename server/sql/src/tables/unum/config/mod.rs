@@ -1,4 +1,4 @@
-//! The tables of the configuration's changes and of its past.
+//! System tables for configuration changes, drift and history.
 
 pub mod change_nodes;
 pub mod changes;
