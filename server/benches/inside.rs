@@ -1,6 +1,6 @@
-//! What is inside of a replica, one thing at a time: apply, columns after a push, planning, the barrier, the disk.
+//! Microbenchmarks of replica internals: apply, building columns after a push, planning, the read barrier and storage.
 //!
-//! `cargo bench -p unum-server` compares with the run before. What a client sees is measured by `unum bench`.
+//! `cargo bench -p unum-server` compares against the previous run. `unum bench` measures end-to-end performance.
 
 // A bench may unwrap as tests do.
 #![allow(clippy::unwrap_used, missing_docs)]

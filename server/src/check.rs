@@ -1,7 +1,7 @@
-//! `unumd check`: a look at the directory of a replica that does not run.
+//! `unumd check`: offline verification of a stopped replica's data directory.
 //!
-//! It reads everything as a start would, with every check that a start makes, and says what is there. It joins nothing
-//! and decides nothing.
+//! It reads all data with the same checks as at startup and reports the contents. It neither joins a cluster nor
+//! commits anything.
 
 use std::path::Path;
 

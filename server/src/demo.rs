@@ -1,7 +1,7 @@
-//! `unumd demo`: three replicas in one process, and the SQL prompt.
+//! `unumd demo`: three replicas and the SQL prompt in one process.
 //!
-//! Nothing is simulated: real gRPC on loopback ports that it picks, real sled in a temporary directory that it
-//! removes, and this host's facts published by each replica.
+//! Nothing is simulated. The replicas use gRPC on automatically chosen loopback ports and sled in a temporary directory
+//! that is removed on exit. Each publishes this host's tables.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;

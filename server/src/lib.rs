@@ -1,8 +1,16 @@
-//! unumd: a replica of Unum.
+//! The Unum server, `unumd`, which runs one replica of a cluster.
 //!
-//! Floors, upper ones use lower ones and never the other way: [`base`] 0, [`catalog`] and [`storage`] 1 (which never
-//! see each other), [`consensus`] and [`sql`] 2 (nor do these), [`service`] 3, [`frontend`] 4, [`config`], [`node`],
-//! [`check`], [`demo`], [`restore`], [`serve`], `admission`, `join`, `publish` and `main` 5. A test holds it.
+//! Layers, from lowest to highest:
+//!
+//! 1. `unum_common`.
+//! 2. `unum_catalog` and `unum_storage`, which are independent of each other.
+//! 3. `unum_raft` and `unum_sql`, also independent of each other.
+//! 4. [`service`]: application logic.
+//! 5. [`frontend`]: network protocols.
+//! 6. Startup and commands: [`config`], [`bootstrap`], [`replica`], [`serve`], [`check`], [`demo`], `self_report`.
+//!
+//! A layer never depends on a higher one. Cargo enforces this between crates, and `tests/structure` checks the imports
+//! of `service` and `frontend`.
 
 pub mod bootstrap;
 pub mod check;

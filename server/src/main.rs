@@ -1,7 +1,13 @@
-//! `unumd`: arguments and exit code.
+//! The `unumd` entry point: command-line arguments and exit codes.
 //!
-//! Exit codes are those of sysexits.h, so that a unit knows what a restart is good for: 0 it was asked to end, 1 an error of its own,
-//! 64 usage, 75 the same may do later, 78 the configuration has to be changed first. Standard error names the reason.
+//! Exit codes follow `sysexits.h`, so that a service manager can tell whether a restart will help. The cause of a
+//! failure is printed to standard error.
+//!
+//! - 0: success or requested shutdown.
+//! - 1: internal error.
+//! - 64: usage error.
+//! - 75: temporary failure; retry later.
+//! - 78: configuration error; fix it before restarting.
 
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};

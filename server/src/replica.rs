@@ -1,4 +1,4 @@
-//! One replica: builds the floors, starts the tasks, stops in order. It only wires.
+//! Replica lifecycle: wires the layers together, starts the background tasks and shuts down in order.
 
 use std::net::SocketAddr;
 use std::time::Duration;

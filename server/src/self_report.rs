@@ -1,4 +1,4 @@
-//! The replica as a node: it pushes what it knows of itself over gRPC, as any agent does, to itself.
+//! Self-monitoring: the replica acts as a node and pushes its own tables to itself over gRPC, like any agent.
 
 use std::net::SocketAddr;
 use std::time::Duration;

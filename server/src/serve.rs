@@ -1,6 +1,7 @@
-//! `unumd serve`: one replica as a service of its system. Signals, and what the service manager hears.
+//! `unumd serve`: runs a replica as a system service, with signal handling and service manager notifications.
 //!
-//! SIGINT and SIGTERM end it at any moment, also of its start; SIGHUP has it read its file again, SIGUSR1 say how it is.
+//! SIGINT and SIGTERM stop the replica at any time, including during startup. SIGHUP reloads the configuration file.
+//! SIGUSR1 reports the replica's status.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;

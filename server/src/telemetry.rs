@@ -1,4 +1,4 @@
-//! Logs and metrics of the process.
+//! Process-wide logging and metrics.
 
 use std::io::IsTerminal;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! What a replica, or whoever has its address, answers a client. It is a result or an error.
+//! Fuzz target for the responses that a client receives from a replica or an impostor. Each must yield a result or an
+//! error.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

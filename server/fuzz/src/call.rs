@@ -1,4 +1,4 @@
-//! Calls of every method that a replica serves, with anything as messages. Each is answered, and never with a bug of ours.
+//! Fuzz target for every gRPC method of a replica. Each call must get a response, and never an internal error.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A catalog that has something of every kind, and the commands that made it.
+//! Fuzzing fixture: a catalog with every kind of object, and the commands that build it.
 
 use std::sync::LazyLock;
 

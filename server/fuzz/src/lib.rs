@@ -1,8 +1,8 @@
-//! What comes from outside, as anything: bytes where a message, a log entry, a record, a statement, a file or an answer should be.
+//! Fuzz targets for external input: messages, log entries, store records, statements, files and responses.
 //!
-//! Each target hands its input to the reader that would meet it, and asserts what has to hold whatever it is. An input is a row of
-//! [`pieces`], so that several things can follow each other. `server/fuzz/run` lets libFuzzer look for inputs; what is in `corpus` is tried
-//! by the default tests.
+//! Each target passes its input to the production code that reads it and asserts invariants that must hold for any
+//! input. An input can hold a sequence of items (see `pieces`). `server/fuzz/run` runs libFuzzer; the default tests
+//! replay `corpus`.
 
 mod answer;
 mod call;

@@ -1,4 +1,5 @@
-//! Log entries. Whatever they are, applying them panics nowhere, and what is kept on disk of it gives the same state again.
+//! Fuzz target for Raft log entries. Applying them must not panic, and the persisted records must restore the same
+//! state.
 
 use unum_catalog::{Record, State};
 

@@ -1,5 +1,7 @@
-//! Tries inputs. Built for libFuzzer it looks for them, as `server/fuzz/run` has it do; without, `unum-fuzz TARGET FILE…` tries again what
-//! was found.
+//! The fuzzer's entry point.
+//!
+//! When built for libFuzzer, as by `server/fuzz/run`, it searches for failing inputs. Otherwise
+//! `unum-fuzz TARGET FILE…` replays saved inputs.
 #![cfg_attr(feature = "libfuzzer", no_main)]
 
 use std::path::Path;

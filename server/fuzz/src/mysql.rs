@@ -1,5 +1,6 @@
-//! Clients of MySQL that say anything: who they are, their commands, the values of a prepared statement. Each is answered until it goes, and never
-//! with a bug of ours.
+//! Fuzz target for the MySQL protocol: handshakes, commands and prepared statement parameters.
+//!
+//! The server must respond until the client disconnects, and never with an internal error.
 
 use std::io;
 use std::time::Duration;

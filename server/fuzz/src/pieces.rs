@@ -1,4 +1,4 @@
-//! Several things in one input: before each, two bytes say how long it is.
+//! Framing of several items in one fuzz input. Each has a two-byte little-endian length prefix.
 
 /// Pieces that are looked at: a fuzzer likes long inputs, and learns little of them.
 const PIECES_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! Messages of Raft, from members of the group. Whatever two of three say, the third one goes on.
+//! Fuzz target for Raft messages. A replica must keep running whatever its two peers send.
 
 use std::time::Duration;
 

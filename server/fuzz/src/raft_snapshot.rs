@@ -1,4 +1,4 @@
-//! A raft snapshot of the leader, whose records are anything. It is installed or refused, and the replica goes on.
+//! Fuzz target for Raft snapshots with arbitrary records. The replica must install or reject each and keep running.
 
 use std::time::Duration;
 

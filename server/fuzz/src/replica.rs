@@ -1,4 +1,4 @@
-//! One replica of three, in this process and in memory. Whoever tries it is the other two.
+//! Fuzzing fixture: one in-process, in-memory replica of a three-member cluster. The target plays the other two.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What programs print and write, read as rows. What is read is a table that can be pushed.
+//! Fuzz target for the parsers that turn program output and files into rows. A parsed table must be valid to push.
 
 use unum_client::rows::{Format, Reading};
 use unum_proto::model::{NodeDescription, NodeKey, Push};

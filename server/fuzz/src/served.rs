@@ -1,4 +1,4 @@
-//! A replica that serves on its ports, for those targets that ask it as whoever reaches them can.
+//! Fuzzing fixture: a replica that listens on its ports, for targets that act as network clients.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Statements, on a catalog that has something of everything. They are answered or refused; nothing panics, and none is our bug.
+//! Fuzz target for SQL statements, run on the `everything` catalog. None may panic or cause an internal error.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

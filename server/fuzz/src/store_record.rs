@@ -1,4 +1,6 @@
-//! Records of a store: what checks of disks let through is read, or refused, and a state of it is one that can go on.
+//! Fuzz target for corrupt store records that pass the storage integrity checks.
+//!
+//! Each must be decoded or rejected, and a state restored from them must be able to apply further commands.
 
 use unum_catalog::{Record, State};
 

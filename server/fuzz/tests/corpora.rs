@@ -1,4 +1,4 @@
-//! What fuzzers found, and what they begin with, is tried each time.
+//! Regression test that replays the fuzzing seeds and saved corpora.
 
 use std::path::Path;
 

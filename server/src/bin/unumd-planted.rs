@@ -1,4 +1,4 @@
-//! `unumd` with the one bug that `UNUM_PLANTED_BUG` names: see `unum_common::fault_injection`.
+//! `unumd` with one injected bug, selected by `UNUM_PLANTED_BUG`. See `unum_common::fault_injection`.
 
 #[path = "../main.rs"]
 mod unumd;

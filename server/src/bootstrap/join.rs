@@ -1,5 +1,6 @@
-//! A replica that comes into a group that runs: it gets its certificates by a token, if it has none, and asks any member to be taken in as a
-//! learner.
+//! Joining a running cluster.
+//!
+//! A replica without certificates first enrolls with a token. It then asks any member to add it as a learner.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! Whose a data directory is, and how a new one comes into a group.
+//! Replica bootstrap: verifies the data directory's identity, or assigns one by creating or joining a cluster.
+//!
+//! The protocol by which the initial members create a cluster is in `service::cluster::init`.
 
 pub(crate) mod join;
 pub mod restore;

@@ -1,7 +1,8 @@
-//! `unumd restore` and `unumd recover`: a new group that begins with the catalog of a backup, or of what is left of another one.
+//! Disaster recovery: `unumd restore` and `unumd recover` create a new cluster from the catalog in a backup or in a
+//! surviving data directory.
 //!
-//! Both write a new directory, and change no other. The new group has an id of its own: replicas of the old one are strangers to it, and
-//! hear so.
+//! Both write a new data directory and modify no other. The new cluster has its own id, so it rejects replicas of the
+//! old one with an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! The settings of a replica as a file has them: a line each, with its default.
+//! The replica's configuration file. Each setting is declared on one line, with its default.
 
 use std::ops::RangeInclusive;
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! Every option of a replica, where its default stands, and the checks of them all.
+//! Replica configuration: all options, their defaults and their validation.
 //!
-//! Modules have options without defaults; this is the one place that has them. What is not a flag of `unumd serve`
-//! is in the file that `--config` names ([`File`]), and can be changed by SQL ([`settings`]).
+//! Defaults are defined only here; the option types of other modules have none. Options that are not `unumd serve`
+//! flags come from the `--config` file ([`File`]) and can be changed through SQL ([`settings`]).
 
 mod file;
 mod options;

@@ -1,4 +1,4 @@
-//! The options of a replica, from its flags and its file.
+//! Replica options, built from command-line flags and the configuration file.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
-//! The settings of a replica as its configuration: what `SET CONFIG unum …` sets.
+//! Replica settings as changed by `SET CONFIG unum …`.
 //!
-//! A value that was set by SQL is in the catalog, and goes before the file at the next start, too.
+//! A value set through SQL is stored in the catalog and overrides the configuration file, even after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! How many connections each port may have, of the files that the process may open.
+//! Per-port connection limits, derived from the process's open file limit.
 
 use unum_common::process;
 

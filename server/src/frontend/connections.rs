@@ -1,11 +1,10 @@
-//! Connections that a replica accepts: how many, from whom, and for how long one may say nothing, or take nothing.
+//! Connection admission control: total and per-address limits, and timeouts for clients that do not send or read.
 //!
-//! Each is a file of the process. Without bounds, whoever opens many and is silent has all of them, and nobody else is served.
+//! Each connection uses a file descriptor, so without limits one client could exhaust them with idle connections. When
+//! no slot is free, the longest-idle connection is evicted. If none is idle, a connection from the client that holds
+//! the most is evicted.
 //!
-//! Where there is no place left, the connection that has said nothing for the longest makes room; where all say something, one of whoever has the
-//! most does.
-//!
-//! Members of the group have places of their own: where clients have all others, the group still elects a leader.
+//! Cluster members have reserved slots, so a leader can be elected even when clients hold all the others.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::{Error, ErrorKind, Result};

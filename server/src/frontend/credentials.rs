@@ -1,4 +1,4 @@
-//! What a header says of who sends a request.
+//! Parsing of the `Authorization` header: Basic (user and password) or Bearer (token).
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};

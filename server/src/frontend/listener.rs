@@ -1,4 +1,4 @@
-//! How a replica listens. Every socket that it accepts connections on is bound here.
+//! Listening sockets. Every port of a replica is bound here.
 
 use std::net::SocketAddr;
 use std::os::fd::AsFd;

@@ -1,10 +1,11 @@
-//! The edges: what is said over a wire, in and out. Bytes in, model through, bytes out; nothing here decides anything.
+//! Network frontends: they translate between wire protocols and the service layer, and hold no application logic.
 //!
-//! - [`grpc`]: clients and other replicas; [`flight`]: clients of Arrow Flight SQL, at the same port.
-//! - [`mysql`]: clients of MySQL.
-//! - [`http`]: probes and metrics.
-//! - [`listener`]: the sockets of all.
-//! - [`connections`]: who is accepted there; [`places`]: how many; [`secured`]: who shows who it is.
+//! - [`grpc`]: clients and peer replicas. `flight` serves Arrow Flight SQL on the client port.
+//! - [`mysql`]: MySQL clients.
+//! - [`http`]: health checks, metrics and queries.
+//! - [`listener`]: listening sockets.
+//! - [`connections`], `connection_limits`: connection admission control.
+//! - [`tls`], [`revocations`], `credentials`: TLS and client credentials.
 
 mod connection_limits;
 pub mod connections;

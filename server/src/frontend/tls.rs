@@ -1,4 +1,6 @@
-//! Connections whose other side shows who it is, where the replica has certificates; and what requests say of it.
+//! TLS for accepted connections, when the replica has certificates. Attaches the caller's identity to requests.
+//!
+//! Certificate verification is in `unum_proto::pki::tls`.
 
 use std::io::{Error, ErrorKind, Result};
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Columns as clients of Arrow see them.
+//! Marks timestamp columns as UTC in the schemas sent to Arrow clients.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Why a query has no answer, by what its caller does next.
+//! Query errors, grouped by what the caller should do next.
 
 use std::time::Duration;
 

@@ -1,27 +1,15 @@
-//! The use cases: take in pushes, answer queries. Here the halves below meet.
+//! The service layer: application logic that combines Raft and the SQL engine, independent of gRPC.
 //!
-//! - [`query`]: await the read barrier, take the state, run SQL over that value.
-//! - [`query_log`]: which queries run, which were slow, which there were.
-//! - [`ingest`]: many pushes become one Raft entry on the leader, or one relayed batch to it elsewhere.
-//! - [`limits`]: how much of it an operator allows.
-//! - [`times`]: times of pushes that are none.
-//! - [`published`]: the tables that Unum itself publishes, and what others may push to them.
-//! - [`publishers`]: who publishes under the name of a node.
-//! - [`liveness`]: which nodes fell silent, as the leader sees it.
-//! - [`disk_use`]: a store that takes more of the disk than it needs is written anew.
-//! - [`health`]: what is wrong with the disk or the size of the catalog, and who leads then.
-//! - [`unfinished`]: parts of tables whose rest does not come.
-//! - [`sweep`]: what nobody has anything in goes after a time.
-//! - [`asker`]: who asks, and what he may do.
-//! - [`log_in`]: users who show who they are by a password; [`enrolment`]: agents get certificates.
-//! - [`change`]: statements that change something.
-//! - [`audit`]: who changed what.
-//! - [`founding`]: how the group begins.
-//! - [`configure`]: changes of the nodes' configuration, on their way to the nodes and back.
-//! - [`admin`]: changes of the group and the catalog by hand.
-//! - [`raft_status`]: how the replica sees its group, as a table that it publishes.
-//!
-//! It knows nothing of gRPC.
+//! - [`query`]: waits for the read barrier, then runs SQL on a snapshot of the state.
+//! - [`query_log`]: query admission control, running queries and query history.
+//! - [`ingest`]: push batching, quotas, rate limits and publisher registration.
+//! - [`builtin_tables`]: schemas of the tables that Unum itself publishes.
+//! - [`mutation`]: statements that change replicated state.
+//! - [`node_config`]: delivery of configuration changes to nodes.
+//! - [`auth`]: authentication and certificate enrollment.
+//! - [`audit`]: the audit log.
+//! - [`cluster`]: bootstrap, membership changes, backup and upgrades.
+//! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
 pub mod audit;
 pub mod auth;

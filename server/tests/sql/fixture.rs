@@ -1,4 +1,4 @@
-//! The state of the fixture at one replica, without a cluster.
+//! The SQL test fixture, loaded into one replica's state without a cluster.
 
 use std::sync::Arc;
 

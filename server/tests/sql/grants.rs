@@ -1,4 +1,4 @@
-//! What is there for whom: tables that somebody may not read are nowhere for him.
+//! Tests of table visibility: a table that a user may not read is hidden from that user everywhere.
 
 use std::collections::BTreeSet;
 

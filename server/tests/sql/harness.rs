@@ -1,7 +1,10 @@
-//! What both runs of the SQL tests share: the nodes of `fixture/` and how values are written.
+//! Fixture loading and value formatting, shared by the in-memory and cluster runs of the SQL tests.
 //!
-//! `fixture/<table>.schema` has a table's columns, `fixture/<node_type>/<id>/<table>.ndjson` the rows of one node, and
-//! `fixture/<node_type>/<id>/node.json` what else it says of itself.
+//! Files in `server/tests/slt/fixture/`:
+//!
+//! - `<table>.schema`: a table's columns.
+//! - `<node_type>/<id>/<table>.ndjson`: one node's rows.
+//! - `<node_type>/<id>/node.json`: the node's metadata.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,7 @@
-//! The SQL tests of `slt/` on a state in memory. `chaos-tests` runs the same files over gRPC on three replicas.
+//! Runs the SQL logic tests in `server/tests/slt/` on an in-memory state.
 //!
-//! `UNUM_SLT_UPDATE=1` writes what was answered into the files: look at the difference before it is committed.
+//! `chaos-tests` runs the same files over gRPC on three replicas. `UNUM_SLT_UPDATE=1` overwrites the expected results;
+//! review the diff before committing.
 
 use sqllogictest::Runner;
 

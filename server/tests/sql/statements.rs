@@ -1,4 +1,4 @@
-//! SQL on a state in memory, as far as the files of `slt/` do not show it: headings, plans, warnings and limits.
+//! In-memory SQL tests for behavior that the `.slt` files do not cover: column names, plans, warnings and limits.
 
 use unum_client::{DataType, Table};
 use unum_proto::model::Value;

@@ -1,6 +1,6 @@
-//! `docs/TABLES.md` is made from the tables themselves, and this fails when it is out of date.
+//! Verifies that `docs/TABLES.md`, which is generated from the table definitions, is up to date.
 //!
-//! `UNUM_DOCS_UPDATE=1` writes it.
+//! `UNUM_DOCS_UPDATE=1` regenerates it.
 
 use std::fmt::Write;
 use std::path::Path;

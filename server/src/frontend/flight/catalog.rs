@@ -1,4 +1,4 @@
-//! What browsers of schemas ask: what there is, as far as whoever asks may see it.
+//! Flight SQL catalog metadata for schema browsers, filtered by the caller's privileges.
 
 use std::sync::Arc;
 

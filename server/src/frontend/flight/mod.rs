@@ -1,8 +1,9 @@
-//! Arrow Flight SQL, at the port of gRPC: for notebooks, data frames and whatever else takes columns.
+//! The Arrow Flight SQL frontend for notebooks, data frames and other columnar clients, served on the gRPC port.
 //!
-//! A client says what it wants, hears of which columns the answer is, and gets a ticket for the rows. Statements go the way of all others, through
-//! [`crate::service::query`]. Nothing is kept here from one request to the next: what was prepared ([`carried`]) and what a session wants
-//! ([`session`]) travels with the client. [`catalog`] and [`facts`] answer browsers of schemas, [`results`] is rows and values.
+//! A client submits a statement and receives the result schema and a ticket for fetching the rows. Statements run
+//! through [`crate::service::query`]. No state is kept between requests: the client holds prepared statements
+//! (`ticket`) and session options (`session`). `catalog` and `sql_info` serve metadata; `results` handles rows and
+//! bound parameters.
 
 mod catalog;
 mod options_wire;

@@ -1,4 +1,4 @@
-//! The messages of Flight's session options, as Flight.proto has them: arrow-flight has none of them yet.
+//! The session option messages of `Flight.proto`, which the `arrow-flight` crate does not provide.
 
 use std::collections::BTreeMap;
 

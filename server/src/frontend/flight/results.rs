@@ -1,4 +1,4 @@
-//! Rows on their way to a client of Flight, and the values that it binds.
+//! Flight result encoding and bound parameter decoding.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The statements whose rows are being read, for who wants to end one.
+//! Registry of Flight statements whose results are being streamed, used for cancellation.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! What a client wants of all its statements: said in headers, or as options of a session.
+//! Flight session settings, given as headers or session options.
 //!
-//! No replica remembers a session: it is in a cookie that the client sends back, so that any other can go on with it.
+//! The session is stored in a client cookie, not on the server, so any replica can continue it.
 
 use std::collections::BTreeMap;
 

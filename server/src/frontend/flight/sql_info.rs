@@ -1,4 +1,4 @@
-//! What clients of Flight SQL ask of the server itself, and of its types: browsers of schemas are empty without it.
+//! Flight SQL server and data type metadata. Schema browsers show nothing without it.
 
 use std::sync::LazyLock;
 

@@ -1,6 +1,7 @@
-//! Statements that travel with their client: as the ticket of a result, or prepared. No replica remembers them, so that any can go on.
+//! Flight tickets and prepared statement handles.
 //!
-//! Nobody signs them. Whoever changes one asks for something else, as he could anyway: it runs by what he may do who brings it.
+//! They contain the statement itself, so any replica can serve them without stored state. They need no signature: a
+//! statement runs with the privileges of the client that presents it, so tampering gains nothing.
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,4 +1,4 @@
-//! `unum.v1.Access`.
+//! The `unum.v1.Access` service: login, enrollment tokens, and certificate enrollment and renewal.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `unum.v1.Admin`.
+//! The `unum.v1.Admin` service: cluster status, administrative changes and backup.
 
 use futures::Stream;
 use futures::stream::{self, BoxStream, StreamExt};

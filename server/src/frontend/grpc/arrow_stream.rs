@@ -1,7 +1,8 @@
-//! One Arrow IPC stream, written piece by piece.
+//! An incremental Arrow IPC stream writer.
 //!
-//! It writes what arrow's `StreamWriter` writes. That one encodes the schema each time, which takes longer than a small
-//! result's rows: here results of one plan share it, as they share their [`SchemaRef`].
+//! Its output matches Arrow's `StreamWriter`, which encodes the schema for every stream. That costs more than encoding
+//! the rows of a small result, so here the results of one plan share the encoded schema, as they share their
+//! [`SchemaRef`].
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! Who may ask what, where callers show who they are. What stands nowhere nobody may ask. What users may do beyond that, services decide by
-//! what they were granted.
+//! Per-method gRPC authorization by kind of caller, applied when authentication is enabled.
+//!
+//! Unlisted methods are denied. The services additionally check a user's grants.
 
 use std::collections::BTreeSet;
 use std::future::{Ready, ready};

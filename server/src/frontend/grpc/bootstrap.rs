@@ -1,4 +1,6 @@
-//! `unum.v1.Founding`, and all else that is served before there is a group: how it is, and that the rest has to wait.
+//! The `unum.v1.Founding` service, and the gRPC server that runs until the cluster is bootstrapped.
+//!
+//! That server also reports the replica's status, and tells all other callers to wait.
 
 use futures::stream::BoxStream;
 use hyper::Response;

@@ -1,4 +1,4 @@
-//! For which cluster a client asks: one that has spoken with another is refused before anything is done.
+//! Cluster id check: a request meant for another cluster is rejected before it is processed.
 
 use hyper::Response;
 use hyper::header::HeaderValue;

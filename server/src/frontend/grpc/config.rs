@@ -1,4 +1,4 @@
-//! `unum.v1.Config`.
+//! The `unum.v1.Config` service: nodes watch for configuration changes and report the results.
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};

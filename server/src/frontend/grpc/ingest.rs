@@ -1,4 +1,4 @@
-//! `unum.v1.Ingest`.
+//! The `unum.v1.Ingest` service: pushes, and publisher registration and release.
 
 use std::sync::Arc;
 

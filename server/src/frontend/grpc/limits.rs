@@ -1,4 +1,4 @@
-//! What holds for every gRPC server of a replica, whatever it serves: how many connections, and what one of them may do.
+//! Connection, stream and keepalive limits shared by all of a replica's gRPC servers.
 
 use std::io::Result;
 use std::time::Duration;

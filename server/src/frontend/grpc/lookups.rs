@@ -1,7 +1,7 @@
-//! `unum.v1.Query/LookUp`: small results, many at a time on one stream.
+//! `unum.v1.Query/LookUp`: many small queries multiplexed on one stream.
 //!
-//! All statements of a stream are one task, and what is answered at one moment is one write: a call for each would cost several
-//! times what a lookup does.
+//! One task runs all statements of a stream, and results that are ready together share one write. A separate RPC per
+//! statement would cost several times as much as the lookup itself.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,6 @@
-//! gRPC, for clients and, at a port of their own, for other replicas: a file a service. `status` is where errors of services become statuses.
+//! The gRPC frontend, for clients and, on a separate port, for peer replicas.
+//!
+//! Each gRPC service has its own file. `status` maps service errors to gRPC statuses.
 
 mod access;
 mod admin;

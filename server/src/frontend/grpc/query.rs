@@ -1,4 +1,4 @@
-//! `unum.v1.Query`.
+//! The `unum.v1.Query` service: SQL execution.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Connections that are not served: each is told why, and ends.
+//! Rejection of gRPC connections: returns the reason to the client, then closes the connection.
 
 use std::convert::Infallible;
 use std::future::ready;

@@ -1,4 +1,4 @@
-//! `unum.v1.Replica`: what other replicas ask.
+//! The `unum.v1.Replica` service: Raft messages and other RPCs between replicas.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

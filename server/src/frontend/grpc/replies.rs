@@ -1,5 +1,4 @@
-//! Replies on their way to a client that may not read them. What it has not taken by a time is dropped: it would be memory that
-//! nobody counts.
+//! Timeout for unread replies. They are dropped so that a stalled client cannot hold untracked memory.
 
 use std::pin::Pin;
 use std::sync::Arc;

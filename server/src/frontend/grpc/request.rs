@@ -1,4 +1,4 @@
-//! What somebody asks over gRPC, as it is read behind it.
+//! Conversion of a gRPC query request to a `Query`, with the authenticated user's name and normalized SQL.
 
 use std::borrow::Cow;
 

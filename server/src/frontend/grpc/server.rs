@@ -1,5 +1,4 @@
-//! The gRPC servers of a replica: one for clients, one for the other replicas. What replicas ask each other is not to be had by anybody who
-//! reaches the port of clients.
+//! A replica's two gRPC servers, one for clients and one for peers. Peer RPCs are not exposed on the client port.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,22 @@
-//! Errors as gRPC statuses, by what the caller does next.
+//! Mapping of errors to gRPC status codes, grouped by what the caller should do next.
 //!
-//! INVALID_ARGUMENT: correct it. RESOURCE_EXHAUSTED: ask for less, or later. UNAVAILABLE: ask another replica.
-//! ABORTED: it was ended on purpose, or a change is refused as things stand; do not repeat it. CANCELLED: a change was ended
-//! on purpose and may have been made; do not repeat it. DEADLINE_EXCEEDED: no answer in time, for example without a
-//! majority, and nothing was changed. FAILED_PRECONDITION: between replicas, ask the leader. NOT_FOUND: between replicas, another one is at that address. UNKNOWN: a change that may have
-//! been made; with its key it may be sent again. PERMISSION_DENIED: whoever asks may not have it; between replicas, one of the two was wiped. INTERNAL: a bug.
+//! - `INVALID_ARGUMENT`: correct the request.
+//! - `RESOURCE_EXHAUSTED`: request less, or retry later.
+//! - `UNAVAILABLE`: try another replica.
+//! - `ABORTED`: the statement was deliberately terminated, or the current state forbids the change. Do not retry.
+//! - `CANCELLED`: a change was deliberately terminated and may have been applied. Do not retry.
+//! - `DEADLINE_EXCEEDED`: timed out, for example without a quorum. Nothing was changed.
+//! - `UNKNOWN`: the change may have been applied. It is safe to retry with the same change key.
+//! - `UNAUTHENTICATED`: the credentials are wrong.
+//! - `PERMISSION_DENIED`: the caller is not authorized.
+//! - `INTERNAL`: a bug.
+//!
+//! Between replicas:
+//!
+//! - `FAILED_PRECONDITION`: send the proposal to the leader, or the peer rejected the message.
+//! - `NOT_FOUND`: a different replica is at that address.
+//! - `PERMISSION_DENIED`: one of the two replicas was wiped.
+//! - `DATA_LOSS`: a Raft snapshot could not be received.
 
 use hyper::Response;
 use hyper::header::{HeaderName, HeaderValue};

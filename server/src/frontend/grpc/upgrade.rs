@@ -1,4 +1,4 @@
-//! `unum.v1.Upgrade`.
+//! The `unum.v1.Upgrade` service: status and finalization of rolling upgrades.
 
 use tonic::{Request, Response, Status};
 use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;

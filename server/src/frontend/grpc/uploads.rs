@@ -1,5 +1,6 @@
-//! Messages on their way in. Whoever begins many and ends none would have memory that nobody counts: each has its time, and what has come
-//! of all of them has a bound.
+//! Limits on partially received messages: a timeout for each, and a cap on their total size.
+//!
+//! Without them, a client could hold untracked memory by starting many messages and finishing none.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

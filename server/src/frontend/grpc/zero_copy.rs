@@ -1,9 +1,10 @@
-//! Rows that go to the socket as they were encoded.
+//! Zero-copy transmission of encoded rows.
 //!
-//! tonic writes every message into a buffer of its own, and for a large answer that takes longer than anything else. So it writes the messages
-//! without their rows, and the body puts those in behind it: protobuf takes the fields of a message in any order.
+//! tonic copies every message into its own buffer, which dominates the cost of a large result. Here tonic encodes each
+//! message without its rows and the response body appends them, which is valid because protobuf accepts fields in any
+//! order.
 //!
-//! Every answer of [`response`] has to go through [`filled`], and none may be compressed.
+//! Every response built by `response` must pass through `filled` and must not be compressed.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Who asks over HTTP.
+//! HTTP authentication, trusted hosts and rejection of requests from web pages.
 
 use std::net::IpAddr;
 use std::sync::Arc;

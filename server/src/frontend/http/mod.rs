@@ -1,6 +1,6 @@
-//! The HTTP port: `/livez` (`/healthz`), `/readyz` and `/metrics` for probes, `/v1/query` for people and scripts.
+//! The HTTP frontend: health checks (`/livez` or `/healthz`, and `/readyz`), `/metrics`, and SQL at `/v1/query`.
 //!
-//! Probes speak clear text. Where users show who they are, they do so over TLS, at the same port.
+//! Probes use plaintext. When authentication is enabled, users connect over TLS on the same port.
 
 mod auth;
 mod probes;

@@ -1,4 +1,4 @@
-//! What probes and scrapers ask: whether the replica is ready, and its metrics.
+//! The readiness probe and the Prometheus metrics endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;

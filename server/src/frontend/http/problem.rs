@@ -1,4 +1,4 @@
-//! Errors as RFC 9457 has them, with MySQL's number and SQLSTATE.
+//! HTTP errors as RFC 9457 problem details, with the MySQL error number and SQLSTATE.
 
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderName, StatusCode};

@@ -1,7 +1,8 @@
-//! `/v1/query`: a statement, and its answer in the form that its caller reads.
+//! The `/v1/query` endpoint: runs a statement and returns the result in the requested format.
 //!
-//! A result that is there at once goes as a whole, with all that is to be said of it in its head. Any other goes piece by piece; what is
-//! known at its end is in its trailer, and one that breaks off is not ended, so that nobody takes it for a whole one.
+//! A result that is complete immediately is sent whole, with all metadata in the headers. Other results are streamed,
+//! with the final metadata in trailers. A stream that fails is left unterminated, so that it cannot be mistaken for a
+//! complete result.
 
 use std::sync::Arc;
 

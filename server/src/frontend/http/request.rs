@@ -1,6 +1,6 @@
-//! What a request asks for: a statement, and how its answer is to be.
+//! Parsing of `/v1/query` requests: the statement and its result options.
 //!
-//! It is said in a JSON object, or by the query string beside a body that is the statement itself.
+//! A request is either a JSON object, or SQL in the body with options in the query string.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A result as text, or as Arrow: piece by piece.
+//! Incremental encoding of query results as text or Arrow.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};

@@ -1,4 +1,4 @@
-//! Packets that others are wrapped in, where client and replica compress: the stream of those others, cut anywhere.
+//! MySQL protocol compression. Compressed packets wrap the stream of ordinary packets and may split it at any byte.
 
 use std::io::{self, Write};
 

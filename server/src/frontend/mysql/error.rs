@@ -1,7 +1,7 @@
-//! Errors as MySQL has them: a number, a class of SQL's own, and our words.
+//! MySQL errors: an error number, a SQLSTATE and Unum's message.
 //!
-//! Drivers go by the number: 1146 is how they look whether a table is there, 1317 what their cancelled statements end with, 1053 why they connect
-//! anew.
+//! Drivers depend on the number: they use 1146 to detect a missing table, expect 1317 from a cancelled statement, and
+//! reconnect on 1053.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The beginning of a connection: what each side can do, and who comes.
+//! The MySQL connection handshake: capability negotiation and authentication.
 
 use std::borrow::Cow;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
-//! MySQL's protocol: clients of MySQL and MariaDB ask as they ask those.
+//! The MySQL wire protocol frontend, for MySQL and MariaDB clients.
 //!
-//! A connection begins with who comes ([`greeting`]), and then has a command at a time ([`session`]). Statements go the way of all others, through
-//! [`crate::service::query`]; what is MySQL here is how they come and how results go: packets ([`wire`], [`compressed`]), columns and rows ([`results`]), errors
-//! ([`failure`]), prepared statements ([`prepared`]). What a client SET is in its session, which only this connection has.
+//! A connection authenticates (`handshake`), then runs one command at a time (`session`). Values assigned with `SET`
+//! are local to the connection. Statements run through [`crate::service::query`]; this module handles only framing
+//! (`wire`, `compression`), result sets (`results`), errors (`error`) and prepared statements (`prepared`).
 
 mod compression;
 pub mod error;

@@ -1,4 +1,4 @@
-//! What a packet is: how long it may be, and what can be wrong with it.
+//! MySQL packet size limits and framing errors.
 
 use std::io;
 

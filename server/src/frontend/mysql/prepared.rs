@@ -1,4 +1,4 @@
-//! Statements that a connection has prepared, and the values that come for them.
+//! A MySQL connection's prepared statements and their bound parameters.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Results as packets: the columns, the rows as text or in binary, and what ends them.
+//! MySQL result set encoding: column definitions, text or binary rows, and terminating packets.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! What a client asks on a connection, one command after the other, and what it is answered.
+//! The command loop of a MySQL connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;

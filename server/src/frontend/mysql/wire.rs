@@ -1,7 +1,7 @@
-//! Packets over a connection, plain or compressed.
+//! MySQL packet framing, with or without compression.
 //!
-//! A packet is up to 2^24 - 2 bytes behind their number and its own; a longer one goes as several. Whoever compresses wraps the stream of them in
-//! packets of another kind, of up to as many bytes.
+//! A packet has a length, a sequence number and a payload. Payloads over 2^24 - 2 bytes span several packets. With
+//! compression, the packet stream is wrapped in compressed packets that have the same size limit.
 
 use std::io;
 use std::time::Duration;

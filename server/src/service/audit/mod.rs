@@ -1,8 +1,8 @@
 //! The audit log: every statement and request that changes more than its own session, including rejected ones.
 //!
-//! A change of the catalog carries its entry in its own command (see [`atomic_entry`]). Other entries are queued and pushed
-//! to the append-only table `audit_log`. Bursts of rejections are counted. Every entry is also written to the copy, if one
-//! is configured.
+//! A catalog change carries its entry in its own command (see [`atomic_entry`]). Other entries are queued and pushed to
+//! the append-only table `audit_log`. Bursts of rejections are counted. Every entry is also written to the external
+//! sink, if one is configured.
 
 pub mod sink;
 

@@ -1,4 +1,4 @@
-//! Lines that somebody else keeps: a file, or the system's log.
+//! External destination for audit log entries: a file or syslog.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

@@ -1,6 +1,7 @@
-//! Agents and replicas get certificates: the first one by a token, and agents the next ones by the one before.
+//! Certificate enrollment for agents and replicas.
 //!
-//! Any replica makes them. That a token is used goes through the log, so it is good exactly as often as it says, whoever dies meanwhile.
+//! A token authorizes the first certificate; an agent renews with its current certificate. Any replica can issue them.
+//! Each use of a token is committed to the Raft log, so its use limit holds exactly, even across crashes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

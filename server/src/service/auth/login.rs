@@ -1,7 +1,8 @@
-//! Users who show who they are by a password: it becomes a token, which stands for it at every replica for some minutes.
+//! Password authentication: exchanges a password for a token that every replica accepts for some minutes.
 //!
-//! A token is signed by the replica that looked at the password, and says as of which password it is. One that was changed since, or a user
-//! who is gone, ends it at once; what he may do is looked up for each request anyway.
+//! The replica that verified the password signs the token, which records the password's revision. Changing the password
+//! or dropping the user invalidates the token immediately. Privileges are looked up for each request. Password checks
+//! are rate limited per address.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -1,4 +1,6 @@
-//! TODO
+//! Authentication: password login, certificate enrollment and renewal, and the caller's identity.
+//!
+//! Accounts and privileges are defined in `unum_catalog::rbac`.
 
 pub mod certificate_renewal;
 pub mod enrollment;

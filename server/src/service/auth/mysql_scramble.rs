@@ -1,8 +1,8 @@
-//! How somebody shows that he knows a password without saying it: MySQL's clients mix what they made of it with a salt that no other
-//! connection has.
+//! MySQL challenge-response authentication: the client proves that it knows the password by combining its hash with a
+//! per-connection salt.
 //!
-//! Whoever looks needs the hash of a hash of it. Nobody can log in with that alone: he would need what is in between, and that is seen only by
-//! whoever has the hash, which is why it is written down for `mysql_native_password` alone.
+//! The server needs the password's double hash. Logging in requires the single hash, which a holder of the double hash
+//! can recover from an observed exchange. The double hash is therefore persisted only for `mysql_native_password`.
 
 use sha1::{Digest, Sha1};
 use sha2::Sha256;

@@ -1,4 +1,4 @@
-//! Who asks, and from where.
+//! The principal of a request: the caller's identity and address.
 
 use std::time::Duration;
 

@@ -1,10 +1,11 @@
-//! The tables that Unum itself publishes, and what others may push to them.
+//! Built-in table schemas, and validation of pushes against them.
 //!
-//! Their columns are in the code, whoever comes first: a push to `load` has columns of `load`, of types that its own hold
-//! without loss, or it is refused. What is taken has all its columns then, so that the catalog never sees another schema of them.
+//! The schemas are defined in code, not by the first push. A push to `load`, for example, is rejected unless its
+//! columns belong to `load` and their types convert without loss. Accepted pushes are padded to the full set of
+//! columns, so the catalog never sees another schema.
 //!
-//! Much that databases alone say of themselves has names that others use, too: `metrics`, `status`. There a push may have columns of its own
-//! besides; those that the code knows have its types.
+//! Many tables of database sources have generic names that other publishers also use, such as `metrics` and `status`.
+//! These accept extra columns; the known columns keep their built-in types.
 
 #[cfg(test)]
 pub(crate) mod compatibility;

@@ -1,4 +1,4 @@
-//! `raft_status`: how one replica sees the Raft group.
+//! The `raft_status` table: one replica's view of the Raft group.
 
 use unum_proto::model::{Invalid, TableSnapshot};
 use unum_proto::typed_rows;

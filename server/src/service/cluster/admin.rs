@@ -1,6 +1,7 @@
-//! What administrators ask of any replica: how it sees the group, and changes of the group and the catalog.
+//! Administrative requests: cluster status, membership changes and catalog changes.
 //!
-//! A change is made by the leader. Another replica hands it on, one hop, and gives back what the leader said.
+//! Any replica accepts them. Changes run on the leader; other replicas forward them, at most one hop, and return its
+//! response.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The catalog of this replica as a backup, while it serves.
+//! Online backup of this replica's catalog.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,11 +1,13 @@
-//! How a group begins: once, by hand, with those of its founders that are there.
+//! The cluster bootstrap protocol, which an operator triggers once.
 //!
-//! A replica that is named among the first voters and has an empty directory waits. Whichever is asked to found the group draws an id for
-//! it, and has the promises of most of them: each is empty, too, knows the same founders, and takes part in one founding at a time. Then it
-//! keeps the id, which is the moment that the group is there; the others take it over from it, and so does one that comes later.
+//! An initial member with an empty data directory waits. The member that receives the request generates a cluster id
+//! and collects promises from a majority of the initial members. Each confirms that it is also empty, has the same
+//! member list and takes part in only one bootstrap at a time. The cluster exists once the coordinator has persisted
+//! the id. The other members adopt it, including those that start later.
 //!
-//! Promises keep two operators from each founding a group at the same time. That only one of two groups of the same founders can ever elect a
-//! leader does not depend on them: a directory is of one group for good, and most founders have to vote.
+//! Promises prevent two operators from bootstrapping concurrently. Safety does not depend on them: a data directory
+//! belongs to one cluster permanently and an election needs a majority, so at most one of two clusters with the same
+//! initial members can ever elect a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;

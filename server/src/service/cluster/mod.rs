@@ -1,4 +1,4 @@
-//! TODO
+//! Cluster administration: bootstrap, membership changes, backup, rolling upgrades and peer monitoring.
 
 pub mod admin;
 pub mod backup;

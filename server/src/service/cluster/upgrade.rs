@@ -1,8 +1,8 @@
 //! Rolling upgrades: reports the members' versions and raises the cluster's feature level.
 //!
 //! Members are asked directly for each request, so the result is current and does not depend on the leader's version. A
-//! member that is rolled back or added just after the check rejects the new level's entry and stalls, undamaged, until it
-//! is upgraded.
+//! member that is rolled back or added just after the check rejects the new level's entry and stalls, undamaged, until
+//! it is upgraded.
 
 use std::time::Duration;
 

@@ -1,19 +1,19 @@
-//! Pushes on their way into the log.
+//! The write path: batches pushes into the Raft log.
 //!
-//! Pushes that arrive together share one batch: one Raft entry on the leader, one relayed request to the leader
-//! elsewhere. A batch is closed when it is full, or when nothing more is waiting and a place in flight is free: under light
-//! load a push does not wait for company, under heavy load batches fill by themselves. Under more than can be written, what
-//! waited too long is given back, see [`queue`].
+//! Concurrent pushes share a batch, which becomes one Raft entry on the leader or one request relayed to the leader. A
+//! batch closes when it is full, or when the queue is empty and an in-flight slot is free. Batching thus adds no delay
+//! under light load, and batches fill up under heavy load. Under overload, `queue` rejects pushes that have waited too
+//! long.
 //!
-//! What other replicas relayed has batches and places in flight of its own. It goes into the log here or back to them, and
-//! never on, so it waits for Raft alone. Were it to wait for a place that own pushes hold, two replicas between which the
-//! lead moves could each hold all places for what waits in the other's queue.
+//! Pushes relayed by other replicas have separate batches and in-flight slots. They are proposed here or returned,
+//! never relayed again, so they wait only for Raft. With shared slots, two replicas could deadlock during a leadership
+//! change, each holding all its slots for batches queued at the other.
 //!
-//! It never answers before the commit. While nothing was written, because no leader is known or the lead moves, a batch
-//! waits and goes to whoever leads then. Once it may have been written it is never sent twice from here: whoever pushed
-//! does that, with the same sequence.
+//! A batch is acknowledged only after it commits. While it is known to be unwritten, because there is no leader or
+//! leadership is changing, it waits and goes to the next leader. Once it may have been written, it is never resent from
+//! here: the publisher retries with the same sequence number.
 //!
-//! A push that says nothing new is answered without a batch, see [`repeats`].
+//! Pushes that change nothing bypass batching; see `unchanged`.
 
 mod outcome;
 mod queue;

@@ -1,4 +1,4 @@
-//! What a pusher is told.
+//! The outcome of a push, as reported to the publisher.
 
 use unum_proto::model::{PushOutcome, PushRetry, RetryReason};
 

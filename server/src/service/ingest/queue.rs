@@ -1,8 +1,8 @@
-//! Pushes that wait for their batch: so many of them, so many bytes, and not for long.
+//! The queue of pushes awaiting a batch, bounded by count, bytes and waiting time.
 //!
-//! Where more pushes come than can be written, a queue that only counts them grows until each waits longer than its sender does. Senders then
-//! push again, at other replicas too, and most of what is written is wanted by nobody any more. So a push that waited for [`WAIT_MAX`]
-//! is given back, and one whose sender has gone is dropped. Of both nothing was written.
+//! Under overload, a queue bounded only by size grows until pushes outlast their senders' timeouts. The senders retry,
+//! also at other replicas, and most writes are wasted. To shed load, a push is rejected after `WAIT_MAX` and dropped if
+//! its sender has gone. In both cases nothing was written.
 
 use std::sync::Arc;
 use std::time::Duration;

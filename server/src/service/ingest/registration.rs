@@ -1,4 +1,5 @@
-//! Publishers take names and give them back. Any replica brings that to the leader.
+//! Publisher registration: acquiring and releasing the lease on a node name. Any replica forwards these requests to the
+//! leader.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! Times that nothing has happened at: zeros that languages and databases write for "never", clocks that nobody has set.
+//! Sanitizing of pushed timestamps outside the years 1970 to 9999, such as zero dates that mean "never" and readings of
+//! unset clocks.
 //!
-//! They are NULL in the catalog, and whoever pushed them is told.
+//! Such values are stored as NULL, and such collection times as 1970. The publisher is notified.
 
 use unum_proto::model::limits::TIMES_US;
 use unum_proto::model::{DataType, Push, TableSnapshot, Value};

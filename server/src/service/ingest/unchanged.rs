@@ -1,8 +1,9 @@
-//! Pushes that say nothing new: all tables of their node are as they were.
+//! Fast path for pushes in which all of a node's tables are unchanged.
 //!
-//! Such a push is accepted without a log entry of its own. What makes that right: its publisher had the answer to all that it pushed
-//! before, and the state is one of after the push came, on which a majority agrees. That the node was heard of is written a little
-//! later, for many nodes together: only `received_at`, `collected_at` and the sequence trail behind, by [`WRITTEN_AFTER`].
+//! Such a push is acknowledged without its own log entry. This is safe because the publisher has received responses to
+//! all its earlier pushes, and the push is checked against a state that a quorum confirmed after it arrived. The
+//! heartbeat is written later, batched across nodes, so only `received_at`, `collected_at` and the sequence number lag,
+//! by `WRITTEN_AFTER`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! What was removed gives back its disk: a store that takes much more than it needs is written anew.
+//! Defragmentation: reclaims disk space by rewriting a store that is much larger than its live data.
 //!
-//! sled uses again what it has, and never gives it back. Under load that is as well: what a few seconds of it need would be taken again at once.
+//! sled reuses free space but never returns it to the file system. The rewrite is skipped if the current write load
+//! would soon use the reclaimed space again.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! What is wrong with this replica's disk, its certificates, and the size of the catalog: all hear of it, and a leader whose disk is full or slow lets
-//! another voter lead.
+//! Health checks that raise alarms for this replica's disk, certificate expiry and the catalog size.
 //!
-//! The others say the same of themselves. So the lead goes to nobody who would hand it on, and stays where it is if all are so.
+//! A leader with a full or slow disk transfers leadership to another voter. All replicas share their alarms, so it
+//! never chooses a voter that would transfer leadership again, and it remains leader if all are affected.
 
 use std::time::Duration;
 

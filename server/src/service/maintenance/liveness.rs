@@ -1,9 +1,9 @@
-//! Who fell silent: the leader watches, and proposes what it sees as a replicated fact.
+//! Node failure detection: the leader tracks pushes and replicates liveness changes through Raft.
 //!
-//! A node is stale when nothing came from it for its TTL, and down after three. The time is the leader's monotonic
-//! clock since it saw the node's last push applied; a new leader gives every node a fresh full TTL. The proposal names
-//! the push since which nothing came, so that one that comes in between wins. While the group itself cannot take pushes,
-//! for want of a majority or of disk, nobody ages: silence would say nothing.
+//! A node is stale after one TTL without a push and down after three. Time runs on the leader's monotonic clock from
+//! when it saw the last push applied; a new leader gives every node a full TTL. The proposal identifies that push, so a
+//! concurrent newer push overrides it. Nodes do not age while the cluster cannot accept pushes for lack of a quorum or
+//! disk space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! TODO
+//! Background maintenance: health checks, node failure detection, garbage collection and defragmentation.
 
 pub mod defrag;
 pub mod health;

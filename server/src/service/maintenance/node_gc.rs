@@ -1,6 +1,6 @@
-//! Nodes that are down for long go, if a setting says so, or somebody asks: the leader looks for them.
+//! Garbage collection of nodes that have been down for a long time, run by the leader if configured or on request.
 //!
-//! Whether a node is down, and since when, the catalog knows when that is applied: one that pushes meanwhile stays.
+//! The catalog checks the downtime when it applies the command, so a node that pushes in the meantime is kept.
 
 use std::time::Duration;
 

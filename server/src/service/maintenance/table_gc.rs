@@ -1,7 +1,7 @@
-//! Tables that no node has rows in, and columns without a value, go after a time: the leader looks for them.
+//! Garbage collection of tables without rows and columns without values, after a retention period.
 //!
-//! What it sees is a proposal: whether it still is so when that is applied, and for how long, the catalog knows. What
-//! Unum's own publishers would bring again stays.
+//! The leader proposes candidates. When applying the command, the catalog checks whether they are still unused, and for
+//! how long. Tables and columns that Unum's own publishers would recreate are kept.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,7 @@
-//! Table snapshots whose last part does not come go: the leader watches.
+//! Garbage collection of incomplete multipart table snapshots, whose parts use memory but are invisible to queries.
 //!
-//! Parts cost memory and nobody sees them. When no further one came for [`WAIT`], by the leader's monotonic clock since it saw
-//! the last one, the rest will not come. Those of a publisher that is silent, or gave its name back, or lost it, go with
-//! that at once, in `apply`.
+//! The leader discards an upload when it has seen no new part for `WAIT` on its monotonic clock. If the publisher stops
+//! responding, or releases or loses its lease, `apply` discards the parts immediately.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A change of the catalog: from a statement to one command.
+//! Translation of a statement that changes the catalog into one command.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! A change of the nodes' configuration: from a statement to one command.
+//! Translation of a statement that changes node configuration into one command.
 //!
-//! The nodes are found at one revision and the command names them, with the version of the configuration that it was
-//! found at: if that has moved at the commit, they are found again. What would be refused is refused before anything is
-//! written, on a draft of the state; that draft is also what DRY RUN shows.
+//! Target nodes are resolved at one revision. The command lists them with the configuration version at that revision;
+//! if the version has changed at commit, they are resolved again. Before anything is written, the change is validated
+//! on a draft of the state, which is also what `DRY RUN` shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

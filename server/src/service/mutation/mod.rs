@@ -1,10 +1,11 @@
-//! Statements that change something: from what they ask for to a command that is committed, exactly once for its change key.
+//! Execution of mutating statements: each becomes a command that is committed exactly once per change key (an
+//! idempotency key).
 //!
-//! - [`config`]: the configuration of nodes.
-//! - [`catalog`]: everything else that is replicated.
+//! - `config`: node configuration.
+//! - `catalog`: all other replicated state.
 //!
-//! Both look at a fresh state first, and what would be refused is refused on a draft of it, before anything is written. An
-//! attempt whose outcome is not known is found by its change key, so they try again, some times and while the statement has time.
+//! Both validate the change on a draft of an up-to-date state before writing. An attempt with an unknown outcome can be
+//! found by its change key, so they retry a limited number of times within the statement's deadline.
 
 pub mod catalog;
 pub mod config;

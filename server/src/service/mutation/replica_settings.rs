@@ -1,4 +1,4 @@
-//! What a replica knows of itself, and so of the others: which settings replicas take.
+//! Validation hooks for changes to replica settings. A replica applies its own rules on behalf of all replicas.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! The nodes' side of changes of their configuration: what [nodes] hear of them, and say. Their authors' side is
-//! [`super::mutation::config`].
+//! The node-facing side of configuration changes. The statements that create them are in `service::mutation::config`.
 
 pub mod nodes;
 

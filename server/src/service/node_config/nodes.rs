@@ -1,4 +1,4 @@
-//! What nodes hear and say of their configuration, at one replica.
+//! Delivery of configuration changes to the nodes connected to this replica, and handling of their reports.
 
 use std::time::Duration;
 

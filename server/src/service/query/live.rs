@@ -1,4 +1,4 @@
-//! What tables show of this replica at this moment.
+//! Live replica state for system tables: members, alarms, running queries and status.
 
 use std::fmt;
 

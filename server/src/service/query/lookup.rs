@@ -1,7 +1,7 @@
-//! Lookups: answered where the request came in.
+//! Fast path for lookups, which run on the thread that received the request.
 //!
-//! Every other query goes to threads of its own and comes back from there, which takes longer than a lookup does and, on a
-//! busy replica, more of its CPUs. A lookup reads so little ([`unum_sql::tables::lookup`]) that Raft does not wait for it.
+//! Handing a query to the thread pool and back takes longer than a lookup and, on a busy replica, more CPU. A lookup
+//! reads too little to delay Raft (see `unum_sql::tables::lookup`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

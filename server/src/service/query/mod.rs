@@ -1,8 +1,10 @@
-//! A query: barrier, state, SQL. All of it runs on threads of its own ([`threads`]), so no query can starve Raft; but for what only
-//! looks up a few rows ([`lookup`]). [`overseer`] sees what a query takes that nobody counts.
+//! The read path: waits for the read barrier, takes the state and runs SQL on it.
 //!
-//! A caller that goes away ends its query, and so do KILL and the deadline, also while the caller reads nothing. The
-//! caller is told at once; the operators end where they next yield, ask for memory or hand over rows.
+//! Queries run on dedicated threads (`thread_pool`) so that they cannot starve Raft; only lookups of a few rows run
+//! inline (`lookup`). `watchdog` monitors untracked resource use.
+//!
+//! A disconnect, `KILL` or the deadline cancels a query, even while the caller is not reading. The caller is notified
+//! immediately; operators stop when they next yield, reserve memory or emit rows.
 
 mod lifecycle;
 mod live;

@@ -1,4 +1,4 @@
-//! What queries have of their replica: its state, as fresh as they ask, its engine, its log, and KILL.
+//! A query's interface to its replica: state at the requested consistency, the SQL engine, the query log and `KILL`.
 
 use std::sync::Arc;
 use std::time::Duration;

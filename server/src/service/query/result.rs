@@ -1,4 +1,4 @@
-//! A result on its way to the caller: its head, its rows, its end.
+//! The result stream of a query: header, rows and completion.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

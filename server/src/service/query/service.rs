@@ -1,4 +1,4 @@
-//! The use case: a query begins, and its result comes.
+//! The query service's entry point: starts a query and returns its result.
 
 use std::sync::Arc;
 use std::time::Duration;

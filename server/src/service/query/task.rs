@@ -1,4 +1,4 @@
-//! One query on its way, on the threads of statements.
+//! The task that executes one query on the statement thread pools.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! The threads of statements: some run reads, which may take all that they get; others run everything else, and no read ever
-//! has them. So there is always one for KILL.
+//! Statement thread pools: one for reads, one for parsing and commands.
+//!
+//! Reads may saturate their pool but never use the other, so a thread is always available for `KILL`.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! When a query has to be over, and why.
+//! A query's deadline, and whether the caller or the session set it.
 
 use std::sync::OnceLock;
 use std::time::Duration;

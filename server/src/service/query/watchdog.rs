@@ -1,9 +1,9 @@
-//! Looks after the queries that run: what they take of the process's memory, and threads that they do not give back.
+//! Watchdog for the memory and threads of running queries.
 //!
-//! Operators ask for memory before they take it, and stop when a query has ended; most do. This is for the rest: what one takes
-//! besides shows in the memory of the process, and one that goes on after its end is named in the log.
+//! Most operators reserve memory before allocating it and stop on cancellation. The watchdog covers the rest: it
+//! detects untracked allocations from the process's memory use, and logs queries that keep a thread after they end.
 //!
-//! What somebody asked who is no user any more, or had another password, ends, too.
+//! It also cancels queries whose user has been dropped or whose password has changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Which queries there are, and how many there may be: a number that runs, and a larger one that waits for its state.
+//! Query admission control: a limit on running queries, and a higher one on those waiting for their state.
 //!
-//! A statement that waits holds nothing that others need. What ends queries, sets things or shows what runs needs no place, and has
-//! its own room above that of all others.
+//! A waiting statement holds no resources that others need. Statements that kill queries, change settings or list
+//! running queries need no execution slot and have reserved capacity above the limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

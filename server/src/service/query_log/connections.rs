@@ -1,4 +1,4 @@
-//! Connections that have an id of their own, which whatever runs on them has, too: KILL takes it at any time.
+//! Registry of connections that have an id. Their queries share the id, so `KILL` accepts it at any time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

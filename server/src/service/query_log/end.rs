@@ -1,4 +1,4 @@
-//! The end of a query: set once, by whoever is first, and seen by all that has to do with it.
+//! A query's termination signal: set once, by the first writer, and visible to all of the query's tasks.
 
 use std::fmt;
 use std::sync::OnceLock;

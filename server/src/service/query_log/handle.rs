@@ -1,4 +1,4 @@
-//! A query that runs, for all that have to do with it: who runs it, who shows it, who kills it.
+//! The shared handle used to execute, list and kill a running query.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! The log itself: which queries run, what is kept of those that are over, and the tables of both.
+//! The `QueryLog` type: running queries, the history of finished ones, and the tables built from both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

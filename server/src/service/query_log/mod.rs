@@ -1,7 +1,7 @@
-//! The query log: what this replica runs and ran, the queries that run now, the slow ones, and all of them by digest.
+//! The query log: this replica's running queries, slow queries and per-digest statistics.
 //!
-//! It owns the ids of queries, their end by KILL, and the bound on how many run at a time. It keeps everything in
-//! memory; the replica publishes it as tables ([`QueryLog::running_table`], [`QueryLog::history_tables`]), which makes it part of the catalog.
+//! It also assigns query ids, implements `KILL` and limits concurrency. Its data is held in memory and reaches the
+//! catalog when the replica publishes it as tables ([`QueryLog::running_table`], [`QueryLog::history_tables`]).
 
 mod admission;
 mod connections;

@@ -1,4 +1,4 @@
-//! `processlist`: the queries that run, with TiDB's columns; and connections on which none does.
+//! The `processlist` table: running queries and idle connections, with TiDB's columns.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! `slow_query`: the last queries that took longer than `sql.slow_query_threshold_ms`, with TiDB's columns.
+//! The `slow_query` table: recent queries that exceeded `sql.slow_query_threshold_ms`, with TiDB's columns.
 
 use std::collections::VecDeque;
 

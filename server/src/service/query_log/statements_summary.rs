@@ -1,7 +1,7 @@
-//! `statements_summary`: all queries by digest, in windows of half an hour, with TiDB's columns.
+//! The `statements_summary` table: query statistics by digest in 30-minute windows, with TiDB's columns.
 //!
-//! The current window and the one before it are kept. A window that is full forgets the digest that ran longest ago,
-//! and counts it as evicted.
+//! The current and previous windows are retained. A full window evicts the least recently run digest and counts the
+//! eviction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

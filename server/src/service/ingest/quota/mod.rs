@@ -1,6 +1,7 @@
-//! How much one catalog may hold, below what the catalog itself allows: a runaway script should not fill it.
+//! Catalog quotas and push rate limits, which keep a runaway publisher from filling the catalog.
 //!
-//! The limits are settings, so they hold for what is proposed: `apply` knows none of them.
+//! Quotas lie below the catalog's hard limits. They are replica settings, so they are enforced when a push is proposed,
+//! never in `apply`.
 
 mod nodes;
 

@@ -1,4 +1,4 @@
-//! How many nodes there may be, those included that are on their way.
+//! The node count quota, which includes new nodes whose pushes are still in flight.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
