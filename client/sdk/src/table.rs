@@ -21,7 +21,7 @@ impl Table {
         Ok(Self { schema: TableSchema::of(name, columns)?.into(), rows: Vec::new() })
     }
 
-    /// Rows that match the schema, as their reader made sure.
+    /// Creates a table from rows that the caller has already checked against the schema.
     #[doc(hidden)]
     pub fn of(schema: TableSchema, rows: Vec<Row>) -> Self {
         Self { schema: schema.into(), rows }

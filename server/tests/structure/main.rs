@@ -27,9 +27,17 @@ fn layers_import_only_what_they_may() -> std::io::Result<()> {
     for (dir, forbidden) in [
         (
             "src/service",
-            &["crate::frontend", "crate::config", "crate::replica", "unum_storage::", "tonic::", "wire::"][..],
+            &[
+                "crate::frontend",
+                "crate::config",
+                "crate::replica",
+                "crate::bootstrap",
+                "unum_storage::",
+                "tonic::",
+                "wire::",
+            ][..],
         ),
-        ("src/frontend", &["crate::config", "crate::replica", "unum_storage::", "unum_catalog::"]),
+        ("src/frontend", &["crate::config", "crate::replica", "crate::bootstrap", "unum_storage::", "unum_catalog::"]),
         ("catalog/src", &["wire::"]),
         ("sql/src", &["wire::"]),
     ] {

@@ -58,7 +58,7 @@ impl QueryResult {
         RawResult { header, footer, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub fn row_count(&self) -> usize {
         match &self.rows {
             Rows::Batches(batches) => batches.iter().map(RecordBatch::num_rows).sum(),
@@ -270,7 +270,7 @@ impl FromValue for bool {
     }
 }
 
-/// A value of an array that is not NULL, as MySQL shows it.
+/// Formats the value at `index` as MySQL displays it. Returns `None` for NULL.
 pub fn shown(array: &dyn Array, index: usize) -> Option<String> {
     Found::of(array, index).shown()
 }

@@ -22,7 +22,7 @@ pub struct MaskAggregateConstraints;
 
 impl PhysicalOptimizerRule for MaskAggregateConstraints {
     fn name(&self) -> &str {
-        "moved_constraints"
+        "aggregate_constraints"
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {

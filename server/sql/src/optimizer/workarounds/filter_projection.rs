@@ -23,7 +23,7 @@ pub const BEFORE: &str = "ProjectionPushdown";
 
 impl PhysicalOptimizerRule for SplitFilterProjection {
     fn name(&self) -> &str {
-        "whole_filters"
+        "filter_projection"
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {

@@ -7,7 +7,7 @@
 //!
 //! The workaround has two parts:
 //!
-//! - `keep` passes such a column through an opaque identity function, which hides its dependencies.
+//! - `rewrite` passes such a column through an opaque identity function, which hides its dependencies.
 //! - DataFusion appends keys to GROUP BY while it builds the plan, before any rewrite can run. `mark` puts a marker
 //!   after the user's keys, and `unmark` removes it, along with the appended keys if their dependency is unreliable.
 

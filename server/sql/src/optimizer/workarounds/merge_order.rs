@@ -21,7 +21,7 @@ pub struct RestoreMergeOrder;
 
 impl PhysicalOptimizerRule for RestoreMergeOrder {
     fn name(&self) -> &str {
-        "whole_order"
+        "merge_order"
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {

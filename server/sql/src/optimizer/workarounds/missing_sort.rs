@@ -20,7 +20,7 @@ pub struct AddMissingSort;
 
 impl PhysicalOptimizerRule for AddMissingSort {
     fn name(&self) -> &str {
-        "sorted_inputs"
+        "missing_sort"
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {

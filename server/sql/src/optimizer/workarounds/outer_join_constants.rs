@@ -21,7 +21,7 @@ pub struct MaskOuterJoinConstants;
 
 impl PhysicalOptimizerRule for MaskOuterJoinConstants {
     fn name(&self) -> &str {
-        "outer_sides"
+        "outer_join_constants"
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
