@@ -232,7 +232,17 @@ impl Group {
         let progress = self.own_progress();
         let fingerprint = self.inbound().reported_fingerprint(progress.had);
         let report = Report { progress, stores: self.peers.all(), addr, fingerprint };
-        match self.peer_client().report(member.to(), report, timeout).await {
+        let started = tokio::time::Instant::now();
+        let mut reply = self.peer_client().report(member.to(), report, timeout).await;
+        // TLS rejects a recovered replica that has taken over the member's address under another ID.
+        if reply.is_err()
+            && self.channels.certificates().is_some()
+            && let Some(rest) = timeout.checked_sub(started.elapsed())
+            && let Some(stop) = self.peer_client().successor_at(&member.addr, rest).await
+        {
+            reply = Ok(Err(stop));
+        }
+        match reply {
             Ok(Ok(ReportAnswer { all, stores, members, had, has })) => {
                 self.roster.vouch(members);
                 let leads = !all.is_empty();

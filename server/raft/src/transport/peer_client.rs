@@ -148,6 +148,14 @@ impl PeerClient {
         reply.owns.then_some(reply.process)
     }
 
+    /// The fencing notice of the replica at this address, whatever its ID, if its cluster superseded this one.
+    pub(crate) async fn successor_at(&self, addr: &str, timeout: Duration) -> Option<Stop> {
+        let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), ..Default::default() };
+        let mut client = ReplicaClient::new(self.channels.whoever_is_at(addr).ok()?);
+        let status = tokio::time::timeout(timeout, client.owns(request)).await.ok()?.err()?;
+        super::stop::from_status(&status).filter(|stop| matches!(stop.reason, crate::StopReason::Superseded(_)))
+    }
+
     fn admin_client(&self, to: To<'_>) -> Result<(AdminClient<Channel>, String), PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader);
         let (channel, addr) = channel.map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))?;
