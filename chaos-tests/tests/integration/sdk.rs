@@ -1,8 +1,10 @@
-//! The SDK's error codes and example programs.
+//! The SDK's error codes, unknown outcomes and example programs.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
+use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, run, until};
 use unum_client::{Error, ErrorCode};
 
@@ -85,5 +87,22 @@ async fn tls_example_authenticates() -> anyhow::Result<()> {
     assert!(output(&cluster, "tls", &[&certs])?.starts_with("authenticated as root"));
     let password = [&certs, "UNUM_USER=analyst", "UNUM_PASSWORD=correct horse battery"];
     assert!(output(&cluster, "tls", &password)?.starts_with("authenticated as analyst"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_does_not_settle_an_unknown_push() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let mut publisher = publisher(&cluster.client(1)?.with_timeout(Duration::from_secs(1)), "a");
+    until("the first push succeeds", async || publisher.push(counter(1)).await.ok()).await?;
+    cluster.signal(1, "STOP")?;
+    assert!(matches!(publisher.push(counter(2)).await, Err(Error::OutcomeUnknown { .. })));
+    cluster.kill(1)?;
+    for _ in 0..2 {
+        let settled = publisher.settle().await;
+        assert!(matches!(settled, Err(Error::OutcomeUnknown { .. })), "{settled:?}");
+    }
+    cluster.spawn(1)?;
+    assert!(until("the push is settled", async || publisher.settle().await.ok()).await?.is_some());
     Ok(())
 }

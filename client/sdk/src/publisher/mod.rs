@@ -222,8 +222,15 @@ impl Publisher {
     /// # Errors
     /// Those of [`Publisher::push`]. After [`Error::OutcomeUnknown`], call it again.
     pub async fn settle(&mut self) -> Result<Option<Ack>, Error> {
-        let Some(push) = self.unsettled.take() else { return Ok(None) };
-        self.send_lean(push, Instant::now() + self.timeout).await.map(Some)
+        let Some(push) = self.unsettled.clone() else { return Ok(None) };
+        match self.send_lean(push.clone(), Instant::now() + self.timeout).await {
+            // This attempt did nothing, but the first one may still have been applied.
+            Err(Error::Unreachable { last, .. } | Error::Deadline { last, .. }) => {
+                self.unsettled = Some(push);
+                Err(Error::OutcomeUnknown { timeout: self.timeout, last })
+            }
+            result => result.map(Some),
+        }
     }
 
     /// Acquires the lease on the node's name and returns the new epoch, which fences off the previous holder's pushes.

@@ -22,7 +22,7 @@ struct Brought {
 }
 
 /// A push without the tables that are as they were, and those.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Lean {
     pub(super) push: Push,
     pub(super) unchanged: Vec<TableSnapshot>,
