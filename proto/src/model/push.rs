@@ -143,6 +143,9 @@ pub struct TableRefusal {
     pub why: String,
 }
 
+/// Part of the protocol. The mark is in the text, because every release stores and shows that unchanged.
+const STALE_PREFIX: &str = "stale: ";
+
 impl TableRefusal {
     /// Creates a refusal, truncating `table` to 64 characters and `why` to 1024 bytes.
     pub fn new(table: &str, why: impl std::fmt::Display) -> Self {
@@ -155,6 +158,17 @@ impl TableRefusal {
     /// Creates a collection error that concerns no particular table.
     pub fn unread(what: impl std::fmt::Display) -> Self {
         Self::new("", what)
+    }
+
+    /// Declares the node's stored rows of `table` out of date, although the node still pushes. Queries then report them
+    /// as `stale`. An empty `table` means that the monitored program itself is unreachable.
+    pub fn stale(table: &str, why: impl std::fmt::Display) -> Self {
+        Self::new(table, format_args!("{STALE_PREFIX}{why}"))
+    }
+
+    /// Whether this was created by [`Self::stale`].
+    pub fn is_stale(&self) -> bool {
+        self.why.starts_with(STALE_PREFIX)
     }
 }
 

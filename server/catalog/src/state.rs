@@ -110,6 +110,23 @@ pub struct Node {
     pub repeated: Vec<Repeated>,
 }
 
+impl Node {
+    /// The status that queries show for the node's rows of a table, or for the node itself.
+    pub fn status_of(&self, table: Option<&str>) -> NodeStatus {
+        // `node_info` describes the node itself.
+        let table = table.filter(|table| *table != "node_info").unwrap_or_default();
+        match self.status {
+            NodeStatus::Up if self.stale_tables().any(|stale| stale == table) => NodeStatus::Stale,
+            status => status,
+        }
+    }
+
+    /// The tables that the last push declared out of date; see [`TableRefusal::stale`].
+    pub(crate) fn stale_tables(&self) -> impl Iterator<Item = &str> {
+        self.refused.iter().filter(|refusal| refusal.is_stale()).map(|refusal| refusal.table.as_str())
+    }
+}
+
 /// When a node last said that its rows of a table are those that there are.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated {

@@ -1,6 +1,6 @@
 //! Feeds, which supply the tables that a node pushes. They run independently, so a hung feed does not block the others.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -20,6 +20,20 @@ pub struct News {
     pub unchanged: Vec<String>,
     /// What of the host does not answer; none if this feed does not read it.
     pub unread: Option<Vec<String>>,
+    /// A source's number and all of its current outages.
+    pub outages: Option<(usize, Vec<Outage>)>,
+    /// The version that the node's database reports.
+    pub version: Option<String>,
+}
+
+/// A table that a source cannot read. Its rows become stale after the node's TTL.
+#[derive(Debug, Clone)]
+pub struct Outage {
+    /// Empty for the database as a whole.
+    pub table: String,
+    pub why: String,
+    /// The start of the first failed poll. None if no poll has succeeded: the stored rows may then have any age.
+    pub since: Option<Instant>,
 }
 
 /// News on their way to their node.

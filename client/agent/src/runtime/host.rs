@@ -6,6 +6,7 @@ use unum_host::collect::HostTables;
 use unum_sdk::NodeDescription;
 
 use super::feed::{Feeder, News};
+use super::node_info::Database;
 use super::push_loop::new_ip;
 
 /// Reads the host every interval.
@@ -13,6 +14,7 @@ pub async fn feed(
     mut tables: HostTables,
     mut node: NodeDescription,
     follows_route: bool,
+    mut database: Option<Database>,
     every: Duration,
     feeder: Feeder,
 ) {
@@ -23,8 +25,14 @@ pub async fn feed(
             node.ip = ip;
         }
         match tables.collect(&node).await {
-            Ok(collected) => {
-                let news = News { tables: collected.tables, unread: Some(collected.unread), ..News::default() };
+            Ok(mut collected) => {
+                let info = collected.tables.iter().position(|table| table.schema.name.as_str() == "node_info");
+                let mut news = match database.as_mut().zip(info) {
+                    Some((database, at)) => database.node_info(&node, Some(&collected.tables.remove(at))).await,
+                    None => News::default(),
+                };
+                news.tables.extend(collected.tables);
+                news.unread = Some(collected.unread);
                 if feeder.push(news).await {
                     tables.acknowledged();
                 }

@@ -13,6 +13,7 @@ pub mod host;
 pub mod lease;
 mod manifest;
 mod node_info;
+mod outages;
 pub mod push_loop;
 mod settings;
 mod source;

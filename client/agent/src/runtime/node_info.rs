@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use unum_host::Program;
 use unum_host::collect::{HostTables, info_of_program};
+use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
 
 use super::feed::{Feeder, News};
@@ -41,8 +42,7 @@ pub async fn feed(
     mut node: NodeDescription,
     host: Option<HostInfo>,
     follows_route: bool,
-    mut process: ProcessWatch,
-    shared: Shared,
+    mut database: Database,
     (every, feeder): (Duration, Feeder),
 ) {
     let mut rounds = feeder.rounds(every);
@@ -51,17 +51,31 @@ pub async fn feed(
         if let Some(ip) = new_ip(&node.ip).filter(|_| follows_route) {
             node.ip = ip;
         }
-        let (said, version) = shared.process().await;
-        if let Some(version) = version {
-            node.version = version;
-        }
-        let (facts, cpu) = process.look(said).await;
         let host = host.as_ref().and_then(|host| host.borrow().clone());
-        match info_of_program(&node, host.as_ref(), &facts, cpu) {
-            Ok(info) => drop(feeder.push(News { tables: vec![info], ..News::default() }).await),
-            Err(error) => {
-                tracing::error!(node = %node.key, %error, "node_info reported by the sources is invalid or exceeds a limit")
+        feeder.push(database.node_info(&node, host.as_ref()).await).await;
+    }
+}
+
+/// The database that a node's sources monitor.
+#[derive(Debug)]
+pub struct Database {
+    pub(super) process: ProcessWatch,
+    pub(super) shared: Shared,
+}
+
+impl Database {
+    /// The host's `node_info` with the database's version, start time and resource usage.
+    pub(super) async fn node_info(&mut self, node: &NodeDescription, host: Option<&TableSnapshot>) -> News {
+        let (reported, version) = self.shared.process().await;
+        let version = version.map(|version| version.chars().take(DESCRIPTION_CHARS_MAX).collect::<String>());
+        let described = NodeDescription { version: version.as_ref().unwrap_or(&node.version).clone(), ..node.clone() };
+        let (facts, cpu) = self.process.look(reported).await;
+        match info_of_program(&described, host, &facts, cpu) {
+            // In `nodes`, a configured version takes precedence.
+            Ok(info) => {
+                News { tables: vec![info], version: version.filter(|_| node.version.is_empty()), ..News::default() }
             }
+            Err(error) => News { failed: vec![("node_info".to_owned(), error.to_string())], ..News::default() },
         }
     }
 }

@@ -9,7 +9,7 @@ use unum_host::collect::host_ip;
 use unum_sdk::config::Subscription;
 use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
 
-use super::feed::{Again, Delivery, Feeder, News, feeds};
+use super::feed::{Again, Delivery, Feeder, News, Outage, feeds};
 use crate::runtime::lease::{LIVE_TTL_MIN, release};
 
 /// Between two tries to take a name that another publisher has.
@@ -108,7 +108,11 @@ impl Node {
     /// One push; says whether it was acknowledged. What a retry cannot mend is an error; anything else is told, and the feed
     /// tries again.
     async fn push(&mut self, news: News) -> Result<bool, Error> {
-        let News { tables, failed, unchanged, unread } = news;
+        let News { tables, failed, unchanged, unread, outages, version } = news;
+        self.refused.outages.extend(outages);
+        if let Some(version) = version {
+            self.publisher.set_version(version);
+        }
         let had_trouble = !self.refused.tables.is_empty();
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
         unchanged.iter().for_each(|table| self.refused.remove(table));
@@ -117,7 +121,7 @@ impl Node {
             return Ok(true);
         }
         let names: Vec<_> = tables.iter().map(|table: &TableSnapshot| table.schema.name.clone()).collect();
-        self.publisher.leave_out(self.refused.all());
+        self.publisher.leave_out(self.refused.all(Duration::from_millis(self.publisher.node().ttl_ms.into())));
         match self.publisher.push(tables).await {
             Ok(ack) => {
                 tracing::debug!(revision = ack.revision, duplicate = ack.duplicate, "pushed");
@@ -193,6 +197,8 @@ impl Name {
 struct Refused {
     tables: BTreeMap<String, String>,
     unread: Vec<String>,
+    /// By source number.
+    outages: BTreeMap<usize, Vec<Outage>>,
 }
 
 impl Refused {
@@ -235,8 +241,12 @@ impl Refused {
         self.unread = unread;
     }
 
-    fn all(&self) -> Vec<TableRefusal> {
+    fn all(&self, ttl: Duration) -> Vec<TableRefusal> {
         let tables = self.tables.iter().map(|(table, why)| TableRefusal::new(table, why));
-        tables.chain(self.unread.iter().map(TableRefusal::unread)).collect()
+        let outages =
+            self.outages.values().flatten().filter(|outage| outage.since.is_none_or(|at| at.elapsed() >= ttl));
+        let stale: BTreeMap<_, _> = outages.map(|outage| (&outage.table, &outage.why)).collect();
+        let stale = stale.into_iter().map(|(table, why)| TableRefusal::stale(table, why));
+        tables.chain(stale).chain(self.unread.iter().map(TableRefusal::unread)).collect()
     }
 }

@@ -4,15 +4,18 @@
 //! The node's `sources` table reports their status.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use futures::FutureExt;
 use tokio::sync::Mutex;
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
 
 use super::feed::{Feeder, News};
+use super::outages::Outages;
 use crate::sources::{Cluster, Kind, ProcessFacts, Reading, Source, SourceSpec, Wanted};
 
 /// The longest pause before a source that fails is asked again.
@@ -154,10 +157,10 @@ impl Numbered {
 /// What a source has of its cluster, by the source's number; none while it has nothing.
 pub type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
-/// One reading, under its limit of time.
+/// Polls a source once. A timeout or panic is a failure; the next poll uses a new connection.
 pub async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
-    match tokio::time::timeout(source.spec.timeout, source.source.read(wanted)).await {
-        Ok(read) => read,
+    match tokio::time::timeout(source.spec.timeout, AssertUnwindSafe(source.source.read(wanted)).catch_unwind()).await {
+        Ok(read) => read.unwrap_or_else(|_| Err("internal error: the source panicked; see the agent's log".into())),
         Err(_) => Err(format!("no answer within {}", humantime::format_duration(source.spec.timeout))),
     }
 }
@@ -166,6 +169,7 @@ pub async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String>
 pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
     let mut rounds = feeder.rounds(source.spec.interval);
     let mut read_at: BTreeMap<&'static str, Instant> = BTreeMap::new();
+    let mut outages = Outages::default();
     let mut state = State {
         name: source.name.clone(),
         kind: source.spec.kind.to_string(),
@@ -180,7 +184,8 @@ pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cl
         state.duration = began.elapsed();
         let mut news = News::default();
         let pause = match read {
-            Ok(reading) => {
+            Ok(mut reading) => {
+                outages.succeeded(source.spec.kind, &wanted, &mut reading, began);
                 // Settings that did not come are asked for again the next time.
                 let is_read = |table: &&&str| {
                     **table != "config" || reading.missing.iter().all(|missing| missing.table != "config")
@@ -196,6 +201,8 @@ pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cl
                 if state.failures == 0 {
                     tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
                 }
+                outages.failed(&source.spec, &source.wanted, began);
+                read_at.clear();
                 state.failures += 1;
                 state.message = Some(why);
                 let doubled = source.spec.interval * 2u32.saturating_pow(state.failures.min(16) as u32);
@@ -210,6 +217,7 @@ pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cl
         };
         shared.0.lock().await.states.insert(source.number, state.clone());
         news.tables.extend(shared.table().await);
+        news.outages = Some((source.number, outages.all()));
         feeder.push(news).await;
         if let Some(pause) = pause {
             rounds.wait(pause).await;
@@ -255,4 +263,37 @@ async fn take(
         (table.schema.name.to_string(), (table.rows.len() as u64, bytes))
     }));
     tables
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug)]
+    struct Panicking;
+
+    #[async_trait::async_trait]
+    impl Source for Panicking {
+        async fn read(&self, _: &Wanted) -> Result<Reading, String> {
+            panic!("planted")
+        }
+
+        async fn set(&self, _: &[unum_sdk::config::ConfigRequest]) -> Vec<crate::sources::Settled> {
+            Vec::new()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_panic_is_a_failed_poll() {
+        let (node, spec) = (NodeKey::parse("db", "1").unwrap(), SourceSpec::new(Kind::Postgres));
+        let source = Numbered {
+            number: 0,
+            node,
+            name: String::new(),
+            spec,
+            source: Arc::new(Panicking),
+            wanted: Wanted::default(),
+        };
+        assert!(read(&source, &source.wanted).await.unwrap_err().contains("panicked"));
+    }
 }

@@ -221,16 +221,24 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Again) 
         node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));
     }
     node.feed(cluster::publish(clusters, sources.to_vec(), common.clone()));
+    let database = node_info::Database { process: ProcessWatch::new(&common.program), shared };
     if spec.host {
+        let has_database = sources.iter().any(|source| source.spec.url.is_some());
         let mut tables = HostTables::new(&common.program, PROCESSES_DEFAULT);
         if spec.command_lines {
             tables = tables.with_command_lines();
         }
-        node.feed(host::feed(tables, described, follows_route, spec.interval, feeder));
+        node.feed(host::feed(
+            tables,
+            described,
+            follows_route,
+            has_database.then_some(database),
+            spec.interval,
+            feeder,
+        ));
     } else {
         let host = is_here.then(|| common.host.clone());
-        let process = ProcessWatch::new(&common.program);
-        node.feed(node_info::feed(described, host, follows_route, process, shared, (spec.interval, feeder)));
+        node.feed(node_info::feed(described, host, follows_route, database, (spec.interval, feeder)));
     }
     Ok(node)
 }

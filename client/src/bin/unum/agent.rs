@@ -125,7 +125,7 @@ pub async fn run(args: AgentArgs, program: &Program) -> Result<(), Error> {
     config::start(args.settings, program, args.interval, &mut node)?;
     command_table::start(args.tables, program, &mut node)?;
     let feeder = node.feeder();
-    node.feed(host::feed(tables, described, follows_route, args.interval, feeder));
+    node.feed(host::feed(tables, described, follows_route, None, args.interval, feeder));
     let again = node.again();
     let end = async move {
         tokio::pin!(end);

@@ -73,7 +73,12 @@ impl Transition<'_> {
         if self.state.nodes.len() >= NODES_MAX && !self.state.nodes.contains_key(&key) {
             self.forget_oldest_removed();
         }
-        if self.state.nodes.get(&key).is_some_and(|known| known.status != NodeStatus::Up) {
+        if self
+            .state
+            .nodes
+            .get(&key)
+            .is_some_and(|known| known.status != NodeStatus::Up || known.stale_tables().ne(node.stale_tables()))
+        {
             self.redraw(&key);
         }
         self.state.store_refusals(&mut node, coded);

@@ -227,7 +227,9 @@ impl<'a> ChunkView<'a> {
 
     /// Its nodes: how many are up, of how many.
     pub fn nodes(&self) -> (usize, usize) {
-        let is_up = |node: &NodeKey| self.state.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Up);
+        let table = Some(self.table.schema.name.as_str());
+        let is_up =
+            |node: &NodeKey| self.state.nodes.get(node).is_some_and(|node| node.status_of(table) == NodeStatus::Up);
         let up = self.chunk.nodes_up.get_or_init(|| self.nodes_covered().filter(|(node, _)| is_up(node)).count());
         (*up, self.chunk.nodes)
     }

@@ -107,7 +107,10 @@ fn provenance_cell<'a>(state: &'a State, table: &TableName, name: &str, node: &'
     match name {
         "node_type" => ValueRef::Text(node.node_type.as_str()),
         "node_id" => ValueRef::Text(node.id.as_str()),
-        "status" => state.nodes.get(node).map_or(ValueRef::Null, |node| ValueRef::Text(node.status.as_str())),
+        "status" => state
+            .nodes
+            .get(node)
+            .map_or(ValueRef::Null, |node| ValueRef::Text(node.status_of(Some(table.as_str())).as_str())),
         "collected_at" => ValueRef::Timestamp(repeated().map_or(came.collected_at_us, |last| last.collected_at_us)),
         "received_at" => ValueRef::Timestamp(repeated().map_or(came.received_at_us, |last| last.received_at_us)),
         "revision" => ValueRef::UInt64(came.revision),

@@ -406,7 +406,9 @@ impl View {
             return (up as u32, all as u32);
         }
         let nodes = self.nodes_of(tables.iter().copied());
-        let up = |key: &&&NodeKey| self.state.nodes.get(**key).is_some_and(|node| node.status == NodeStatus::Up);
+        let up = |key: &&&NodeKey| {
+            self.state.nodes.get(**key).is_some_and(|node| self.status_in(node, tables) == NodeStatus::Up)
+        };
         (nodes.iter().filter(up).count() as u32, nodes.len() as u32)
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::NodeStatus;
+use unum_catalog::{Node, NodeStatus};
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
 
-use super::view::{Source, View};
+use super::view::{Reads, Source, View};
 use crate::syntax::names::cluster_table;
 
 /// Leaves room for the warnings about nodes.
@@ -37,11 +37,35 @@ impl View {
         names.into_iter().take(LOCAL_TABLE_WARNINGS_MAX).map(warning).collect()
     }
 
+    /// A node's status in a result from these tables: `Stale` if it declared one of them out of date.
+    pub(super) fn status_in(&self, node: &Node, tables: &[(&str, &str)]) -> NodeStatus {
+        if node.refused.is_empty() {
+            return node.status;
+        }
+        let status = |&(schema, name): &(&str, &str)| match self.source(schema, name) {
+            Some(Source::Cluster(table)) => node.status_of(Some(table.schema.name.as_str())),
+            Some(Source::System(table)) => match table.reads {
+                Reads::Nothing => node.status,
+                Reads::Nodes => node.status_of(None),
+                Reads::Pushed(name) => node.status_of(Some(name)),
+            },
+            Some(Source::Local(_)) | None => node.status,
+        };
+        tables.iter().map(status).find(|status| *status != NodeStatus::Up).unwrap_or(node.status)
+    }
+
     /// One warning for each node that is not up and has rows in these tables, up to `max` including a summary line.
     pub fn warnings<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>, max: usize) -> Vec<String> {
-        let nodes = self.nodes_of(tables).into_iter().filter_map(|key| self.state.nodes.get(key));
-        let silent: Vec<_> = nodes.filter(|node| node.status != NodeStatus::Up).collect();
-        let warning = |node: &&std::sync::Arc<unum_catalog::Hashed<unum_catalog::Node>>| {
+        let tables: Vec<_> = tables.into_iter().collect();
+        let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
+        let silent: Vec<_> = nodes.filter(|node| self.status_in(node, &tables) != NodeStatus::Up).collect();
+        let warning = |node: &&std::sync::Arc<unum_catalog::Hashed<Node>>| {
+            if node.status == NodeStatus::Up {
+                return format!(
+                    "the source of node {} cannot be read, so its rows are stale or missing; see cluster_sources",
+                    node.description.key
+                );
+            }
             let since = chrono::DateTime::from_timestamp_micros(node.received_at_us)
                 .map_or_else(String::new, |at| at.format(" (last push at %Y-%m-%d %H:%M:%S UTC)").to_string());
             format!("node {} is {}; its rows may be out of date{since}", node.description.key, node.status.as_str())

@@ -1,7 +1,7 @@
 //! `information_schema.cluster_info`: all nodes (TiDB-compatible).
 
 use unum_catalog::{Node, NodeStatus, Publisher};
-use unum_proto::model::Row;
+use unum_proto::model::{Row, TableName, Value};
 use unum_proto::typed_rows;
 
 use super::pushed;
@@ -11,20 +11,20 @@ use crate::tables::view::{Reads, SystemTable, View};
 typed_rows! {
     /// Its columns.
     const COLUMNS;
-    fn row(node: &Node, publisher: Option<&Publisher>) {
+    fn row(node: &Node, publisher: Option<&Publisher>, reported_start: Option<i64>) {
         let description = &node.description;
         let label = |name: &str| description.labels.get(name);
         let of_epoch = publisher.filter(|publisher| publisher.epoch == node.epoch);
         // The epoch of a publisher that did not register is the microsecond at which it started, if it is a time.
         let clock = i64::try_from(node.epoch).ok().filter(|epoch| (EPOCH_MIN..=node.received_at_us).contains(epoch));
-        let started = of_epoch.map(|publisher| publisher.since_us).or(clock);
+        let started = reported_start.or(of_epoch.map(|publisher| publisher.since_us)).or(clock);
     }
     "TYPE": Text, "Node type" => description.key.node_type.as_str();
     "INSTANCE": Text, "The node's instance label, or its ID if the label is not set" => pushed::instance(node);
     "STATUS_ADDRESS": Text, "Address reported by the node" => description.ip.as_str();
     "VERSION": Text, "Software version reported by the node" => description.version.as_str();
     "GIT_HASH": Text, "Source commit, from the git_hash label" => label("git_hash");
-    "START_TIME": Timestamp, "Start time of the node's current epoch" => started;
+    "START_TIME": Timestamp, "Start time from node_info, or else of the node's current epoch" => started;
     "UPTIME": Text, "Uptime as of the last push" => started.map(|started| uptime(node.received_at_us - started));
     "SERVER_ID": Int64, "Value of the server_id label" => label("server_id").and_then(|id| id.parse::<i64>().ok());
 }
@@ -42,7 +42,16 @@ pub static TABLE: SystemTable = SystemTable {
 fn rows(view: &View) -> Vec<Row> {
     let known = view.state.nodes.values().filter(|node| node.status != NodeStatus::Removed);
     let publisher = |node: &Node| view.state.publishers.get(&node.description.key).map(|publisher| publisher.value());
-    known.map(|node| row(node, publisher(node))).collect()
+    let node_info = "node_info".parse::<TableName>().ok().and_then(|name| view.table(&name));
+    let reported_start = |node: &Node| {
+        let table = node_info.as_ref()?;
+        let info = table.rows_of(&node.description.key).into_iter().flatten().next()?;
+        match info.get(table.schema.position("started_at")?)? {
+            Value::Timestamp(at) => Some(node.received_at_us.min(*at)),
+            _ => None,
+        }
+    };
+    known.map(|node| row(node, publisher(node), reported_start(node))).collect()
 }
 
 /// 2000-01-01: a lower epoch is a number that somebody counts, and no time.

@@ -16,7 +16,7 @@ typed_rows! {
     }
     "node_type": Text, "Node type" => description.key.node_type.as_str();
     "id": Text, "Node ID, unique within the node type" => description.key.id.as_str();
-    "status": Text, "Node status: up, stale (no push for one TTL), down (no push for three TTLs) or removed" => node.status.as_str();
+    "status": Text, "Node status: up, stale (no push, or a failing source, for one TTL), down (no push for three TTLs) or removed" => node.status_of(None).as_str();
     "status_since": Timestamp, "Time of the last status change (leader clock)" => node.status_since_us;
     "ttl_ms": UInt64, "Time without a push after which the node becomes stale" => description.ttl_ms;
     "ip": Text, "Address reported by the node" => description.ip.as_str();

@@ -1,0 +1,83 @@
+//! Tracks which tables a source cannot read, so that their stored rows do not look fresh.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use unum_proto::model::CONFIG_TABLE;
+use unum_proto::schemas;
+use unum_sdk::Table;
+
+use super::feed::Outage;
+use crate::sources::{Kind, Reading, SourceSpec, Wanted};
+
+/// Stands for the monitored program itself.
+const WHOLE_NODE: &str = "";
+
+/// The current outages of one source.
+#[derive(Debug, Default)]
+pub struct Outages {
+    /// Tables that were read at least once.
+    known: BTreeSet<String>,
+    current: BTreeMap<String, Outage>,
+}
+
+impl Outages {
+    pub fn all(&self) -> Vec<Outage> {
+        self.current.values().cloned().collect()
+    }
+
+    /// Records a poll that failed entirely.
+    pub fn failed(&mut self, spec: &SourceSpec, wanted: &Wanted, began: Instant) {
+        let mut tables: Vec<String> = match self.known.is_empty() {
+            true => wanted
+                .names()
+                .iter()
+                .map(|name| (*name).to_owned())
+                .chain(spec.table.clone())
+                .chain([WHOLE_NODE.to_owned()])
+                .collect(),
+            false => self.known.iter().cloned().collect(),
+        };
+        // A failing command or file says nothing about the node's database.
+        tables.retain(|table| table != WHOLE_NODE || !matches!(spec.kind, Kind::Command | Kind::File));
+        for table in tables {
+            self.begin(table, format!("the {} source is failing; see cluster_sources", spec.kind), began);
+        }
+    }
+
+    /// Records a successful poll. Adds an empty table for each one that was never readable, so that queries of it warn.
+    pub fn succeeded(&mut self, kind: Kind, wanted: &Wanted, reading: &mut Reading, began: Instant) {
+        let names = reading.tables.iter().map(|table| table.schema.name.as_str());
+        let read: BTreeSet<String> = names
+            .chain(reading.config.is_some().then_some(CONFIG_TABLE))
+            .chain([WHOLE_NODE])
+            .map(str::to_owned)
+            .collect();
+        let is_missing = |table: &str| reading.missing.iter().any(|missing| missing.table == table);
+        self.current.retain(|table, _| !read.contains(table) && (is_missing(table) || !wanted.has(table)));
+        for missing in
+            reading.missing.iter().filter(|missing| wanted.has(missing.table) && !read.contains(missing.table))
+        {
+            // Most of PD's tables belong to the cluster's node.
+            if kind != Kind::Pd
+                && !self.known.contains(missing.table)
+                && !self.current.contains_key(missing.table)
+                && let Some(schema) = schemas::ALL.iter().find(|schema| schema.name == missing.table)
+            {
+                reading.tables.push(Table::new(schema.name, schema.columns).expect("a built-in schema").snapshot());
+            }
+            self.begin(
+                missing.table.to_owned(),
+                "the source cannot read this table; see cluster_sources".to_owned(),
+                began,
+            );
+        }
+        self.known.extend(read);
+    }
+
+    fn begin(&mut self, table: String, why: String, began: Instant) {
+        let since =
+            self.current.get(&table).map_or(self.known.contains(&table).then_some(began), |outage| outage.since);
+        self.current.insert(table.clone(), Outage { table, why, since });
+    }
+}
