@@ -49,6 +49,46 @@ const ENDS: [&str; 11] = [
 /// [`is_secret_value_in_apply`].
 const LATER_ENDS: [&str; 1] = ["primaryauth"];
 
+/// Settings of the supported databases that only sound like secrets. `apply` does not know this list either.
+const NOT_SECRET: [&str; 29] = [
+    "admin_ssl_key",
+    "batched_key_access",
+    "binlog_rotate_encryption_master_key_at_startup",
+    "caching_sha2_password_auto_generate_rsa_keys",
+    "caching_sha2_password_proxy_users",
+    "delay_key_write",
+    "disconnect_on_expired_password",
+    "innodb_default_encryption_key_id",
+    "innodb_encryption_rotate_key_age",
+    "key-memory-histograms",
+    "key_cache_segments",
+    "max_password_errors",
+    "max_seeks_for_key",
+    "md5_password_warnings",
+    "mysql_native_password",
+    "mysql_native_password_proxy_users",
+    "mysqlx_ssl_key",
+    "old_passwords",
+    "optimizer_adjust_secondary_key_costs",
+    "password_require_current",
+    "post_auth_delay",
+    "pre_auth_delay",
+    "restrict_fk_on_non_standard_key",
+    "secure_auth",
+    "sha256_password_auto_generate_rsa_keys",
+    "sha256_password_proxy_users",
+    "ssl_passphrase_command_supports_reload",
+    "strict_password_validation",
+    "tls-auth-clients",
+];
+
+/// Which lists apply.
+#[derive(Clone, Copy)]
+enum Rules {
+    Level1,
+    Current,
+}
+
 /// Two words that are one: `sasl.jaas.config`, `connection_string`.
 const PAIRS: [(&str, &str); 6] = [
     ("connection", "string"),
@@ -160,10 +200,15 @@ const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// Whether the value of a setting is a secret, as far as its name says.
 pub fn is_secret(key: &str) -> bool {
-    is_secret_name(key, &LATER_ENDS)
+    is_secret_name(key, Rules::Current)
 }
 
-fn is_secret_name(key: &str, later_ends: &[&str]) -> bool {
+fn is_secret_name(key: &str, rules: Rules) -> bool {
+    let later_ends: &[&str] = match rules {
+        Rules::Level1 => &[],
+        Rules::Current if NOT_SECRET.contains(&key) => return false,
+        Rules::Current => &LATER_ENDS,
+    };
     let segments: Vec<Vec<String>> =
         key.split(['.', '/', '[', ']', ':']).map(words).filter(|words| !words.is_empty()).collect();
     let all: Vec<&str> = segments.iter().flatten().map(String::as_str).collect();
@@ -211,20 +256,20 @@ fn words(segment: &str) -> Vec<String> {
 
 /// Whether a value is a secret, or has one in it, as far as it looks like it.
 pub fn is_secret_value(value: &str) -> bool {
-    has_secret(value, &LATER_ENDS)
+    has_secret(value, Rules::Current)
 }
 
 /// [`is_secret_value`] as of feature level 1. The catalog stores and hashes the result, so this rule must not change.
 pub fn is_secret_value_in_apply(value: &str) -> bool {
-    has_secret(value, &[])
+    has_secret(value, Rules::Level1)
 }
 
-fn has_secret(value: &str, later_ends: &[&str]) -> bool {
+fn has_secret(value: &str, rules: Rules) -> bool {
     let is_pem = value.contains("-----BEGIN ") && value.contains("PRIVATE KEY");
     let is_hook = HOOKS.iter().any(|hook| value.contains(hook));
     is_pem
         || is_hook
-        || value.split(|c: char| c.is_whitespace() || ",;<>()".contains(c)).any(|word| is_secret_word(word, later_ends))
+        || value.split(|c: char| c.is_whitespace() || ",;<>()".contains(c)).any(|word| is_secret_word(word, rules))
         || has_bearer(value)
 }
 
@@ -248,10 +293,10 @@ fn has_bearer(value: &str) -> bool {
     words.next().is_some() && words.next().is_some_and(|token| token.len() >= 8)
 }
 
-fn is_secret_word(word: &str, later_ends: &[&str]) -> bool {
+fn is_secret_word(word: &str, rules: Rules) -> bool {
     let word = word.trim_matches(QUOTES);
     let is_token = TOKENS.iter().any(|(start, length)| word.starts_with(start) && word.len() >= *length);
-    is_token || has_password_in_address(word) || has_secret_part(word, later_ends)
+    is_token || has_password_in_address(word) || has_secret_part(word, rules)
 }
 
 /// `mysql://me:pass@host`, `me:pass@tcp`.
@@ -263,7 +308,7 @@ fn has_password_in_address(word: &str) -> bool {
 }
 
 /// `password=abc`, `--token=abc`, `?apikey=abc`: a name that says it, and something behind it.
-fn has_secret_part(word: &str, later_ends: &[&str]) -> bool {
+fn has_secret_part(word: &str, rules: Rules) -> bool {
     word.split(['&', '?']).any(|part| {
         let Some((name, value)) = part.split_once('=') else { return false };
         let (name, value) = (name.trim_start_matches('-'), value.trim_matches(QUOTES));
@@ -272,7 +317,7 @@ fn has_secret_part(word: &str, later_ends: &[&str]) -> bool {
             && !name.is_empty()
             && name.len() <= 64
             && name != "key"
-            && is_secret_name(name, later_ends)
+            && is_secret_name(name, rules)
     })
 }
 

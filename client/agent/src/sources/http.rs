@@ -86,8 +86,11 @@ impl Http {
         let url = url::Url::parse(spec.url()?)
             .map_err(|_| format!("invalid url for a {} source; use http://host:port", spec.kind))?;
         let tls = match url.scheme() {
+            "http" if spec.tls != Default::default() => {
+                return Err("tls is set, but the url is not encrypted; use https:// or remove tls".into());
+            }
             "http" => None,
-            "https" => Some(TlsClient(Arc::new(tls::client_config(&spec.tls)?))),
+            "https" => Some(TlsClient(Arc::new(tls::client_config(&spec.tls, tls::Verify::Full)?))),
             other => {
                 return Err(format!(
                     "the url of a {} source must start with http:// or https://, not {other}://",

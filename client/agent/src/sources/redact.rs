@@ -90,7 +90,17 @@ fn hidden(sql: &str, dialect: Dialect, escapes: bool) -> Vec<(usize, usize, &'st
             '-' if rest.starts_with("--") && (!is_mysql || !rest[2..].starts_with(|c: char| c > ' ')) => {
                 (Some(""), line(rest))
             }
-            '/' if rest.starts_with("/*+") => (None, comment(rest, !is_mysql)),
+            '/' if rest.starts_with("/*+") => {
+                // A hint keeps its names, but not its literals.
+                let length = comment(rest, !is_mysql);
+                let hint = rest[3..length].replace("/*", "  ");
+                hidden.extend(
+                    self::hidden(&hint, dialect, escapes)
+                        .into_iter()
+                        .map(|(from, to, text)| (at + 3 + from, at + 3 + to, text)),
+                );
+                (None, length)
+            }
             '/' if rest.starts_with("/*") => (Some(""), comment(rest, !is_mysql)),
             c if c.is_ascii_digit() => (Some("?"), number(rest)),
             c if is_word(c) => {
@@ -181,7 +191,9 @@ fn dollar_quoted(text: &str) -> Option<usize> {
 fn number(text: &str) -> usize {
     let mut before = ' ';
     let end = text.find(|c: char| {
-        let goes_on = c.is_ascii_alphanumeric() || c == '.' || (matches!(c, '+' | '-') && matches!(before, 'e' | 'E'));
+        let goes_on = c.is_ascii_alphanumeric()
+            || matches!(c, '.' | '_')
+            || (matches!(c, '+' | '-') && matches!(before, 'e' | 'E'));
         before = c;
         !goes_on
     });
@@ -207,7 +219,7 @@ mod tests {
             (
                 MySql,
                 "SELECT /*+ MAX_EXECUTION_TIME(5) */ ü FROM größe",
-                "SELECT /*+ MAX_EXECUTION_TIME(5) */ ü FROM größe",
+                "SELECT /*+ MAX_EXECUTION_TIME(?) */ ü FROM größe",
             ),
             (Postgres, "SELECT $1, $$a$b$$, $x$it's$x$, 3", "SELECT $1, ?, ?, ?"),
             // Who sent these may have meant either.
@@ -245,5 +257,14 @@ mod tests {
             without_literals(&text, MySql);
             without_literals(&text, Postgres);
         }
+    }
+
+    #[test]
+    fn digit_groups_and_literals_in_hints_are_redacted() {
+        assert_eq!(without_literals("SELECT 4111_2222_3333", Dialect::Postgres), "SELECT ?");
+        assert_eq!(
+            without_literals("SELECT /*+ SET_VAR(time_zone='+01:00') */ 1", Dialect::MySql),
+            "SELECT /*+ SET_VAR(time_zone=?) */ ?"
+        );
     }
 }

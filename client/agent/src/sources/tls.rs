@@ -1,6 +1,15 @@
 //! TLS client configuration shared by all sources (rustls with ring).
 
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use std::path::PathBuf;
+use std::sync::Arc;
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::SubjectAltName;
 
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -9,19 +18,34 @@ use unum_proto::pki::tls::{certificates_in, provider};
 
 use super::spec::Tls;
 
-/// Whom a source's connections trust, and as whom they come.
-pub(super) fn client_config(tls: &Tls) -> Result<ClientConfig, String> {
+/// What is verified of a server's certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verify {
+    /// The connection is only encrypted.
+    Nothing,
+    /// The issuer and the validity period.
+    Issuer,
+    /// Also the host name, against the subject alternative names.
+    Full,
+    /// Like `Full`, but a certificate without alternative names is matched by its common name, as libpq does.
+    FullOrCommonName,
+}
+
+/// The trusted certificates and the client certificate of a source.
+pub(super) fn client_config(tls: &Tls, verify: Verify) -> Result<ClientConfig, String> {
+    let pinned = tls.ca.as_deref().map(certificates_in).transpose()?.unwrap_or_default();
     let mut roots = RootCertStore::empty();
     match &tls.ca {
         Some(path) => {
-            for certificate in certificates_in(path)? {
-                roots.add(certificate).map_err(|e| format!("{}: {e}", path.display()))?;
+            for certificate in &pinned {
+                roots.add(certificate.clone()).map_err(|e| format!("{}: {e}", path.display()))?;
             }
         }
         None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
     }
+    let verifier = Verifier { verify, roots, pinned, algorithms: provider().signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|e| e.to_string())?.with_root_certificates(roots);
+    let builder = builder.map_err(|e| e.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     match (&tls.cert, &tls.key) {
         (Some(cert), Some(key)) => {
             let read = PrivateKeyDer::from_pem_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
@@ -35,4 +59,87 @@ pub(super) fn client_config(tls: &Tls) -> Result<ClientConfig, String> {
 /// The files that it names, for libraries that read them themselves.
 pub(super) fn files(tls: &Tls) -> (Option<PathBuf>, Option<(PathBuf, PathBuf)>) {
     (tls.ca.clone(), tls.cert.clone().zip(tls.key.clone()))
+}
+
+/// Removes a parameter that the driver does not know from a URL, and returns its last value.
+pub(super) fn take_parameter(url: &mut String, name: &str) -> Option<String> {
+    let (base, query) = url.rsplit_once('?')?;
+    let prefix = format!("{name}=");
+    let (taken, kept): (Vec<_>, Vec<_>) = query.split('&').partition(|pair| pair.starts_with(&prefix));
+    let value = percent_encoding::percent_decode_str(&taken.last()?[prefix.len()..]).decode_utf8_lossy().into_owned();
+    *url = if kept.is_empty() { base.to_owned() } else { format!("{base}?{}", kept.join("&")) };
+    Some(value)
+}
+
+#[derive(Debug)]
+struct Verifier {
+    verify: Verify,
+    roots: RootCertStore,
+    /// The configured CA certificates. A server may present one of them as its own.
+    pinned: Vec<CertificateDer<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if self.verify == Verify::Nothing {
+            return Ok(ServerCertVerified::assertion());
+        }
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        let fields = || {
+            x509_cert::Certificate::from_der(certificate)
+                .map(|whole| whole.tbs_certificate)
+                .map_err(|_| CertificateError::BadEncoding)
+        };
+        if self.pinned.contains(certificate) {
+            let validity = fields()?.validity;
+            let [from, until] = [validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs());
+            if !(from..=until).contains(&now.as_secs()) {
+                return Err(CertificateError::Expired.into());
+            }
+        } else {
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all)?;
+        }
+        match self.verify {
+            Verify::Issuer => {}
+            Verify::FullOrCommonName if has_only_common_name(&fields()?, host) => {}
+            _ => verify_server_name(&parsed, host)?,
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+fn has_only_common_name(certificate: &x509_cert::TbsCertificate, host: &ServerName<'_>) -> bool {
+    let expected = format!("CN={}", host.to_str());
+    matches!(certificate.get::<SubjectAltName>(), Ok(None))
+        && certificate.subject.0.iter().any(|part| part.to_string().eq_ignore_ascii_case(&expected))
 }

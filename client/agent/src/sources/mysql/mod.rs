@@ -15,12 +15,13 @@ mod replication;
 mod session;
 mod settings;
 mod slow;
+mod url;
 
 use std::time::Instant;
 
 use async_trait::async_trait;
 use mysql_async::prelude::Queryable;
-use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
+use mysql_async::{Conn, DriverError, Opts, OptsBuilder};
 use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
@@ -35,12 +36,12 @@ use super::rows::Rows;
 use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
 use super::spec::SourceSpec;
 use super::status::Counters;
-use super::tls;
 
 /// A server, and how it is read.
 #[derive(Debug)]
 pub(super) struct Mysql {
     opts: Opts,
+    allows_plain: bool,
     spec: SourceSpec,
     /// None before the first reading, after one that failed, and while one runs.
     session: Mutex<Option<Session>>,
@@ -56,30 +57,23 @@ struct Memory {
 
 impl Mysql {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
-        // What it says of a wrong url has the url in it, and that may have a password.
-        let opts = Opts::from_url(spec.url()?).map_err(|_| {
-            "invalid url for a mysql source; use mysql://user@host:3306, with %40 for an @ in the user name".to_owned()
-        })?;
-        let is_encrypted = opts.ssl_opts().is_some() || spec.tls != Default::default();
-        let mut builder = OptsBuilder::from_opts(opts).prefer_socket(false).stmt_cache_size(0);
-        if is_encrypted {
-            let (ca, identity) = tls::files(&spec.tls);
-            let identity = identity.map(|(cert, key)| ClientIdentity::new(cert.into(), key.into()));
-            let roots = ca.map(|ca| vec![ca.into()]).unwrap_or_default();
-            builder = builder.ssl_opts(SslOpts::default().with_root_certs(roots).with_client_identity(identity));
-        }
+        let (opts, allows_plain) = url::parse(spec)?;
         let memory = Memory { slow: SlowQueries::new(spec, program), counters: Counters::default() };
-        Ok(Self { opts: builder.into(), spec: spec.clone(), session: Mutex::new(None), memory: Mutex::new(memory) })
+        Ok(Self { opts, allows_plain, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::new(memory) })
     }
 
     async fn open(&self) -> Result<Session, String> {
-        let limit = self.spec.timeout / 2;
-        match self.spec.password().await? {
-            Some(password) => {
-                Session::open(&OptsBuilder::from_opts(self.opts.clone()).pass(Some(password)).into(), limit).await
-            }
-            None => Session::open(&self.opts, limit).await,
+        let mut opts = OptsBuilder::from_opts(self.opts.clone());
+        if let Some(password) = self.spec.password().await? {
+            opts = opts.pass(Some(password));
         }
+        let conn = match Conn::new(opts.clone()).await {
+            Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) if self.allows_plain => {
+                Conn::new(opts.ssl_opts(None)).await
+            }
+            conn => conn,
+        };
+        Session::open(conn.map_err(|e| told(&e))?, self.spec.timeout / 2).await
     }
 
     async fn read_with(&self, session: &mut Session, wanted: &Wanted) -> Result<Reading, String> {

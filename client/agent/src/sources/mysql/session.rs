@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Opts};
 use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::PublishedTable;
 
@@ -48,8 +48,7 @@ pub(super) struct Server {
 
 impl Session {
     /// No statement of it runs longer than `limit`: one slow table costs no other.
-    pub(super) async fn open(opts: &Opts, limit: Duration) -> Result<Self, String> {
-        let mut conn = Conn::new(opts.clone()).await.map_err(|e| told(&e))?;
+    pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
         let version: String = one(&mut conn, "SELECT VERSION()").await?.unwrap_or_default();
         let flavor = match version.to_lowercase() {
             version if version.contains("tidb") => Flavor::Tidb,

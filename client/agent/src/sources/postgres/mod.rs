@@ -13,6 +13,7 @@
 mod queries;
 mod session;
 mod settings;
+mod url;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -32,7 +33,7 @@ use self::session::{MakeTls, Session, limited, rows, told};
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows};
 use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
-use super::spec::SourceSpec;
+use super::spec::{SourceSpec, Tls};
 use super::status::Counters;
 use super::tls;
 
@@ -43,6 +44,7 @@ const SLOW: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Postgres {
     config: Config,
+    tls: Option<(Tls, tls::Verify)>,
     spec: SourceSpec,
     /// None before the first reading, after one that failed, and while one runs.
     session: Mutex<Option<Session>>,
@@ -61,17 +63,9 @@ struct Memory {
 
 impl Postgres {
     pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
-        // Certificates are looked at whenever there is encryption; the library has no words for that.
-        let url = spec
-            .url()?
-            .replace("sslmode=verify-full", "sslmode=require")
-            .replace("sslmode=verify-ca", "sslmode=require");
-        // What it says of a wrong url may have the password in it.
-        let mut config: Config = url
-            .parse()
-            .map_err(|_| "invalid url for a postgres source; use postgres://user@host:5432/database".to_owned())?;
+        let (mut config, tls) = url::parse(spec)?;
         config.application_name("unum agent").connect_timeout(spec.timeout);
-        Ok(Self { config, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::default() })
+        Ok(Self { config, tls, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::default() })
     }
 
     /// With the password and the certificates as they are now: they may change.
@@ -80,15 +74,12 @@ impl Postgres {
         if let Some(password) = self.spec.password().await? {
             config.password(password);
         }
-        let is_encrypted =
-            config.get_ssl_mode() == tokio_postgres::config::SslMode::Require || self.spec.tls != Default::default();
-        let tls = match is_encrypted {
-            true => {
-                let files = self.spec.tls.clone();
-                let read = tokio::task::spawn_blocking(move || tls::client_config(&files));
+        let tls = match self.tls.clone() {
+            Some((files, verify)) => {
+                let read = tokio::task::spawn_blocking(move || tls::client_config(&files, verify));
                 Some(MakeTls(MakeRustlsConnect::new(read.await.map_err(|e| e.to_string())??)))
             }
-            false => None,
+            None => None,
         };
         Session::open(&config, tls.as_ref()).await
     }
