@@ -22,6 +22,7 @@ FIXED = {
     "SELECT VERSION()": ([("8.0.11-TiDB-v8.5.6",)], ["VERSION()"]),
     "SELECT CURRENT_USER()": ([("unum@%",)], ["CURRENT_USER()"]),
     "SHOW GRANTS": ([("GRANT PROCESS ON *.* TO 'unum'@'%'",)], ["Grants for User"]),
+    "SHOW GLOBAL STATUS LIKE 'UPTIME'": ([("Uptime", "100")], ["Variable_name", "Value"]),
     "SHOW GLOBAL STATUS": ([("Uptime", "100")], ["Variable_name", "Value"]),
 }
 

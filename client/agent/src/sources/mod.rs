@@ -11,6 +11,7 @@
 //! module does not push.
 
 mod config;
+mod digest;
 mod file;
 mod http;
 mod metrics;

@@ -57,7 +57,7 @@ pub(super) fn row(mut row: Named, dialect: Dialect, redact: bool) -> Named {
 ///
 /// Whether a backslash escapes the quote behind it is a setting of the session that sent the statement, which nobody here knows: what is a
 /// literal by either reading is one.
-fn without_literals(sql: &str, dialect: Dialect) -> String {
+pub(super) fn without_literals(sql: &str, dialect: Dialect) -> String {
     let mut hidden = hidden(sql, dialect, true);
     if sql.contains("\\'") || sql.contains("\\\"") {
         hidden.extend(self::hidden(sql, dialect, false));

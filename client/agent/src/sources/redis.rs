@@ -20,7 +20,10 @@ use unum_sdk::config::{ConfigEntry, ConfigRequest};
 use super::rows::Rows;
 use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted, made_otherwise};
 use super::spec::{SourceSpec, Tls};
-use super::status::Counters;
+use super::status::{Counters, started_at_us};
+
+/// An idle primary pings its replicas every 10 s by default, so a shorter silence is no lag.
+const PING_PERIOD_S: i64 = 11;
 
 /// A server, and how it is read.
 #[derive(Debug)]
@@ -36,6 +39,9 @@ impl Redis {
         // What it says of a wrong url may have the password in it.
         let wrong = |_: RedisError| "invalid url for a redis source; use redis://user@host:6379".to_owned();
         let info = spec.url()?.into_connection_info().map_err(wrong)?;
+        // CLIENT SETINFO is not among the documented privileges, and would fill the ACL log.
+        let settings = info.redis_settings().clone().set_skip_set_lib_name();
+        let info = info.set_redis_settings(settings);
         Ok(Self { info, spec: spec.clone(), counters: Mutex::default(), connection: Mutex::new(None) })
     }
 
@@ -136,13 +142,19 @@ impl Source for Redis {
                 "slow_query" => {
                     let most = self.spec.rows_max;
                     let log = cmd("SLOWLOG").arg("GET").arg(most).query_async::<Vec<Vec<Reply>>>(&mut connection).await;
-                    log.map(|log| Some(slow(log, self.spec.redact)))
+                    log.map(|log| Some(slow(log, &info, self.spec.redact)))
                 }
                 _ => {
                     let pairs =
-                        cmd("CONFIG").arg("GET").arg("*").query_async::<Vec<(String, String)>>(&mut connection).await;
+                        cmd("CONFIG").arg("GET").arg("*").query_async::<Vec<(String, Reply)>>(&mut connection).await;
                     pairs.map(|pairs| {
-                        reading.config = Some(pairs.into_iter().map(entry).collect());
+                        // Some forks return arrays for a few settings.
+                        let scalars = pairs.into_iter().filter_map(|(key, value)| match value {
+                            Reply::BulkString(bytes) => Some((key, String::from_utf8_lossy(&bytes).into_owned())),
+                            Reply::SimpleString(text) => Some((key, text)),
+                            _ => None,
+                        });
+                        reading.config = Some(scalars.map(entry).collect());
                         None
                     })
                 }
@@ -161,6 +173,7 @@ impl Source for Redis {
             reading.process =
                 ProcessFacts { found_by: pid.map(|pid| FoundBy::Pid(pid, name.into())), ..ProcessFacts::default() };
         }
+        reading.process.started_at_us = info.get("uptime_in_seconds").and_then(started_at_us);
         *self.connection.lock().await = Some(connection);
         Ok(reading)
     }
@@ -250,11 +263,16 @@ impl<'a> Info<'a> {
         self.get("valkey_version").or_else(|| self.get("redis_version")).map(str::to_owned)
     }
 
-    /// All but what has a table of its own.
+    /// All but the command statistics. A value such as `db0:keys=3,expires=0` also yields `db0.keys` and `db0.expires`.
     fn pairs(&self) -> impl Iterator<Item = (String, String)> + '_ {
-        let own =
-            self.0.iter().filter(|(name, _)| !name.starts_with("cmdstat_") && !name.starts_with("latency_percentiles"));
-        own.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+        self.0.iter().filter(|(name, _)| !name.starts_with("cmdstat_")).flat_map(|(name, value)| {
+            let fields = value
+                .split(',')
+                .filter_map(|field| field.split_once('='))
+                .filter(|(_, value)| *name != "module" && value.parse::<f64>().is_ok());
+            let fields = fields.map(move |(field, value)| (format!("{name}.{field}"), value.to_owned()));
+            std::iter::once(((*name).to_owned(), (*value).to_owned())).chain(fields)
+        })
     }
 
     fn replication(&self) -> TableSnapshot {
@@ -272,6 +290,7 @@ impl<'a> Info<'a> {
                     "lag_s",
                     number("master_last_io_seconds_ago")
                         .filter(|seconds| *seconds >= 0)
+                        .map(|seconds| if seconds <= PING_PERIOD_S { 0 } else { seconds })
                         .map_or(Value::Null, Into::into),
                 ),
                 ("lag_bytes", behind.map_or(Value::Null, |(master, own)| (master - own).into())),
@@ -364,7 +383,7 @@ fn clients(list: &str, most: usize) -> (TableSnapshot, Option<Missing>) {
 }
 
 /// Entries of the slow log: number, time, microseconds, arguments, client, its name.
-fn slow(log: Vec<Vec<Reply>>, redact: bool) -> TableSnapshot {
+fn slow(log: Vec<Vec<Reply>>, info: &Info<'_>, redact: bool) -> TableSnapshot {
     let mut table = Rows::of(&schemas::slow_query::TABLE);
     let number = |reply: Option<&Reply>| match reply {
         Some(Reply::Int(number)) => *number,
@@ -381,6 +400,10 @@ fn slow(log: Vec<Vec<Reply>>, redact: bool) -> TableSnapshot {
             _ => Vec::new(),
         };
         let command = words.first().map(|word| word.to_uppercase()).unwrap_or_default();
+        let subcommand = words.get(..2).map(|words| words.join("|").to_lowercase());
+        let digest = subcommand
+            .filter(|name| info.get(&format!("cmdstat_{name}")).is_some())
+            .unwrap_or_else(|| command.to_lowercase());
         let masked = std::iter::once(command.clone()).chain(words.iter().skip(1).map(|_| "?".to_owned()));
         let query = if redact { masked.collect::<Vec<_>>().join(" ") } else { words.join(" ") };
         table.add([
@@ -388,7 +411,7 @@ fn slow(log: Vec<Vec<Reply>>, redact: bool) -> TableSnapshot {
             ("query_time", (number(entry.get(2)) as f64 / 1e6).into()),
             ("host", entry.get(4).map(text).unwrap_or_default().into()),
             ("session_alias", entry.get(5).map(text).filter(|name| !name.is_empty()).map_or(Value::Null, Into::into)),
-            ("digest", command.to_lowercase().into()),
+            ("digest", digest.into()),
             ("query", query.into()),
         ]);
     }

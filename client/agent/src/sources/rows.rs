@@ -15,6 +15,14 @@ const CUT: &str = "cut";
 /// What an answer calls its values, and what they are.
 pub(super) type Named = Vec<(String, Value)>;
 
+/// The text of a column, unless it is NULL.
+pub(super) fn text(row: &Named, column: &str) -> Option<String> {
+    row.iter().find_map(|(name, value)| match value {
+        Value::Text(text) if name == column => Some(text.clone()),
+        _ => None,
+    })
+}
+
 /// Rows of one table.
 #[derive(Debug)]
 pub(super) struct Rows {
@@ -77,7 +85,7 @@ fn cut(value: Value, is_cut: &mut bool) -> Value {
 }
 
 /// A value as its column has it: NULL if it is no such value.
-fn as_type(value: Value, of: DataType) -> Value {
+pub(super) fn as_type(value: Value, of: DataType) -> Value {
     match (value, of) {
         (Value::Null, _) => Value::Null,
         (value, of) if value.data_type() == Some(of) => value,

@@ -1,7 +1,7 @@
 //! The `status` table: counter values and their rates.
 
 use std::collections::HashMap;
-use std::time::Instant;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas;
@@ -48,4 +48,10 @@ impl Counters {
         (self.before, self.at) = (after, Some(now));
         rows.snapshot()
     }
+}
+
+/// The start time of a server that reports this uptime in seconds, by the agent's clock.
+pub(super) fn started_at_us(uptime_s: &str) -> Option<i64> {
+    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs();
+    (now_s.checked_sub(uptime_s.parse().ok()?)? * 1_000_000).try_into().ok()
 }

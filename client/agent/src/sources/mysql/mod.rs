@@ -87,6 +87,10 @@ impl Mysql {
             let found_by = FoundBy::PidFile(session.server.pid_file.clone(), self.opts.tcp_port());
             reading.process = ProcessFacts { found_by: Some(found_by), ..ProcessFacts::default() };
         }
+        reading.process.started_at_us = session.server.started_at_us;
+        if session.server.flavor == Flavor::Mariadb {
+            super::digest::link(&mut reading, Dialect::MySql);
+        }
         Ok(reading)
     }
 }
@@ -129,6 +133,14 @@ impl Mysql {
         let server = session.server.clone();
         let server = &server;
         let conn = &mut session.conn;
+        let needs_performance_schema = matches!(
+            (table, server.flavor),
+            ("statements_summary", Flavor::Mysql | Flavor::Mariadb) | ("lock_waits", Flavor::Mysql)
+        );
+        if needs_performance_schema && !server.has_performance_schema {
+            reading.missing.push(Missing::new(table, "performance_schema is OFF", "enable it and restart the server"));
+            return Ok(());
+        }
         let read = match table {
             "config" => settings::read(conn, server).await.map(|entries| reading.config = Some(entries)),
             "status" => {
@@ -140,7 +152,7 @@ impl Mysql {
                 let mut memory = self.memory.lock().await;
                 let found = memory.slow.read(session, &self.spec).await;
                 found.map(|found| match found {
-                    Ok(table) => reading.tables.extend(table),
+                    Ok(table) => reading.tables.push(table),
                     Err(missing) => reading.missing.push(missing),
                 })
             }
@@ -149,7 +161,7 @@ impl Mysql {
                 replication::read(conn, server, self.spec.redact).await.map(|table| reading.tables.push(table))
             }
             _ => match queries::of(table, server, self.spec.rows_max + 1) {
-                Some(query) => self.answer(session, &query).await.map(|found| match found {
+                Some(query) => self.answer(session, &query, &mut reading.missing).await.map(|found| match found {
                     Ok(mut table) => {
                         reading.missing.extend(cut(&mut table, self.spec.rows_max));
                         reading.tables.push(table);
@@ -175,7 +187,12 @@ impl Mysql {
         }
     }
 
-    async fn answer(&self, session: &mut Session, query: &Query) -> Result<Found, mysql_async::Error> {
+    async fn answer(
+        &self,
+        session: &mut Session,
+        query: &Query,
+        missing: &mut Vec<Missing>,
+    ) -> Result<Found, mysql_async::Error> {
         let sql = match &query.sql {
             queries::Sql::Text(sql) => sql.clone(),
             queries::Sql::Columns { of, rest } => match session.select(of, query.table).await? {
@@ -187,7 +204,19 @@ impl Mysql {
             },
         };
         let mut table = Rows::of(query.table);
-        let found = rows(&mut session.conn, &sql).await?;
+        let mut found = rows(&mut session.conn, &sql).await?;
+        if query.table.name == "lock_waits" {
+            match rows(&mut session.conn, &format!("{} LIMIT {}", queries::METADATA_LOCK_WAITS, self.spec.rows_max + 1))
+                .await
+            {
+                Err(error) if is_forbidden(&error) => missing.push(Missing::new(
+                    "lock_waits",
+                    "metadata locks are not visible",
+                    queries::grant("lock_waits", &session.server),
+                )),
+                waits => found.extend(waits?),
+            }
+        }
         found
             .into_iter()
             .map(|row| redact::row(row, Dialect::MySql, self.spec.redact))

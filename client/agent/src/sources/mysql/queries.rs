@@ -29,7 +29,7 @@ pub(super) fn of(table: &str, server: &Server, most: usize) -> Option<Query> {
     let columns = |of, rest: String| Sql::Columns { of, rest };
     let busiest = || format!("WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC LIMIT {most}");
     let (table, sql) = match (table, server.flavor) {
-        ("processlist", Mysql) if server.number >= 800 => {
+        ("processlist", Mysql) if server.has_performance_schema && (server.number, server.patch) >= (800, 22) => {
             // The other one locks all sessions while it is read.
             let from = "SELECT ID AS id, USER AS user, HOST AS host, DB AS db, COMMAND AS command, TIME AS time, STATE AS state, \
                         LEFT(INFO, 16384) AS info FROM performance_schema.processlist";
@@ -70,28 +70,41 @@ fn digests(has_sample: bool, most: usize) -> String {
     )
 }
 
+/// InnoDB reports times in the system's time zone, whatever the session's is.
 const TRANSACTIONS: &str = "SELECT t.trx_id AS id, t.trx_mysql_thread_id AS session_id, p.USER AS user, t.trx_state AS state, \
-    UNIX_TIMESTAMP(t.trx_started) AS started_at, TIMESTAMPDIFF(SECOND, t.trx_started, NOW()) AS seconds, \
+    UNIX_TIMESTAMP() - TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS started_at, \
+    TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds, \
     t.trx_isolation_level AS isolation, t.trx_rows_locked AS rows_locked, t.trx_rows_modified AS rows_modified, t.trx_query AS query \
     FROM information_schema.INNODB_TRX t LEFT JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id \
     ORDER BY t.trx_started";
 
 const LOCK_WAITS_MARIADB: &str = "SELECT r.trx_mysql_thread_id AS waiting_id, b.trx_mysql_thread_id AS blocking_id, \
-    TIMESTAMPDIFF(SECOND, r.trx_wait_started, NOW()) AS seconds, REPLACE(l.lock_table, '`', '') AS object, l.lock_mode AS mode, \
+    TIMESTAMPDIFF(SECOND, r.trx_wait_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds, REPLACE(l.lock_table, '`', '') AS object, l.lock_mode AS mode, \
     r.trx_query AS waiting_query, b.trx_query AS blocking_query \
     FROM information_schema.INNODB_LOCK_WAITS w \
     JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id \
     JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id \
     JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.requested_lock_id";
 
-/// By its manual: there is no MySQL 8 that this was held against.
 const LOCK_WAITS_MYSQL: &str = "SELECT r.trx_mysql_thread_id AS waiting_id, b.trx_mysql_thread_id AS blocking_id, \
-    TIMESTAMPDIFF(SECOND, r.trx_wait_started, NOW()) AS seconds, CONCAT(l.OBJECT_SCHEMA, '.', l.OBJECT_NAME) AS object, l.LOCK_MODE AS mode, \
+    TIMESTAMPDIFF(SECOND, r.trx_wait_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds, CONCAT(l.OBJECT_SCHEMA, '.', l.OBJECT_NAME) AS object, l.LOCK_MODE AS mode, \
     r.trx_query AS waiting_query, b.trx_query AS blocking_query \
     FROM performance_schema.data_lock_waits w \
     JOIN information_schema.INNODB_TRX r ON r.trx_id = w.REQUESTING_ENGINE_TRANSACTION_ID \
     JOIN information_schema.INNODB_TRX b ON b.trx_id = w.BLOCKING_ENGINE_TRANSACTION_ID \
     JOIN performance_schema.data_locks l ON l.ENGINE_LOCK_ID = w.REQUESTING_ENGINE_LOCK_ID";
+
+/// Every other holder of a lock on the object is listed, as in `sys.schema_table_lock_waits`. Without the metadata lock
+/// instrument, only the waiting session is known.
+pub(super) const METADATA_LOCK_WAITS: &str = "SELECT DISTINCT w.ID AS waiting_id, b.PROCESSLIST_ID AS blocking_id, w.TIME AS seconds, \
+    COALESCE(CONCAT(p.OBJECT_SCHEMA, '.', p.OBJECT_NAME), p.OBJECT_SCHEMA, p.OBJECT_TYPE) AS object, \
+    CONCAT_WS(' ', 'METADATA', p.LOCK_TYPE) AS mode, LEFT(w.INFO, 16384) AS waiting_query, b.PROCESSLIST_INFO AS blocking_query \
+    FROM information_schema.PROCESSLIST w LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = w.ID \
+    LEFT JOIN performance_schema.metadata_locks p ON p.OWNER_THREAD_ID = t.THREAD_ID AND p.LOCK_STATUS = 'PENDING' \
+    LEFT JOIN performance_schema.metadata_locks g ON g.LOCK_STATUS = 'GRANTED' AND g.OWNER_THREAD_ID <> p.OWNER_THREAD_ID \
+        AND g.OBJECT_TYPE = p.OBJECT_TYPE AND g.OBJECT_SCHEMA <=> p.OBJECT_SCHEMA AND g.OBJECT_NAME <=> p.OBJECT_NAME \
+    LEFT JOIN performance_schema.threads b ON b.THREAD_ID = g.OWNER_THREAD_ID \
+    WHERE w.STATE LIKE 'Waiting for % lock' AND w.STATE <> 'Waiting for table level lock'";
 
 const TABLE_SIZES: &str = "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name, ENGINE AS engine, TABLE_ROWS AS row_count, \
     DATA_LENGTH AS data_bytes, INDEX_LENGTH AS index_bytes, DATA_LENGTH + INDEX_LENGTH AS total_bytes \
@@ -104,7 +117,7 @@ pub(super) fn grant(table: &str, server: &Server) -> String {
     let user = &server.user;
     let privilege = match (table, server.flavor) {
         ("statements_summary", Flavor::Mysql | Flavor::Mariadb) => "SELECT ON performance_schema.*",
-        ("lock_waits", Flavor::Mysql) => "SELECT ON performance_schema.*",
+        ("lock_waits", Flavor::Mysql | Flavor::Mariadb) if server.sees_all => "SELECT ON performance_schema.*",
         ("slow_query", Flavor::Mysql | Flavor::Mariadb) => "SELECT ON mysql.slow_log",
         ("replication", Flavor::Mariadb) => "SLAVE MONITOR ON *.*",
         ("replication", _) => "REPLICATION CLIENT ON *.*",

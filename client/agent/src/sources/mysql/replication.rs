@@ -4,7 +4,7 @@ use mysql_async::Conn;
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas;
 
-use super::session::{Flavor, Server, rows};
+use super::session::{Flavor, Server, one, rows};
 use crate::sources::redact::without_values;
 use crate::sources::rows::Rows;
 
@@ -13,7 +13,7 @@ const NAMES: [(&[&str], &str); 5] = [
     (&["connection_name", "channel_name"], "channel"),
     (&["slave_sql_running_state", "replica_sql_running_state"], "state"),
     (&["seconds_behind_master", "seconds_behind_source"], "lag_s"),
-    (&["gtid_io_pos", "retrieved_gtid_set"], "position"),
+    (&["gtid_slave_pos", "executed_gtid_set"], "position"),
     (&["slave_io_state", "replica_io_state"], "state"),
 ];
 
@@ -47,7 +47,17 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
             ("is_running", is_running.into()),
         ]);
         // Of two values the last one counts.
-        let error = errors.or_else(|| text(&["last_error"]));
+        let mut error = errors.or_else(|| text(&["last_error"]));
+        // With parallel replication, the cause is with the worker.
+        if error.as_ref().is_some_and(|error| error.contains("replication_applier_status_by_worker")) {
+            let channel = mysql_async::Value::from(text(&["channel_name"]).unwrap_or_default()).as_sql(false);
+            let sql = format!(
+                "SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker \
+                 WHERE LAST_ERROR_NUMBER <> 0 AND CHANNEL_NAME = {channel}"
+            );
+            // Without the privilege, the coordinator's message still names that table.
+            error = one(conn, &sql).await.ok().flatten().or(error);
+        }
         let shown = |error: String| if redact { without_values(&error) } else { error };
         cells.extend(error.map(|error| ("error", shown(error).into())));
         table.add(cells);

@@ -10,6 +10,7 @@ use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::PublishedTable;
 
 use crate::sources::rows::Named;
+use crate::sources::status::started_at_us;
 
 /// Of a statement that somebody runs, so much is asked for: more than is published, so that it is seen to be cut.
 pub(super) const TEXT_CHARS: usize = 16_384;
@@ -39,6 +40,9 @@ pub(super) struct Server {
     pub(super) version: String,
     /// 10.11 as 1011, 8.0 as 800.
     pub(super) number: u32,
+    pub(super) patch: u32,
+    pub(super) has_performance_schema: bool,
+    pub(super) started_at_us: Option<i64>,
     pub(super) pid_file: PathBuf,
     /// As whom this is connected: ``unum`@`%` ``.
     pub(super) user: String,
@@ -55,9 +59,9 @@ impl Session {
             version if version.contains("mariadb") => Flavor::Mariadb,
             _ => Flavor::Mysql,
         };
-        let number = {
+        let (number, patch) = {
             let mut parts = version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
-            parts.next().unwrap_or(0) * 100 + parts.next().unwrap_or(0)
+            (parts.next().unwrap_or(0) * 100 + parts.next().unwrap_or(0), parts.next().unwrap_or(0))
         };
         let version = match version.split_once("-TiDB-") {
             Some((_, own)) => own.to_owned(),
@@ -72,6 +76,19 @@ impl Session {
             _ => format!("SET SESSION max_execution_time = {}", limit.as_millis()),
         };
         conn.query_drop(limited).await.map_err(|e| told(&e))?;
+        if flavor == Flavor::Mysql && number >= 800 {
+            // By default, table sizes are cached for a day.
+            conn.query_drop("SET SESSION information_schema_stats_expiry = 0").await.map_err(|e| told(&e))?;
+            // STATEMENT_DIGEST needs some default database. Without access to this one there is no summary to join.
+            match conn.query_drop("USE performance_schema").await {
+                Err(error) if is_forbidden(&error) => {}
+                result => result.map_err(|e| told(&e))?,
+            }
+        }
+        let has_performance_schema = flavor != Flavor::Tidb
+            && one(&mut conn, "SELECT @@GLOBAL.performance_schema").await?.as_deref() == Some("1");
+        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| told(&e))?;
+        let started_at_us = uptime.first().and_then(|row| started_at_us(&crate::sources::rows::text(row, "value")?));
         let pid_file: Option<String> = one(&mut conn, "SELECT @@GLOBAL.pid_file").await.unwrap_or_default();
         let user: Option<String> = one(&mut conn, "SELECT CURRENT_USER()").await?;
         let user = match user.unwrap_or_default().rsplit_once('@') {
@@ -83,7 +100,8 @@ impl Session {
             matches!(grant, Value::Text(grant) if grant.contains(" ON *.* ") && (grant.contains("PROCESS") || grant.contains("ALL PRIVILEGES")))
         });
         let pid_file = pid_file.unwrap_or_default().into();
-        let server = Server { flavor, version, number, pid_file, user, sees_all };
+        let server =
+            Server { flavor, version, number, patch, has_performance_schema, started_at_us, pid_file, user, sees_all };
         Ok(Self { conn, server, selects: BTreeMap::new() })
     }
 }

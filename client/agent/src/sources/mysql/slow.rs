@@ -14,10 +14,10 @@ use unum_proto::model::{Row, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_proto::schemas::PublishedTable;
 
-use super::session::{Flavor, Session, one, rows};
+use super::session::{Flavor, Session, TEXT_CHARS, is_refusal, one, rows};
 use crate::parsers::{Format, Reading};
 use crate::sources::redact::{self, Dialect};
-use crate::sources::rows::{Named, Rows, parsed};
+use crate::sources::rows::{Named, Rows, as_type, parsed, text};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
@@ -26,6 +26,10 @@ use crate::sources::spec::SourceSpec;
 pub(super) struct SlowQueries {
     program: Program,
     kept: VecDeque<Row>,
+    /// Entries that were fetched but have no digest yet.
+    new: VecDeque<Named>,
+    /// The last `use` line of the file, which MySQL writes only when the database changes.
+    database: Option<String>,
     file: Option<Followed>,
     /// The end of the file that is no whole entry yet.
     rest: Vec<u8>,
@@ -47,7 +51,7 @@ const TOOK_LONG: Duration = Duration::from_millis(20);
 const REST: u32 = 100;
 const REST_MAX: Duration = Duration::from_secs(60);
 
-type Found = Result<Option<TableSnapshot>, Missing>;
+type Found = Result<(), Missing>;
 
 impl SlowQueries {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Self {
@@ -55,6 +59,8 @@ impl SlowQueries {
         Self {
             program: program.clone(),
             kept: VecDeque::new(),
+            new: VecDeque::new(),
+            database: None,
             file,
             rest: Vec::new(),
             newest: None,
@@ -63,9 +69,38 @@ impl SlowQueries {
         }
     }
 
-    pub(super) async fn read(&mut self, session: &mut Session, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+    pub(super) async fn read(
+        &mut self,
+        session: &mut Session,
+        spec: &SourceSpec,
+    ) -> Result<Result<TableSnapshot, Missing>, mysql_async::Error> {
+        let fetched = self.fetch(session, spec).await?;
+        self.new.drain(..self.new.len().saturating_sub(spec.rows_max));
+        let has_digests = session.server.flavor == Flavor::Mysql && session.server.number >= 800;
+        // A backlog is spread over several polls.
+        let deadline = Instant::now() + spec.timeout / 4;
+        while let Some(mut entry) = self.new.front().filter(|_| Instant::now() < deadline).cloned() {
+            if let Some(query) = text(&entry, "query").filter(|query| has_digests && query.len() < TEXT_CHARS) {
+                let query = mysql_async::Value::from(query.trim_end_matches(';')).as_sql(false);
+                match rows(&mut session.conn, &format!("SELECT STATEMENT_DIGEST({query}) AS digest")).await {
+                    // Not a statement that parses: it gets the agent's own digest.
+                    Err(error) if is_refusal(&error) => {}
+                    digest => entry.extend(digest?.into_iter().flatten()),
+                }
+            }
+            let mut row = Rows::of(SLOW_QUERY);
+            row.add_named(&redact::row(with_user(entry), Dialect::MySql, spec.redact));
+            self.kept.extend(row.into_rows());
+            self.new.pop_front();
+        }
+        self.kept.drain(..self.kept.len().saturating_sub(spec.rows_max));
+        Ok(fetched.map(|()| Rows::with(SLOW_QUERY, self.kept.iter().cloned().collect()).snapshot()))
+    }
+
+    async fn fetch(&mut self, session: &mut Session, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+        let flavor = session.server.flavor;
         if spec.slow_log.is_some() {
-            return Ok(self.read_file(spec).await);
+            return Ok(self.read_file(flavor).await);
         }
         let missing = |why: &str, remedy: &str| Ok(Err(Missing::new(SLOW_QUERY.name, why, remedy)));
         if session.server.flavor == Flavor::Tidb {
@@ -75,7 +110,7 @@ impl SlowQueries {
             let Some(select) = session.select("SLOW_QUERY", SLOW_QUERY).await? else {
                 return missing("this server has no SLOW_QUERY", "omit it from the source's `tables` list");
             };
-            return self.ask(&mut session.conn, &format!("{select} {rest}"), spec).await;
+            return self.ask(&mut session.conn, &format!("{select} {rest}")).await;
         }
         let conn = &mut session.conn;
         let setting = async |conn: &mut Conn, name: &str| {
@@ -89,7 +124,7 @@ impl SlowQueries {
             return missing("log_output is NONE", "SET GLOBAL log_output = 'TABLE';");
         }
         if output.contains("TABLE") {
-            return self.read_log(conn, spec).await;
+            return self.read_log(conn, flavor, spec).await;
         }
         let name = PathBuf::from(setting(conn, "slow_query_log_file").await);
         let path = PathBuf::from(setting(conn, "datadir").await).join(name);
@@ -101,14 +136,19 @@ impl SlowQueries {
             self.file = Some(Followed::new(&self.program, path));
             self.rest.clear();
         }
-        Ok(self.read_file(spec).await)
+        Ok(self.read_file(flavor).await)
     }
 
     /// What is new in `mysql.slow_log`, by its place: a statement is written when it ends, with the time when it began, in the zone that
     /// its session had.
-    async fn read_log(&mut self, conn: &mut Conn, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+    async fn read_log(
+        &mut self,
+        conn: &mut Conn,
+        flavor: Flavor,
+        spec: &SourceSpec,
+    ) -> Result<Found, mysql_async::Error> {
         if self.next.is_some_and(|next| Instant::now() < next) {
-            return Ok(Ok(Some(self.table())));
+            return Ok(Ok(()));
         }
         let began = Instant::now();
         let count: Option<u64> = conn.query_first("SELECT COUNT(*) FROM mysql.slow_log").await?;
@@ -117,16 +157,18 @@ impl SlowQueries {
         let seen = self.seen.filter(|seen| *seen <= count).unwrap_or(0).max(count.saturating_sub(most));
         if seen < count {
             let found = rows(conn, &format!("{FROM_TABLE} LIMIT {seen}, {}", count - seen)).await?;
-            self.keep(found, spec);
+            self.new.extend(
+                found.into_iter().map(|entry| if flavor == Flavor::Mariadb { at_end_time(entry) } else { entry }),
+            );
         }
         self.seen = Some(count);
         let took = began.elapsed();
         self.next = (took > TOOK_LONG).then(|| Instant::now() + (took * REST).min(REST_MAX));
-        Ok(Ok(Some(self.table())))
+        Ok(Ok(()))
     }
 
     /// What is new in TiDB's table.
-    async fn ask(&mut self, conn: &mut Conn, sql: &str, spec: &SourceSpec) -> Result<Found, mysql_async::Error> {
+    async fn ask(&mut self, conn: &mut Conn, sql: &str) -> Result<Found, mysql_async::Error> {
         let mut found = rows(conn, sql).await?;
         // The newest comes first, and those of its moment come again the next time.
         if let Some((_, Value::Text(time))) = found.first().and_then(|row| row.iter().find(|(name, _)| name == "time"))
@@ -138,12 +180,12 @@ impl SlowQueries {
             }
         }
         found.reverse();
-        self.keep(found, spec);
-        Ok(Ok(Some(self.table())))
+        self.new.extend(found);
+        Ok(Ok(()))
     }
 
-    async fn read_file(&mut self, spec: &SourceSpec) -> Found {
-        let Some(file) = &mut self.file else { return Ok(None) };
+    async fn read_file(&mut self, flavor: Flavor) -> Found {
+        let Some(file) = &mut self.file else { return Ok(()) };
         let missing = |why: String| {
             Missing::new(
                 SLOW_QUERY.name,
@@ -177,23 +219,30 @@ impl SlowQueries {
                 names[at] = "time";
             }
             let named = |row: Row| names.iter().map(|name| (*name).to_owned()).zip(row).collect::<Vec<_>>();
-            let found: Vec<_> = table.rows.into_iter().map(named).map(with_user).collect();
-            self.keep(found, spec);
+            for mut entry in table.rows.into_iter().map(named) {
+                // MariaDB names the database in every entry.
+                self.database = text(&entry, "db").or(self.database.take().filter(|_| flavor == Flavor::Mysql));
+                entry.push(("db".to_owned(), self.database.as_deref().into()));
+                self.new.push_back(if flavor == Flavor::Tidb { entry } else { at_end_time(entry) });
+            }
         }
-        Ok(Some(self.table()))
+        Ok(())
     }
+}
 
-    fn keep(&mut self, found: Vec<Named>, spec: &SourceSpec) {
-        let mut rows = Rows::of(SLOW_QUERY);
-        found.into_iter().map(|row| redact::row(row, Dialect::MySql, spec.redact)).for_each(|row| rows.add_named(&row));
-        self.kept.extend(rows.into_rows());
-        let over = self.kept.len().saturating_sub(spec.rows_max);
-        self.kept.drain(..over);
+/// Moves `time` from the statement's start to its end. Log files and MariaDB's log table record the start.
+fn at_end_time(mut entry: Named) -> Named {
+    let seconds = |column: &str| match as_type(
+        entry.iter().find(|(name, _)| name == column)?.1.clone(),
+        unum_proto::model::DataType::Float64,
+    ) {
+        Value::Float64(seconds) => Some(seconds),
+        _ => None,
+    };
+    if let Some((start, duration)) = seconds("time").zip(seconds("query_time")) {
+        entry.push(("time".to_owned(), (start + duration).into()));
     }
-
-    fn table(&self) -> TableSnapshot {
-        Rows::with(SLOW_QUERY, self.kept.iter().cloned().collect()).snapshot()
-    }
+    entry
 }
 
 /// Where the last whole entry ends: its statement does, and the next one begins, or nothing does yet.
@@ -233,8 +282,7 @@ fn with_user(mut row: Named) -> Named {
 }
 
 /// In the order in which they were written.
-const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, TRIM(SUBSTRING_INDEX(user_host, '[', 1)) AS user, \
-    TRIM(SUBSTRING_INDEX(SUBSTRING_INDEX(user_host, '@', -1), '[', 1)) AS host, thread_id AS conn_id, \
+const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, user_host, thread_id AS conn_id, \
     FLOOR(TIME_TO_SEC(query_time)) + MICROSECOND(query_time) / 1000000 AS query_time, \
     FLOOR(TIME_TO_SEC(lock_time)) + MICROSECOND(lock_time) / 1000000 AS lock_time, NULLIF(db, '') AS db, rows_sent AS result_rows, \
     rows_examined, CONVERT(LEFT(sql_text, 16384) USING utf8mb4) AS query FROM mysql.slow_log";

@@ -10,13 +10,14 @@
 //! PostgreSQL has no slow query table, so the source reports queries that it saw running for at least `SLOW`, with the
 //! observed duration.
 
+mod databases;
 mod queries;
 mod session;
 mod settings;
 mod url;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
@@ -31,7 +32,7 @@ use unum_sdk::config::ConfigRequest;
 
 use self::session::{MakeTls, Session, limited, rows, told};
 use super::redact::{self, Dialect};
-use super::rows::{Named, Rows};
+use super::rows::{Named, Rows, text};
 use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
 use super::spec::{SourceSpec, Tls};
 use super::status::Counters;
@@ -59,6 +60,8 @@ struct Memory {
     running: BTreeMap<String, Row>,
     /// Those that have ended.
     ended: VecDeque<Row>,
+    /// When this standby last had no lag.
+    caught_up_at: Option<Instant>,
 }
 
 impl Postgres {
@@ -69,8 +72,11 @@ impl Postgres {
     }
 
     /// With the password and the certificates as they are now: they may change.
-    async fn open(&self) -> Result<Session, String> {
+    async fn open(&self, database: Option<&str>) -> Result<Session, String> {
         let mut config = self.config.clone();
+        if let Some(database) = database {
+            config.dbname(database);
+        }
         if let Some(password) = self.spec.password().await? {
             config.password(password);
         }
@@ -95,6 +101,10 @@ impl Postgres {
                 ..ProcessFacts::default()
             };
         }
+        reading.process.started_at_us = session.started_at_us;
+        if session.number < 140_000 {
+            super::digest::link(&mut reading, Dialect::Postgres);
+        }
         Ok(reading)
     }
 }
@@ -111,14 +121,14 @@ impl Source for Postgres {
                 return Ok(reading);
             }
         }
-        let session = self.open().await?;
+        let session = self.open(None).await?;
         let reading = self.read_with(&session, wanted).await?;
         *self.session.lock().await = Some(session);
         Ok(reading)
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        match self.open().await {
+        match self.open(None).await {
             Ok(session) => {
                 let settled = settings::set(&session, requests).await;
                 // A session that is open may have the old ones.
@@ -131,6 +141,40 @@ impl Source for Postgres {
 }
 
 impl Postgres {
+    /// The rows of a table that needs no history. Adds what they lack to `missing`.
+    async fn query(
+        &self,
+        session: &Session,
+        table: &str,
+        missing: &mut Vec<Missing>,
+    ) -> Result<Vec<Named>, tokio_postgres::Error> {
+        let Session { client, number: version, .. } = session;
+        let most = self.spec.rows_max + 1;
+        let sql = match table {
+            "processlist" => queries::processlist(*version, most),
+            "statements_summary" => {
+                let schema = rows(client, queries::EXTENSION).await?.first().and_then(|row| text(row, "schema"));
+                queries::digests(*version, schema.as_deref().unwrap_or("public"), most)
+            }
+            "replication" => queries::REPLICATION.to_owned(),
+            "transactions" => queries::transactions(most),
+            "lock_waits" => queries::lock_waits(*version, most),
+            "table_sizes" => format!("{} LIMIT {most}", queries::TABLE_SIZES),
+            _ => return Ok(Vec::new()),
+        };
+        let mut found = limited(client, &sql, self.spec.timeout / 2).await?;
+        match table {
+            "replication" => self.memory.lock().await.bound_lag(&mut found),
+            "lock_waits" => missing.extend(self.name_relations(&mut found).await),
+            "table_sizes" => {
+                let databases = rows(client, queries::OTHER_DATABASES).await?;
+                missing.extend(self.add_table_sizes(&mut found, &databases).await);
+            }
+            _ => {}
+        }
+        Ok(found)
+    }
+
     /// One table into the reading, or why not. An error is of the connection: there is no next table.
     async fn read_table(&self, session: &Session, table: &'static str, reading: &mut Reading) -> Result<(), String> {
         let client = &session.client;
@@ -142,23 +186,21 @@ impl Postgres {
                 found.map(|rows| reading.tables.push(counters.of_rows(rows)))
             }
             "slow_query" => {
-                let found = rows(client, &queries::slow(SLOW, self.spec.rows_max)).await;
+                let found = rows(client, &queries::slow(session.number, SLOW, self.spec.rows_max)).await;
                 let mut memory = self.memory.lock().await;
                 found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)))
             }
-            _ => match queries::of(table, session.number, self.spec.rows_max + 1) {
-                Some(query) => limited(client, &query.sql, self.spec.timeout / 2).await.map(|found| {
-                    let mut table = Rows::of(query.table);
-                    found
-                        .into_iter()
-                        .map(|row| redact::row(row, Dialect::Postgres, self.spec.redact))
-                        .for_each(|row| table.add_named(&row));
-                    let mut table = table.snapshot();
-                    reading.missing.extend(cut(&mut table, self.spec.rows_max));
-                    reading.tables.push(table);
-                }),
-                None => Ok(()),
-            },
+            _ => self.query(session, table, &mut reading.missing).await.map(|found| {
+                let Some(schema) = schemas::ALL.iter().find(|schema| schema.name == table) else { return };
+                let mut table = Rows::of(schema);
+                found
+                    .into_iter()
+                    .map(|row| redact::row(row, Dialect::Postgres, self.spec.redact))
+                    .for_each(|row| table.add_named(&row));
+                let mut table = table.snapshot();
+                reading.missing.extend(cut(&mut table, self.spec.rows_max));
+                reading.tables.push(table);
+            }),
         };
         if table == "processlist" && !session.sees_all {
             let grant = format!("GRANT pg_monitor TO {};", session.user);
@@ -181,6 +223,9 @@ fn missing(table: &'static str, error: &tokio_postgres::Error, session: &Session
         Some(code) if *code == SqlState::UNDEFINED_TABLE && table == "statements_summary" => {
             "CREATE EXTENSION pg_stat_statements;".to_owned()
         }
+        Some(code) if *code == SqlState::UNDEFINED_COLUMN && table == "statements_summary" => {
+            "ALTER EXTENSION pg_stat_statements UPDATE;".to_owned()
+        }
         // It is there, and was not loaded when the server started.
         Some(code) if *code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => {
             "add pg_stat_statements to shared_preload_libraries, and restart the server".to_owned()
@@ -192,6 +237,20 @@ fn missing(table: &'static str, error: &tokio_postgres::Error, session: &Session
 }
 
 impl Memory {
+    /// The age of the last replayed transaction includes idle time, so the lag counts from when the standby last had none.
+    fn bound_lag(&mut self, replication: &mut [Named]) {
+        let Some(own) = replication.iter_mut().find(|row| text(row, "role").as_deref() == Some("replica")) else {
+            return;
+        };
+        match (text(own, "lag_s").and_then(|lag| lag.parse::<f64>().ok()), self.caught_up_at) {
+            (Some(0.0), _) => self.caught_up_at = Some(Instant::now()),
+            (lag, Some(at)) => {
+                own.push(("lag_s".into(), at.elapsed().as_secs_f64().min(lag.unwrap_or(f64::MAX)).into()))
+            }
+            _ => {}
+        }
+    }
+
     /// The slow queries that were seen: those that run still, and the last that have ended.
     fn slow(&mut self, running: Vec<Named>, spec: &SourceSpec) -> TableSnapshot {
         let mut now = BTreeMap::new();

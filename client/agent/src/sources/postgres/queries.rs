@@ -2,69 +2,56 @@
 
 use std::time::Duration;
 
-use unum_proto::schemas;
-use unum_proto::schemas::PublishedTable;
+use super::session::lossy;
 
-/// A statement whose columns are the table's.
-#[derive(Debug)]
-pub(super) struct Query {
-    pub(super) table: &'static PublishedTable,
-    pub(super) sql: String,
-}
+/// The schema that has `pg_stat_statements`.
+pub(super) const EXTENSION: &str =
+    "SELECT extnamespace::regnamespace::text AS schema FROM pg_extension WHERE extname = 'pg_stat_statements'";
 
-/// What a server of that version is asked for a table; none if it has nothing of the kind.
-pub(super) fn of(table: &str, version: u32, most: usize) -> Option<Query> {
-    let (table, sql) = match table {
-        "processlist" => (&schemas::processlist::TABLE, processlist(version, most)),
-        "statements_summary" => (&schemas::statements_summary::TABLE, digests(version, most)),
-        "replication" => (&schemas::REPLICATION, REPLICATION.to_owned()),
-        "transactions" => (&schemas::TRANSACTIONS, format!("{TRANSACTIONS} LIMIT {most}")),
-        "lock_waits" => (&schemas::LOCK_WAITS, format!("{LOCK_WAITS} LIMIT {most}")),
-        "table_sizes" => (&schemas::TABLE_SIZES, format!("{TABLE_SIZES} LIMIT {most}")),
-        _ => return None,
-    };
-    Some(Query { table, sql })
-}
+/// The databases besides the session's.
+pub(super) const OTHER_DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datname <> current_database() ORDER BY 1";
 
-fn processlist(version: u32, most: usize) -> String {
+pub(super) fn processlist(version: u32, most: usize) -> String {
     // Of a session that does nothing `query` is the statement before.
+    let info = lossy("CASE WHEN state = 'active' THEN query END", "info");
     let digest = if version >= 140_000 { ", query_id::text AS digest" } else { "" };
     format!(
         "SELECT pid AS id, usename AS \"user\", coalesce(host(client_addr), 'local') AS host, datname AS db, backend_type AS command, \
          extract(epoch FROM now() - coalesce(CASE WHEN state = 'active' THEN query_start ELSE state_change END, backend_start))::bigint AS time, \
-         state, CASE WHEN state = 'active' THEN query END AS info, CASE WHEN wait_event IS NOT NULL THEN wait_event_type || ': ' || wait_event END AS wait, \
+         state, {info}, CASE WHEN wait_event IS NOT NULL THEN wait_event_type || ': ' || wait_event END AS wait, \
          nullif(application_name, '') AS application, extract(epoch FROM now() - xact_start) AS transaction_s, \
          CASE WHEN wait_event_type = 'Lock' THEN nullif(array_to_string(pg_blocking_pids(pid), ','), '') END AS blocked_by{digest} \
-         FROM pg_stat_activity WHERE pid <> pg_backend_pid() ORDER BY state = 'active' DESC, query_start LIMIT {most}"
+         FROM pg_stat_activity WHERE pid <> pg_backend_pid() ORDER BY state = 'active' DESC NULLS LAST, query_start LIMIT {most}"
     )
 }
 
 /// Statements that run for long now.
-pub(super) fn slow(than: Duration, most: usize) -> String {
+pub(super) fn slow(version: u32, than: Duration, most: usize) -> String {
+    let query = lossy("query", "query");
+    let digest = if version >= 140_000 { ", query_id::text AS digest" } else { "" };
     format!(
         "SELECT pid || ' ' || query_start AS key, extract(epoch FROM clock_timestamp()) AS time, usename AS \"user\", \
          coalesce(host(client_addr), 'local') AS host, pid AS conn_id, extract(epoch FROM clock_timestamp() - query_start) AS query_time, \
-         datname AS db, query FROM pg_stat_activity \
+         datname AS db, {query}{digest} FROM pg_stat_activity \
          WHERE state = 'active' AND backend_type = 'client backend' AND pid <> pg_backend_pid() \
          AND clock_timestamp() - query_start >= interval '{} ms' ORDER BY query_start LIMIT {most}",
         than.as_millis()
     )
 }
 
-/// Milliseconds are nanoseconds here.
-fn digests(version: u32, most: usize) -> String {
-    let (total, mean, least, longest) = match version >= 130_000 {
-        true => ("total_exec_time", "mean_exec_time", "min_exec_time", "max_exec_time"),
-        false => ("total_time", "mean_time", "min_time", "max_time"),
-    };
+/// One row per database, user and query ID, with top-level and nested calls added up. Times are in nanoseconds.
+pub(super) fn digests(version: u32, schema: &str, most: usize) -> String {
+    let time = if version >= 130_000 { "exec_time" } else { "time" };
     format!(
-        "SELECT d.datname AS schema_name, s.queryid::text AS digest, s.query AS digest_text, upper(split_part(ltrim(s.query), ' ', 1)) AS stmt_type, \
-         r.rolname AS sample_user, s.calls AS exec_count, (s.{total} * 1000000)::numeric(30, 0) AS sum_latency, \
-         (s.{mean} * 1000000)::numeric(30, 0) AS avg_latency, (s.{least} * 1000000)::numeric(30, 0) AS min_latency, \
-         (s.{longest} * 1000000)::numeric(30, 0) AS max_latency, s.rows::float8 / greatest(s.calls, 1) AS avg_result_rows, \
-         s.shared_blks_hit AS sum_blocks_hit, s.shared_blks_read AS sum_blocks_read \
-         FROM pg_stat_statements s LEFT JOIN pg_database d ON d.oid = s.dbid LEFT JOIN pg_roles r ON r.oid = s.userid \
-         ORDER BY s.{total} DESC LIMIT {most}"
+        "SELECT d.datname AS schema_name, s.queryid::text AS digest, min(s.query) AS digest_text, \
+         upper(substring(min(s.query) FROM '^(?:[[:space:](]|/[*][^*]*[*]/)*([[:alpha:]]+)')) AS stmt_type, \
+         r.rolname AS sample_user, sum(s.calls) AS exec_count, (sum(s.total_{time}) * 1e6)::numeric(30, 0) AS sum_latency, \
+         (sum(s.total_{time}) * 1e6 / greatest(sum(s.calls), 1))::numeric(30, 0) AS avg_latency, \
+         (min(s.min_{time}) * 1e6)::numeric(30, 0) AS min_latency, (max(s.max_{time}) * 1e6)::numeric(30, 0) AS max_latency, \
+         sum(s.rows)::float8 / greatest(sum(s.calls), 1) AS avg_result_rows, \
+         sum(s.shared_blks_hit) AS sum_blocks_hit, sum(s.shared_blks_read) AS sum_blocks_read \
+         FROM {schema}.pg_stat_statements s LEFT JOIN pg_database d ON d.oid = s.dbid LEFT JOIN pg_roles r ON r.oid = s.userid \
+         GROUP BY d.datname, r.rolname, s.queryid ORDER BY sum_latency DESC LIMIT {most}"
     )
 }
 
@@ -88,11 +75,12 @@ pub(super) fn status(version: u32) -> String {
     all.push(
         "SELECT 'connections', count(*)::text FROM pg_stat_activity WHERE backend_type = 'client backend'".to_owned(),
     );
+    all.push("SELECT 'wal_receiver.last_message_age_s', extract(epoch FROM now() - last_msg_receipt_time)::text FROM pg_stat_wal_receiver".to_owned());
     all.join(" UNION ALL ")
 }
 
-/// A replica that has lost its source is in it, too.
-const REPLICATION: &str = "SELECT 'source' AS role, application_name AS channel, coalesce(host(client_addr), 'local') AS peer, state, \
+/// Includes a standby that has lost its primary, and inactive slots with the WAL that they retain.
+pub(super) const REPLICATION: &str = "SELECT 'source' AS role, application_name AS channel, coalesce(host(client_addr), 'local') AS peer, state, \
     state = 'streaming' AS is_running, extract(epoch FROM replay_lag) AS lag_s, \
     pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, replay_lsn) AS lag_bytes, \
     replay_lsn::text AS position FROM pg_stat_replication \
@@ -100,21 +88,40 @@ const REPLICATION: &str = "SELECT 'source' AS role, application_name AS channel,
     CASE WHEN status = 'streaming' AND pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0 \
         ELSE extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END, \
     greatest(pg_wal_lsn_diff(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), 0), pg_last_wal_replay_lsn()::text \
-    FROM (SELECT 1 WHERE pg_is_in_recovery()) is_replica LEFT JOIN pg_stat_wal_receiver ON true";
+    FROM (SELECT 1 WHERE pg_is_in_recovery()) is_replica LEFT JOIN pg_stat_wal_receiver ON true \
+    UNION ALL SELECT 'source', slot_name, NULL, 'inactive ' || slot_type || ' slot', false, NULL, \
+    pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn), \
+    restart_lsn::text FROM pg_replication_slots WHERE NOT active";
 
-const TRANSACTIONS: &str = "SELECT coalesce(backend_xid::text, 'pid ' || pid) AS id, pid AS session_id, usename AS \"user\", state, \
-    extract(epoch FROM xact_start) AS started_at, extract(epoch FROM now() - xact_start) AS seconds, query \
-    FROM pg_stat_activity WHERE xact_start IS NOT NULL AND pid <> pg_backend_pid() ORDER BY xact_start";
+/// Open and prepared transactions. A prepared one has no session, and its age counts from PREPARE.
+pub(super) fn transactions(most: usize) -> String {
+    let query = lossy("query", "query");
+    format!(
+        "SELECT coalesce(backend_xid::text, 'pid ' || pid) AS id, pid AS session_id, usename AS \"user\", state, \
+         extract(epoch FROM xact_start) AS started_at, extract(epoch FROM now() - xact_start) AS seconds, {query} \
+         FROM pg_stat_activity WHERE xact_start IS NOT NULL AND pid <> pg_backend_pid() \
+         UNION ALL SELECT transaction::text, NULL, owner, 'prepared', extract(epoch FROM prepared), \
+         extract(epoch FROM now() - prepared), NULL FROM pg_prepared_xacts ORDER BY started_at LIMIT {most}"
+    )
+}
 
-const LOCK_WAITS: &str = "SELECT w.pid AS waiting_id, b.pid AS blocking_id, extract(epoch FROM clock_timestamp() - w.query_start) AS seconds, \
-    coalesce(l.relation::regclass::text, l.locktype) AS object, l.mode, w.query AS waiting_query, b.query AS blocking_query \
-    FROM pg_stat_activity w CROSS JOIN LATERAL unnest(CASE WHEN w.wait_event_type = 'Lock' THEN pg_blocking_pids(w.pid) END) AS blocker(pid) \
-    JOIN pg_stat_activity b ON b.pid = blocker.pid \
-    LEFT JOIN LATERAL (SELECT relation, locktype, mode FROM pg_locks WHERE pid = w.pid AND NOT granted LIMIT 1) l ON true \
-    ORDER BY seconds DESC";
+/// A prepared transaction blocks with ID 0. For a relation in another database, `object` is its OID and `database` is set.
+pub(super) fn lock_waits(version: u32, most: usize) -> String {
+    let since = if version >= 140_000 { "coalesce(l.waitstart, clock_timestamp())" } else { "w.query_start" };
+    let (waiting, blocking) = (lossy("w.query", "waiting_query"), lossy("b.query", "blocking_query"));
+    format!(
+        "SELECT w.pid AS waiting_id, blocker.pid AS blocking_id, extract(epoch FROM clock_timestamp() - {since}) AS seconds, \
+         coalesce(CASE WHEN w.datname = current_database() THEN l.relation::regclass::text ELSE l.relation::text END, l.locktype) AS object, \
+         CASE WHEN l.relation IS NOT NULL THEN nullif(w.datname, current_database()) END AS database, l.mode, {waiting}, {blocking} \
+         FROM pg_stat_activity w CROSS JOIN LATERAL unnest(CASE WHEN w.wait_event_type = 'Lock' THEN pg_blocking_pids(w.pid) END) AS blocker(pid) \
+         LEFT JOIN pg_stat_activity b ON b.pid = blocker.pid \
+         LEFT JOIN LATERAL (SELECT * FROM pg_locks WHERE pid = w.pid AND NOT granted LIMIT 1) l ON true \
+         ORDER BY seconds DESC LIMIT {most}"
+    )
+}
 
 /// The size of a table that somebody has locked is the one that was last counted: who asks for it anew would wait.
-const TABLE_SIZES: &str = "SELECT n.nspname AS schema_name, c.relname AS table_name, a.amname AS engine, \
+pub(super) const TABLE_SIZES: &str = "SELECT n.nspname AS schema_name, c.relname AS table_name, a.amname AS engine, \
     CASE WHEN c.reltuples >= 0 THEN c.reltuples::bigint END AS row_count, CASE WHEN l.relation IS NULL THEN pg_table_size(c.oid) END AS data_bytes, \
     CASE WHEN l.relation IS NULL THEN pg_indexes_size(c.oid) END AS index_bytes, \
     CASE WHEN l.relation IS NULL THEN pg_total_relation_size(c.oid) \

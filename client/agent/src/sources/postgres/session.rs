@@ -26,17 +26,26 @@ impl std::fmt::Debug for MakeTls {
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) client: Client,
-    _connection: AbortOnDropHandle<()>,
+    connection: AbortOnDropHandle<()>,
     /// `15.6`, and 150006.
     pub(super) version: String,
     pub(super) number: u32,
     pub(super) pid: u32,
+    pub(super) started_at_us: Option<i64>,
     pub(super) user: String,
     /// Whether it sees what others do.
     pub(super) sees_all: bool,
 }
 
 impl Session {
+    /// Ends the session in order, so that the server does not count it as abandoned.
+    pub(super) async fn close(self) {
+        drop(self.client);
+        if let Err(error) = self.connection.await {
+            tracing::debug!(%error, "the PostgreSQL connection task failed");
+        }
+    }
+
     pub(super) async fn open(config: &Config, tls: Option<&MakeTls>) -> Result<Self, String> {
         let (client, connection) = match tls {
             Some(MakeTls(tls)) => {
@@ -50,6 +59,7 @@ impl Session {
         };
         let connection = AbortOnDropHandle::new(connection);
         let who = "SELECT current_setting('server_version') AS version, current_setting('server_version_num') AS number, \
+                   (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint AS started, \
                    pg_backend_pid() AS pid, quote_ident(current_user) AS \"user\", pg_has_role('pg_monitor', 'USAGE') AS sees_all";
         let found = rows(&client, who).await.map_err(|e| told(&e))?;
         let text = |name: &str| {
@@ -63,7 +73,16 @@ impl Session {
         let version = text("version").split_whitespace().next().unwrap_or_default().to_owned();
         let (user, sees_all) = (text("user"), text("sees_all") == "t");
         let (number, pid) = (number("number"), number("pid"));
-        Ok(Self { client, _connection: connection, version, number, pid, user, sees_all })
+        Ok(Self {
+            client,
+            connection,
+            version,
+            number,
+            pid,
+            started_at_us: text("started").parse().ok(),
+            user,
+            sees_all,
+        })
     }
 }
 
@@ -83,13 +102,32 @@ pub(super) fn told(error: &tokio_postgres::Error) -> String {
     }
 }
 
+/// Marks a column that [`rows`] decodes from hexadecimal.
+const HEX_SUFFIX: &str = "_hex";
+
+/// A select-list item for statement text. The server passes on the encoding of the session's database unchecked.
+pub(super) fn lossy(expression: &str, column: &str) -> String {
+    format!("encode(textsend({expression}), 'hex') AS {column}{HEX_SUFFIX}")
+}
+
+fn from_hex(hex: &str) -> String {
+    let bytes: Vec<u8> =
+        (0..hex.len()).step_by(2).filter_map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok()).collect();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 /// The rows of an answer, each by the names of its columns: all texts.
 pub(super) async fn rows(client: &Client, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
     let messages = client.simple_query(sql).await?;
     let row = |message: SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => {
             let cell = |(position, column): (usize, &tokio_postgres::SimpleColumn)| {
-                (column.name().to_owned(), row.get(position).map_or(Value::Null, Into::into))
+                // Names from a database with another encoding may not be UTF-8.
+                let text = row.try_get(position).unwrap_or(Some("\u{fffd}"));
+                match column.name().strip_suffix(HEX_SUFFIX) {
+                    Some(name) => (name.to_owned(), text.map(from_hex).into()),
+                    None => (column.name().to_owned(), text.into()),
+                }
             };
             Some(row.columns().iter().enumerate().map(cell).collect())
         }
@@ -108,6 +146,7 @@ pub(super) async fn limited(client: &Client, sql: &str, limit: Duration) -> Resu
     );
     client.batch_execute(&begin).await?;
     let found = rows(client, sql).await;
-    client.batch_execute("ROLLBACK").await?;
+    // A rollback would count in `xact_rollback`. This also ends a failed transaction.
+    client.batch_execute("COMMIT").await?;
     found
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use unum_proto::model::config::{parse_duration, parse_size};
-use unum_proto::model::{ConfigOutcome, ConfigType, Value};
+use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
 use super::session::{Session, rows, told};
-use crate::sources::rows::Named;
+use crate::sources::rows::{Named, text};
 use crate::sources::source::{Settled, made_otherwise};
 
 /// How often it is looked whether the server has read its files again, and the pause between.
@@ -18,18 +18,13 @@ const LOOKS: u32 = 20;
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 const SETTINGS: &str = "SELECT name, current_setting(name) AS value, unit, vartype, context, array_to_string(enumvals, ',') AS choices, \
-    short_desc, min_val FROM pg_settings ORDER BY name";
+    short_desc || CASE WHEN source IN ('user', 'database', 'database user', 'global', 'client') \
+    THEN ' (This is a ' || source || ' override for the agent''s session, not the server''s value.)' ELSE '' END AS short_desc, \
+    min_val FROM pg_settings ORDER BY name";
 
 /// All settings, as `SHOW` has them.
 pub(super) async fn read(client: &Client) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
     Ok(rows(client, SETTINGS).await?.into_iter().filter_map(entry).collect())
-}
-
-fn text(row: &Named, wanted: &str) -> Option<String> {
-    row.iter().find_map(|(name, value)| match value {
-        Value::Text(text) if name == wanted => Some(text.clone()),
-        _ => None,
-    })
 }
 
 fn entry(row: Named) -> Option<ConfigEntry> {
@@ -82,7 +77,7 @@ async fn set_one(session: &Session, ConfigRequest { key, value, .. }: &ConfigReq
     if !key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
         return ConfigOutcome::Rejected(format!("unknown setting {key}"));
     }
-    match alter(&session.client, key, value).await {
+    match alter(session, key, value).await {
         Ok(outcome) => outcome,
         Err(error) => refused(&error, session, key),
     }
@@ -102,12 +97,13 @@ const LISTS: [&str; 6] = [
 async fn state(client: &Client, key: &str) -> Result<Option<Named>, tokio_postgres::Error> {
     let sql = format!(
         "SELECT pg_conf_load_time()::text AS loaded, current_setting(name) AS value, unit, vartype, min_val, context, source, \
-         pending_restart, name, sourcefile, quote_ident(current_user) AS \"user\", has_function_privilege('pg_reload_conf()', 'EXECUTE') AS reloads FROM pg_settings WHERE lower(name) = lower('{key}')"
+         pending_restart, name, sourcefile, has_function_privilege('pg_reload_conf()', 'EXECUTE') AS reloads FROM pg_settings WHERE lower(name) = lower('{key}')"
     );
     Ok(rows(client, &sql).await?.into_iter().next())
 }
 
-async fn alter(client: &Client, key: &str, value: &str) -> Result<ConfigOutcome, tokio_postgres::Error> {
+async fn alter(session: &Session, key: &str, value: &str) -> Result<ConfigOutcome, tokio_postgres::Error> {
+    let client = &session.client;
     let Some(before) = state(client, key).await? else {
         return Ok(ConfigOutcome::Rejected(format!("unknown setting {key}")));
     };
@@ -121,8 +117,7 @@ async fn alter(client: &Client, key: &str, value: &str) -> Result<ConfigOutcome,
         return Ok(ConfigOutcome::Rejected(why));
     }
     if text(&before, "reloads").as_deref() != Some("t") {
-        let user = text(&before, "user").unwrap_or_default();
-        let why = format!("permission denied to reload the server's configuration; {}", grants(key, &user));
+        let why = format!("permission denied to reload the server's configuration; {}", grants(key, session));
         return Ok(ConfigOutcome::Rejected(why));
     }
     let name = key.split('.').map(|part| format!("\"{part}\"")).collect::<Vec<_>>().join(".");
@@ -234,7 +229,10 @@ fn in_units(value: &str, unit: Option<&str>) -> String {
 }
 
 /// What a user needs to set a key.
-fn grants(key: &str, user: &str) -> String {
+fn grants(key: &str, Session { user, number, .. }: &Session) -> String {
+    if *number < 150_000 {
+        return format!("before PostgreSQL 15 this needs a superuser: ALTER ROLE {user} SUPERUSER;");
+    }
     format!("GRANT ALTER SYSTEM ON PARAMETER {key} TO {user}; GRANT EXECUTE ON FUNCTION pg_reload_conf TO {user};")
 }
 
@@ -242,7 +240,7 @@ fn refused(error: &tokio_postgres::Error, session: &Session, key: &str) -> Confi
     let why = told(error);
     match error.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
-            ConfigOutcome::Rejected(format!("{why}; {}", grants(key, &session.user)))
+            ConfigOutcome::Rejected(format!("{why}; {}", grants(key, session)))
         }
         Some(_) => ConfigOutcome::Rejected(why),
         None => ConfigOutcome::Failed(why),
