@@ -16,6 +16,9 @@ use unum_client::Client;
 /// What a stub answers to a request: a status and a body, or nothing for ever.
 type Answer = Option<(u16, String)>;
 
+/// The method that a stub sees when a PD follower is told not to forward the request.
+const LOCAL_GET: &str = "LOCAL GET";
+
 /// A program that answers on a port, one connection a request.
 struct Stub {
     port: u16,
@@ -45,6 +48,7 @@ impl Drop for Stub {
 async fn serve(stream: TcpStream, answer: &(dyn Fn(&str, &str, &str) -> Answer + Send + Sync)) -> anyhow::Result<()> {
     let mut stream = BufReader::new(stream);
     let (mut first, mut length) = (String::new(), 0);
+    let mut is_local = false;
     stream.read_line(&mut first).await?;
     loop {
         let mut line = String::new();
@@ -54,6 +58,7 @@ async fn serve(stream: TcpStream, answer: &(dyn Fn(&str, &str, &str) -> Answer +
         {
             length = value.trim().parse()?;
         }
+        is_local |= line.to_lowercase().starts_with("pd-allow-follower-handle: ");
         if line.trim().is_empty() {
             break;
         }
@@ -62,7 +67,7 @@ async fn serve(stream: TcpStream, answer: &(dyn Fn(&str, &str, &str) -> Answer +
     stream.read_exact(&mut body).await?;
     let mut words = first.split(' ');
     let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    match answer(method, path, &String::from_utf8_lossy(&body)) {
+    match answer(if is_local { LOCAL_GET } else { method }, path, &String::from_utf8_lossy(&body)) {
         Some((status, body)) => {
             let head = format!("HTTP/1.1 {status} Some words\r\nContent-Length: {}\r\n\r\n", body.len());
             stream.write_all(format!("{head}{body}").as_bytes()).await?;
@@ -111,7 +116,9 @@ fn pd(pds: &Mutex<Pds>, own: &str, method: &str, path: &str, body: &str) -> Answ
                 None => Some((400, "\"config item no-such-item not found\"".into())),
             };
         }
-        (_, "config", Some(_)) => {
+        (_, "config", Some(leader)) => {
+            // As before PD 8.5.5.
+            let own = if method == LOCAL_GET { own } else { leader };
             json!({ "name": own, "log": { "level": "info" }, "schedule": { "leader-schedule-limit": pds.limit, "enable-one-way-merge": "false" } })
         }
         (_, "members", Some(leader)) => {

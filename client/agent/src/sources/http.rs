@@ -40,6 +40,8 @@ pub(super) struct Http {
     /// How long one answer may take.
     timeout: Duration,
     tls: Option<TlsClient>,
+    /// A header that is sent as `true` with every request.
+    flag: Option<&'static str>,
 }
 
 #[derive(Clone)]
@@ -114,7 +116,13 @@ impl Http {
             user,
             timeout: Duration::from_millis(spec.timeout.as_millis() as u64 / PARTS),
             tls,
+            flag: None,
         })
+    }
+
+    /// Sends this header with the value `true` in every request.
+    pub(super) fn with_flag(self, header: &'static str) -> Self {
+        Self { flag: Some(header), ..self }
     }
 
     /// The page that the url itself names: there is nothing else to ask for.
@@ -143,6 +151,9 @@ impl Http {
         let bare = self.host.trim_matches(['[', ']']);
         let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| told(&e))?;
         let mut request = Request::builder().method(&method).uri(path);
+        if let Some(flag) = self.flag {
+            request = request.header(flag, "true");
+        }
         if let Some((named, secret)) = &self.user {
             let password = match secret {
                 Some(secret) => secret.clone().now().await?,
@@ -181,6 +192,12 @@ where
     }));
     let answer = sender.send_request(request).await.map_err(|e| e.to_string())?;
     let status = answer.status().as_u16();
+    // Following it would send the credentials to an address that was not configured.
+    if let Some(location) = answer.headers().get(header::LOCATION).filter(|_| answer.status().is_redirection()) {
+        let location = String::from_utf8_lossy(location.as_bytes());
+        let target: String = location.chars().take_while(|c| *c != '?').take(TOLD_CHARS_MAX).collect();
+        return Err(format!("status {status}: redirected to {target}; use that address as the url"));
+    }
     let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX)
         .collect()
         .await

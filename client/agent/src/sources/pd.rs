@@ -48,6 +48,8 @@ const MIB: u64 = 1024 * 1024;
 #[derive(Debug)]
 pub(super) struct Pd {
     http: Http,
+    /// For the member's own data. Without its header, a follower before 8.5.5 forwards these requests too.
+    own: Http,
     filter: Filter,
     /// Its name, since it said it: without a leader it does not.
     name: Mutex<Option<String>>,
@@ -94,7 +96,8 @@ struct Status {
 
 impl Pd {
     pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
-        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)), name: Mutex::new(None) })
+        let own = Http::new(spec)?.with_flag("PD-Allow-follower-handle");
+        Ok(Self { http: Http::new(spec)?, own, filter: Filter::new(spec, Some(USUAL)), name: Mutex::new(None) })
     }
 
     async fn get(&self, path: &str) -> Result<Json, String> {
@@ -154,7 +157,7 @@ impl Pd {
 #[async_trait]
 impl Source for Pd {
     async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
-        let status: Status = self.http.get("/pd/api/v1/status").await?.json()?;
+        let status: Status = self.own.get("/pd/api/v1/status").await?.json()?;
         let mut reading = Reading { version: Some(status.version), ..Reading::default() };
         match Page::of(self.http.get("/metrics").await, &self.filter).await {
             Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
@@ -163,13 +166,13 @@ impl Source for Pd {
         let started_at_us = status.start_timestamp.saturating_mul(1_000_000);
         reading.process.started_at_us = reading.process.started_at_us.or((started_at_us > 0).then_some(started_at_us));
         if wanted.has("pd_health") {
-            match self.http.get("/pd/api/v1/health").await.and_then(|answer| answer.json::<Vec<Member>>()) {
+            match self.own.get("/pd/api/v1/health").await.and_then(|answer| answer.json::<Vec<Member>>()) {
                 Ok(members) => reading.tables.push(health(&members)),
                 Err(why) => reading.missing.push(Missing::new("pd_health", why, "")),
             }
         }
         let no_leader = "available again once PD has a leader";
-        let (own, clusters) = match self.get("config").await {
+        let (own, clusters) = match self.own.get("/pd/api/v1/config").await.and_then(|answer| answer.json::<Json>()) {
             Ok(settings) => {
                 *self.name.lock().await = settings["name"].as_str().map(str::to_owned);
                 let is_own =
