@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
-use unum_proto::model::config::parse_size;
+use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
@@ -209,7 +209,10 @@ async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> 
     let bytes = parse_size(value)
         .filter(|_| is_number && value.ends_with(|c: char| c.is_ascii_alphabetic()))
         .map(|bytes| bytes.to_string());
-    text(connection, &["CONFIG", "SET", key, bytes.as_deref().unwrap_or(value)]).await?;
+    let switch = parse_boolean(value)
+        .filter(|_| matches!(before.as_str(), "yes" | "no"))
+        .map(|on| if on { "yes" } else { "no" });
+    text(connection, &["CONFIG", "SET", key, bytes.as_deref().or(switch).unwrap_or(value)]).await?;
     let now = config(connection, key).await?;
     let is_same =
         now == value || (is_number && ConfigType::Size.same(&now, value)) || ConfigType::Boolean.same(&now, value);

@@ -6,7 +6,7 @@ use unum_proto::model::{ConfigOutcome, ConfigType, Value};
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
 use super::session::{Flavor, Server, Session, one, rows, told};
-use crate::sources::rows::Named;
+use crate::sources::rows::{Named, text};
 use crate::sources::source::{Lasting, Settled, made_otherwise};
 
 /// The server's codes for a variable that cannot be set while it runs, and for a value or a name that it does not know.
@@ -29,6 +29,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigE
         Flavor::Mysql => "SHOW GLOBAL VARIABLES",
     };
     let found = rows(conn, sql).await?;
+    let booleans = if server.flavor == Flavor::Mysql { booleans(conn, &found).await? } else { Vec::new() };
     let entry = |row: Named| {
         let text = |wanted: &[&str]| {
             row.iter().find_map(|(name, value)| match value {
@@ -42,6 +43,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigE
             "ENUM" => choices(&text(&["choices"]).unwrap_or_default()),
             "DOUBLE" => ConfigType::Number,
             kind if kind.contains("INT") => ConfigType::Integer,
+            "" if text(&["variable_name"]).is_some_and(|name| booleans.contains(&name)) => ConfigType::Boolean,
             // Whoever says no type: what it is now tells.
             "" => guessed(value.as_deref().unwrap_or_default()),
             _ => ConfigType::Text,
@@ -55,6 +57,22 @@ pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigE
         })
     };
     Ok(found.into_iter().filter_map(entry).collect())
+}
+
+/// MySQL shows both booleans and enumerations as ON or OFF, but selects only booleans as numbers.
+async fn booleans(conn: &mut Conn, variables: &[Named]) -> Result<Vec<String>, mysql_async::Error> {
+    let switches = variables.iter().filter(|row| matches!(text(row, "value").as_deref(), Some("ON" | "OFF")));
+    let names = switches.filter_map(|row| text(row, "variable_name")).filter(|name| is_valid_name(name));
+    let items: String = names.map(|name| format!(", @@GLOBAL.{name} AS `{name}`")).collect();
+    let values = rows(conn, &format!("SELECT NULL{items}")).await?.into_iter().flatten();
+    Ok(values
+        .filter(|(_, value)| matches!(value, Value::Text(text) if text == "0" || text == "1"))
+        .map(|(name, _)| name)
+        .collect())
+}
+
+fn is_valid_name(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.'))
 }
 
 fn choices(list: &str) -> ConfigType {
@@ -73,6 +91,7 @@ fn guessed(value: &str) -> ConfigType {
     match value {
         // ON and OFF may be two of several words.
         value if value.parse::<i128>().is_ok() => ConfigType::Integer,
+        value if value.contains('.') && value.parse::<f64>().is_ok() => ConfigType::Number,
         _ => ConfigType::Text,
     }
 }
@@ -88,7 +107,7 @@ pub(super) async fn set(session: &mut Session, requests: &[ConfigRequest]) -> Ve
 
 async fn set_one(Session { conn, server, .. }: &mut Session, request: &ConfigRequest) -> Settled {
     let ConfigRequest { key, value, .. } = request;
-    if !key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.')) {
+    if !is_valid_name(key) {
         return ConfigOutcome::Rejected(format!("invalid variable name {key}")).into();
     }
     let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
@@ -121,7 +140,11 @@ async fn set_one(Session { conn, server, .. }: &mut Session, request: &ConfigReq
             }
             code if NOT_PERMITTED.contains(&code) => {
                 let privilege = match server.flavor {
-                    Flavor::Mariadb => "SUPER",
+                    // "you need (at least one of) the SUPER, CONNECTION ADMIN privilege(s)"
+                    Flavor::Mariadb => why
+                        .split_once(") the ")
+                        .and_then(|(_, rest)| rest.split(" privilege").next()?.rsplit(", ").next())
+                        .unwrap_or("SUPER"),
                     _ => "SYSTEM_VARIABLES_ADMIN",
                 };
                 ConfigOutcome::Rejected(format!("{why}; GRANT {privilege} ON *.* TO {};", server.user))

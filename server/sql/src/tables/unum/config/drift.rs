@@ -90,12 +90,35 @@ fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Opti
     (!applied || target.reported_at.is_none_or(|reported| pushed > reported)).then(|| target.state.as_str())
 }
 
+/// Identities and replication positions, which are meant to differ between the nodes of a type.
+const PER_NODE: [&str; 19] = [
+    "advertise-client-urls",
+    "advertise-peer-urls",
+    "cluster-announce-ip",
+    "gtid_binlog_pos",
+    "gtid_binlog_state",
+    "gtid_current_pos",
+    "gtid_executed",
+    "gtid_owned",
+    "gtid_purged",
+    "gtid_slave_pos",
+    "hostname",
+    "primary_slot_name",
+    "replica-announce-ip",
+    "report_host",
+    "server_id",
+    "server_uid",
+    "server_uuid",
+    "wsrep_node_address",
+    "wsrep_node_name",
+];
+
 /// What most nodes of a type have is what is expected of the others.
 fn from_peers(published: &Published<'_>) -> Vec<Row> {
     // By type and key: how many nodes have each value.
     let mut values: BTreeMap<(&str, &str), BTreeMap<&str, usize>> = BTreeMap::new();
     for (node, keys) in published {
-        for (key, row) in keys.iter().filter(|(_, row)| !row.secret) {
+        for (key, row) in keys.iter().filter(|(key, row)| !row.secret && !PER_NODE.contains(key)) {
             let of_key = values.entry((node.node_type.as_str(), key)).or_default();
             *of_key.entry(row.value.unwrap_or_default()).or_default() += 1;
         }
