@@ -17,6 +17,8 @@ const UNPRIVILEGED: &str = "65534";
 pub enum Kind {
     /// MariaDB, with its performance schema and a table of slow queries.
     Mariadb,
+    /// MySQL, set up like MariaDB.
+    Mysql,
     /// PostgreSQL, with `pg_stat_statements`.
     Postgres,
     /// Redis, with a file of its own.
@@ -27,6 +29,8 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Database {
     kind: Kind,
+    /// The directory of its programs with a trailing slash, or empty for the search path.
+    bin: String,
     /// Where it listens on 127.0.0.1.
     pub port: u16,
     process: Option<Process>,
@@ -52,12 +56,12 @@ fn unprivileged(command: &[&str]) -> Vec<String> {
 }
 
 impl Database {
-    fn new(kind: Kind) -> anyhow::Result<Self> {
+    fn new(kind: Kind, bin: String) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("unum-db-").tempdir()?;
         if host::is_root() {
             host::sh("chown", &[UNPRIVILEGED, &dir.path().to_string_lossy()])?;
         }
-        Ok(Self { kind, port: ports::free()?, process: None, dir })
+        Ok(Self { kind, bin, port: ports::free()?, process: None, dir })
     }
 
     /// Another one, that copies from this. A MariaDB needs `--log-bin` and a `--server-id` for that.
@@ -71,17 +75,28 @@ impl Database {
                 replica.ask(&format!("CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos; START SLAVE"))?;
                 Ok(replica)
             }
+            Kind::Mysql => {
+                let more = ["--server-id=2", "--gtid-mode=ON", "--enforce-gtid-consistency"];
+                let replica = Self::start_in(self.kind, self.bin.clone(), &more).await?;
+                let start = format!(
+                    "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={port}, SOURCE_USER='root', \
+                     SOURCE_AUTO_POSITION=1; START REPLICA"
+                );
+                let legacy = start.replace("REPLICATION ", "").replace("SOURCE", "MASTER").replace("REPLICA", "SLAVE");
+                replica.ask(if replica.ask("SELECT VERSION()")?.starts_with("8.0.") { &legacy } else { &start })?;
+                Ok(replica)
+            }
             Kind::Postgres => {
-                let mut replica = Self::new(self.kind)?;
+                let mut replica = Self::new(self.kind, self.bin.clone())?;
                 let (backup, from) =
-                    (format!("{POSTGRES}/pg_basebackup"), format!("host=127.0.0.1 port={port} user=postgres"));
+                    (format!("{}pg_basebackup", self.bin), format!("host=127.0.0.1 port={port} user=postgres"));
                 let data = replica.place("data");
                 run(&unprivileged(&[&backup, "-D", &data, "-R", "--checkpoint=fast", "--no-sync", "-d", &from]))?;
                 replica.serve(&[]).await?;
                 Ok(replica)
             }
             Kind::Redis => {
-                let replica = Self::start(self.kind, &[]).await?;
+                let replica = Self::start_in(self.kind, self.bin.clone(), &[]).await?;
                 replica.ask(&format!("REPLICAOF 127.0.0.1 {port}"))?;
                 Ok(replica)
             }
@@ -90,9 +105,40 @@ impl Database {
 
     /// Makes one, with these arguments besides, and starts it.
     pub async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Self> {
-        let mut database = Self::new(kind)?;
+        Self::start_in(kind, if kind == Kind::Postgres { format!("{POSTGRES}/") } else { String::new() }, more).await
+    }
+
+    /// Starts the version that `.ci/databases` installs, or the one in `UNUM_MYSQL`, `UNUM_POSTGRES` or `UNUM_REDIS`.
+    /// Reports a skip and returns `None` if it is missing.
+    pub async fn start_current(kind: Kind, more: &[&str]) -> anyhow::Result<Option<Self>> {
+        let chosen = |variable, default: &str| {
+            format!("/opt/unum-databases/{}/bin/", std::env::var(variable).unwrap_or(default.into()))
+        };
+        let bin = match kind {
+            Kind::Mariadb => String::new(),
+            Kind::Mysql => chosen("UNUM_MYSQL", "mysql-server-8.4"),
+            Kind::Postgres => chosen("UNUM_POSTGRES", "postgresql-18"),
+            Kind::Redis => chosen("UNUM_REDIS", "valkey-server-9"),
+        };
+        let is_missing = !bin.is_empty() && !PathBuf::from(&bin).exists();
+        if let Some(why) = unavailable().or(is_missing.then(|| format!("{bin} is missing; run .ci/databases"))) {
+            host::skip(&why);
+            return Ok(None);
+        }
+        Self::start_in(kind, bin, more).await.map(Some)
+    }
+
+    async fn start_in(kind: Kind, bin: String, more: &[&str]) -> anyhow::Result<Self> {
+        let mut database = Self::new(kind, bin)?;
         let data = database.place("data");
         match kind {
+            Kind::Mysql => run(&unprivileged(&[
+                &format!("{}mysqld", database.bin),
+                "--no-defaults",
+                "--initialize-insecure",
+                &format!("--datadir={data}"),
+                &format!("--tmpdir={}", database.dir.path().display()),
+            ]))?,
             Kind::Mariadb => {
                 let install = [
                     "mariadb-install-db",
@@ -105,8 +151,19 @@ impl Database {
                 run(&unprivileged(&[&install[..], &[&format!("--datadir={data}"), &tmpdir]].concat()))?;
             }
             Kind::Postgres => {
-                let initdb = format!("{POSTGRES}/initdb");
-                run(&unprivileged(&[&initdb, "-D", &data, "-A", "trust", "-U", "postgres", "--no-sync"]))?;
+                let initdb = format!("{}initdb", database.bin);
+                run(&unprivileged(&[
+                    &initdb,
+                    "-D",
+                    &data,
+                    "-A",
+                    "trust",
+                    "-U",
+                    "postgres",
+                    "--no-sync",
+                    "-E",
+                    "UTF8",
+                ]))?;
             }
             Kind::Redis => {
                 std::fs::write(database.dir.path().join("redis.conf"), "save \"\"\n")?;
@@ -128,7 +185,7 @@ impl Database {
     pub async fn serve(&mut self, more: &[&str]) -> anyhow::Result<()> {
         let (port, data, socket) = (self.port.to_string(), self.place("data"), self.place("socket"));
         let own: Vec<String> = match self.kind {
-            Kind::Mariadb => {
+            Kind::Mariadb | Kind::Mysql => {
                 let file = self.place("my.cnf");
                 let first = if PathBuf::from(&file).exists() {
                     format!("--defaults-file={file}")
@@ -146,19 +203,23 @@ impl Database {
                     "--slow-query-log=ON".into(),
                     "--long-query-time=0.5".into(),
                     "--log-output=TABLE".into(),
+                    "--loose-mysqlx=OFF".into(),
                 ];
-                ["mariadbd".to_owned(), first].into_iter().chain(set).collect()
+                [format!("{}{}", self.bin, if self.kind == Kind::Mysql { "mysqld" } else { "mariadbd" }), first]
+                    .into_iter()
+                    .chain(set)
+                    .collect()
             }
             Kind::Postgres => {
                 let listens =
                     ["-D", &data, "-p", &port, "-k", &self.dir.path().to_string_lossy(), "-F"].map(str::to_owned);
                 let loads = ["-c", "shared_preload_libraries=pg_stat_statements"].map(str::to_owned);
-                [format!("{POSTGRES}/postgres")].into_iter().chain(listens).chain(loads).collect()
+                [format!("{}postgres", self.bin)].into_iter().chain(listens).chain(loads).collect()
             }
             Kind::Redis => {
                 let set = ["--port", &port, "--dir", &self.dir.path().to_string_lossy(), "--bind", "127.0.0.1"]
                     .map(str::to_owned);
-                ["redis-server".to_owned(), self.place("redis.conf")].into_iter().chain(set).collect()
+                [format!("{}redis-server", self.bin), self.place("redis.conf")].into_iter().chain(set).collect()
             }
         };
         let words: Vec<&str> = own.iter().map(String::as_str).chain(more.iter().copied()).collect();
@@ -192,10 +253,25 @@ impl Database {
         Ok(Running(self.client(statement).stdout(null()).stderr(null()).spawn()?))
     }
 
+    /// Like [`Self::begin`], in another PostgreSQL database.
+    pub fn begin_in(&self, database: &str, statement: &str) -> anyhow::Result<Running> {
+        let (mut client, null) = (self.client(statement), std::process::Stdio::null);
+        Ok(Running(
+            client.args(["-d", database]).env("PGCLIENTENCODING", "UTF8").stdout(null()).stderr(null()).spawn()?,
+        ))
+    }
+
+    /// Like [`Self::ask`], in another PostgreSQL database.
+    pub fn ask_in(&self, database: &str, statement: &str) -> anyhow::Result<String> {
+        let output = self.client(statement).args(["-d", database]).output()?;
+        ensure!(output.status.success(), "{statement}: {output:?}");
+        Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
+    }
+
     fn client(&self, statement: &str) -> Command {
         let port = self.port.to_string();
         let (program, args) = match self.kind {
-            Kind::Mariadb => {
+            Kind::Mariadb | Kind::Mysql => {
                 ("mariadb", vec!["--no-defaults", "-h127.0.0.1", "-uroot", "-P", &port, "-N", "-B", "-e", statement])
             }
             Kind::Postgres => (

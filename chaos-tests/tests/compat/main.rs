@@ -8,5 +8,6 @@ mod flight;
 mod http;
 mod languages;
 mod mysql;
+mod source_values;
 mod sources;
 mod tidb;

@@ -327,7 +327,7 @@ async fn a_source_that_fails_costs_only_itself_and_a_file_is_read_again() -> any
     assert_eq!(site.rows(count).await, ["1"], "its last rows stay");
     let up = "SELECT id, status FROM nodes WHERE type <> 'unum' ORDER BY id";
     let up = up.replace("type", "node_type");
-    site.until_rows("its node goes on", &up, &["maria up", "pg up", "redis up"]).await?;
+    site.until_rows("its node is stale", &up, &["maria stale", "pg up", "redis up"]).await?;
     site.maria.serve(&[]).await?;
     site.until_rows("it is well again", states, &["maria ok", "pg ok", "redis ok"]).await?;
 

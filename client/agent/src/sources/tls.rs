@@ -1,20 +1,18 @@
 //! TLS client configuration shared by all sources (rustls with ring).
 
+use std::path::PathBuf;
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
-use std::path::PathBuf;
-use std::sync::Arc;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use unum_proto::pki::tls::{certificates_in, provider};
 use x509_cert::der::Decode;
 use x509_cert::ext::pkix::SubjectAltName;
-
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
-use unum_proto::pki::tls::{certificates_in, provider};
 
 use super::spec::Tls;
 

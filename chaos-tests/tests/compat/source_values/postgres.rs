@@ -1,0 +1,111 @@
+//! PostgreSQL.
+
+use unum_chaos_tests::harness::cluster::until;
+use unum_chaos_tests::harness::databases::{Database, Kind};
+use unum_chaos_tests::harness::host::{sh, skip_unless};
+
+use super::{Monitor, check, node};
+
+async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
+    let Some(server) = Database::start_current(Kind::Postgres, more).await? else { return Ok(None) };
+    server.ask(
+        "CREATE ROLE unum LOGIN; GRANT pg_monitor TO unum; CREATE SCHEMA ext; GRANT USAGE ON SCHEMA ext TO unum; \
+         CREATE EXTENSION pg_stat_statements SCHEMA ext",
+    )?;
+    let url = format!("postgres://unum@127.0.0.1:{}/postgres", server.port);
+    Ok(Some((server, url)))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn activity() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&["-c", "max_prepared_transactions=5"]).await? else { return Ok(()) };
+    server.ask("CREATE DATABASE app ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
+    server.ask_in("app", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")?;
+    let mut monitor = Monitor::start(&node("n", &url, "rows_max = 200")).await?;
+    let size = server.ask_in("app", "SELECT pg_total_relation_size('t')")?;
+    monitor
+        .expect("SELECT schema_name, table_name, total_bytes FROM cluster_table_sizes", &format!("app.public t {size}"))
+        .await;
+    monitor.expect_secrets("'primary_conninfo', 'ssl_passphrase_command'").await;
+
+    server.ask_in("app", "BEGIN; LOCK TABLE t; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'x'")?;
+    let prepared = server.ask("SELECT transaction FROM pg_prepared_xacts")?;
+    monitor.expect("SELECT id FROM cluster_transactions WHERE state = 'prepared'", &prepared).await;
+    let _waiter = server.begin_in("app", "SELECT 7 AS Müller FROM t")?;
+    let waits = "SELECT blocking_id, object, waiting_query FROM cluster_lock_waits";
+    monitor.expect(waits, "0 app.public.t SELECT ? AS M\u{fffd}ller FROM t").await;
+
+    // The statement runs until the agent has sampled it.
+    let _holder = server.begin("SELECT pg_advisory_lock(1), pg_sleep(600)")?;
+    let holder = "FROM pg_locks WHERE locktype = 'advisory' AND granted";
+    until("the lock is held", async || server.ask(&format!("SELECT 1 {holder}")).ok().filter(|row| row == "1")).await?;
+    let _slow = server.begin("SELECT\npg_advisory_lock(1) AS sampled")?;
+    let joined = "SELECT m.stmt_type, m.exec_count FROM cluster_slow_query s LEFT JOIN cluster_statements_summary m \
+        ON m.digest = s.digest AND m.exec_count > 0 WHERE s.node_id = 'n' AND s.query LIKE '%sampled'";
+    monitor.expect(joined, "NULL NULL").await;
+    let rollbacks = server.ask("SELECT xact_rollback FROM pg_stat_database WHERE datname = 'postgres'")?;
+    server.ask(&format!("SELECT pg_terminate_backend(pid) {holder}"))?;
+    monitor.expect(joined, "SELECT 1").await;
+    monitor.expect("SELECT state FROM cluster_sources", "ok").await;
+    monitor.finish()?;
+    assert_eq!(rollbacks, "0");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replication() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&[]).await? else { return Ok(()) };
+    let standby = server.replica().await?;
+    let standby_url = format!("postgres://unum@127.0.0.1:{}/postgres", standby.port);
+    let tables = "tables = ['replication', 'status']";
+    let mut monitor = Monitor::start(&(node("n", &url, tables) + &node("r", &standby_url, tables))).await?;
+    server.ask("SELECT pg_create_physical_replication_slot('unused', true); CREATE TABLE t (id INT)")?;
+    let position = server.ask("SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'unused'")?;
+    let slot =
+        "SELECT is_running, position, lag_bytes > 0 AS retains FROM cluster_replication WHERE channel = 'unused'";
+    monitor.expect(slot, &format!("false {position} 1")).await;
+    monitor
+        .expect("SELECT node_id FROM cluster_status WHERE name = 'wal_receiver.last_message_age_s' AND number > 6", "r")
+        .await;
+
+    standby.ask("SELECT pg_wal_replay_pause()")?;
+    server.ask("INSERT INTO t VALUES (1)")?;
+    let last_replayed = standby.ask("SELECT extract(epoch FROM pg_last_xact_replay_timestamp())")?;
+    let lag = format!(
+        "SELECT lag_s > 0 AND lag_s < UNIX_TIMESTAMP(collected_at) - {last_replayed} - 4 AS excludes_idle_time \
+         FROM cluster_replication WHERE node_id = 'r'"
+    );
+    monitor.expect(&lag, "1").await;
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tls_modes_match_psql() -> anyhow::Result<()> {
+    if skip_unless(&["openssl", "version"]) {
+        return Ok(());
+    }
+    let Some((server, url)) = start(&[]).await? else { return Ok(()) };
+    let script = "cd \"$0\"; for name in server other; do \
+        openssl req -x509 -nodes -subj /CN=localhost -keyout $name.key -out $name.crt; done; chown --reference=. server.key";
+    sh("sh", &["-ec", script, &server.place("data")])?;
+    let [own, other] = ["data/server.crt", "data/other.crt"].map(|file| server.place(file));
+    let refused = check(&url, &format!("tls.ca = '{own}'")).unwrap_err();
+    assert!(refused.contains("server does not support TLS"), "{refused}");
+
+    server.ask("ALTER SYSTEM SET ssl = on")?;
+    server.ask("SELECT pg_reload_conf()")?;
+    let psql = |url: &str| sh("psql", &["-X", url, "-c", "SELECT 1"]);
+    until("TLS is on", async || psql(&format!("{url}?sslmode=require")).ok()).await?;
+    for mode in ["require", "verify-ca", "verify-full"] {
+        for (host, root) in [("localhost", &own), ("127.0.0.1", &own), ("localhost", &other)] {
+            let url = format!("{}?sslmode={mode}&sslrootcert={root}", url.replace("127.0.0.1", host));
+            let checked = check(&url, "tables = []");
+            assert_eq!(checked.is_ok(), psql(&url).is_ok(), "{url}: {checked:?}");
+        }
+    }
+    check(&format!("{url}?sslmode=require&uselibpqcompat=true"), "tables = []").unwrap();
+    // Existing configurations keep their stricter checks.
+    check(&format!("{url}?sslmode=require"), "").unwrap_err();
+    check(&format!("{url}?sslmode=verify-ca"), &format!("tls.ca = '{own}'")).unwrap_err();
+    Ok(())
+}
