@@ -268,35 +268,33 @@ impl Database {
         Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
     }
 
-    fn client(&self, statement: &str) -> Command {
+    /// The ID of its main process, if it is running.
+    pub fn process_id(&self) -> Option<u32> {
+        self.process.as_ref().map(Process::id)
+    }
+
+    /// Its native client, reading statements from standard input.
+    pub fn interactive_client(&self) -> Command {
         let port = self.port.to_string();
         let (program, args) = match self.kind {
             Kind::Mariadb | Kind::Mysql => {
-                ("mariadb", vec!["--no-defaults", "-h127.0.0.1", "-uroot", "-P", &port, "-N", "-B", "-e", statement])
+                ("mariadb", vec!["--no-defaults", "-h127.0.0.1", "-uroot", "-P", &port, "-NB"])
             }
-            Kind::Postgres => (
-                "psql",
-                vec![
-                    "-X",
-                    "-h",
-                    "127.0.0.1",
-                    "-p",
-                    &port,
-                    "-U",
-                    "postgres",
-                    "-q",
-                    "-A",
-                    "-t",
-                    "-F",
-                    "\t",
-                    "-c",
-                    statement,
-                ],
-            ),
-            Kind::Redis => ("redis-cli", ["-p", &port].into_iter().chain(statement.split(' ')).collect()),
+            Kind::Postgres => ("psql", vec!["-XqAt", "-h127.0.0.1", "-p", &port, "-Upostgres", "-F", "\t"]),
+            Kind::Redis => ("redis-cli", vec!["-p", &port]),
         };
         let mut command = Command::new(program);
         command.args(args);
+        command
+    }
+
+    fn client(&self, statement: &str) -> Command {
+        let mut command = self.interactive_client();
+        match self.kind {
+            Kind::Mariadb | Kind::Mysql => command.args(["-e", statement]),
+            Kind::Postgres => command.args(["-c", statement]),
+            Kind::Redis => command.args(statement.split(' ')),
+        };
         command
     }
 }

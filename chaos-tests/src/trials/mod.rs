@@ -16,6 +16,7 @@ mod mysql;
 mod planted;
 mod power_cut;
 mod sandbox;
+mod sources;
 mod split_brain;
 mod trial;
 mod upgrade;
@@ -38,6 +39,7 @@ pub const ALL: &[Trial] = &[
     upgrade::TRIAL,
     split_brain::TRIAL,
     wan::TRIAL,
+    sources::TRIAL,
 ];
 
 impl Trial {

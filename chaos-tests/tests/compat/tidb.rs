@@ -59,6 +59,25 @@ async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
             assert!(own, "{table}.{column} is {value:?}");
         }
     }
+    // These have TiDB's columns in TiDB's order, and the mock's value in each.
+    expected.insert("statements_summary_history".into(), expected["statements_summary"].clone());
+    for (table, columns) in
+        expected.iter().filter(|(table, _)| !["processlist", "variables_info"].contains(&table.as_str()))
+    {
+        let complete: Vec<_> = columns.iter().map(|column| format!("`{column}` IS NOT NULL")).collect();
+        let sql = format!("SELECT * FROM information_schema.{table} WHERE {}", complete.join(" AND "));
+        let answer = until(&sql, async || client.query(&sql).await.ok().filter(|of| of.row_count() > 0)).await?;
+        let names: Vec<_> = answer.schema.fields().iter().map(|field| field.name().to_lowercase()).collect();
+        assert_eq!(&names, columns, "{table}");
+    }
+    let slowest = client.query("ADMIN SHOW SLOW TOP INTERNAL 1").await?;
+    let slowest = slowest.rows().next().expect("the mock's slow query");
+    let cells = ["SQL", "START", "DURATION", "INSTANCE"].map(|name| slowest.get::<String>(name).unwrap());
+    assert_eq!(cells, ["text_of_query", "2025-12-18 09:59:58.623456", "00:00:01.500000", "tidb_1"]);
+    let users = client.query("ADMIN SHOW SLOW TOP 100").await?;
+    assert!(users.rows().all(|row| row.get::<String>("INSTANCE").unwrap() != "tidb_1"));
+    let samples = "SELECT * FROM cluster_session_samples WHERE digest = 'text_of_digest' AND wait_class = 'unknown'";
+    assert_eq!(client.query(samples).await?.row_count(), 1);
     assert_eq!(agent.terminate(PATIENCE)?, Some(0));
     Ok(())
 }

@@ -201,6 +201,9 @@ async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyho
     let row =
         |leader: &str| format!("{CLUSTER} 1001 1099511627776 3145728 44.448 {{\"zone\":\"z1\"}} {leader} {leader}");
     agent.until(stores, &[&row("pd_1")]).await?;
+    let as_in_tidb =
+        "SELECT store_state, label, capacity, available, region_size, uptime FROM information_schema.tikv_store_status";
+    agent.until(as_in_tidb, &[r#"0 [{"key":"zone","value":"z1"}] 1TiB 700GiB 3 44.4s"#]).await?;
     agent
         .until(
             "SELECT node_id, COUNT(*) AS n FROM cluster_pd_health GROUP BY node_id ORDER BY node_id",
@@ -251,7 +254,7 @@ async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself(
         Some(match (method, path) {
             (_, "/status") => (200, String::new()),
             (_, "/metrics") => (200, "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total 5\nprocess_resident_memory_bytes 6442450944\n\
-                tikv_store_size_bytes{type=\"used\"} 300\ntikv_odd 1\n".into()),
+                tikv_store_size_bytes{type=\"used\"} 300\ntikv_odd 1\ntikv_server_info{hash=\"x\",version=\"8.5.6\"} 1795780300\n".into()),
             ("GET", "/config") => (200, json!({ "log": { "level": known["log.level"] }, "server": { "addr": "0.0.0.0:20160" } }).to_string()),
             ("POST", "/config") => match serde_json::from_str::<BTreeMap<String, Json>>(body) {
                 Ok(change) if change.contains_key("log.level") => {
@@ -269,7 +272,10 @@ async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself(
             "/status" => {
                 (200, json!({ "connections": 3, "version": "8.0.11-TiDB-v8.5.6", "git_hash": "x" }).to_string())
             }
-            "/info" => (200, json!({ "start_timestamp": 1795780001 }).to_string()),
+            "/info" => {
+                let labels = json!({ "zone": "z1" });
+                (200, json!({ "start_timestamp": 1795780001, "listening_port": 4000, "labels": labels }).to_string())
+            }
             "/settings" => (200, json!({ "port": 4000, "log": { "slow-threshold": 300 } }).to_string()),
             _ => (200, "tidb_server_connections{resource_group=\"default\"} 3\n".into()),
         })
@@ -298,8 +304,9 @@ async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself(
     })
     .await?;
     let info = "SELECT id, version, process_memory, started_at FROM cluster_node_infos WHERE node_type IN ('tidb', 'tikv') AND id LIKE 't%' ORDER BY id";
-    agent.until(info, &["tidb_1 v8.5.6  2026-11-27 11:46:41.000000", "tikv_1  6442450944 "]).await?;
-    let metrics = "SELECT node_id, name, labels, value FROM cluster_metrics WHERE name LIKE 'ti%' ORDER BY node_id";
+    agent.until(info, &["tidb_1 v8.5.6  2026-11-27 11:46:41.000000", "tikv_1 8.5.6 6442450944 "]).await?;
+    agent.until("SELECT port, labels FROM information_schema.tidb_servers_info", &["4000 zone=z1"]).await?;
+    let metrics = "SELECT node_id, name, labels, value FROM cluster_metrics WHERE name LIKE 'ti%' AND name NOT LIKE '%info' ORDER BY node_id";
     agent
         .until(
             metrics,

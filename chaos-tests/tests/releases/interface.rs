@@ -112,7 +112,7 @@ async fn current_items(endpoint: &str, http_address: &str) -> anyhow::Result<Ite
     add_command("unumd", &mut items)?;
     add_catalog(endpoint, &mut items).await?;
     add_routes(http_address, &mut items)?;
-    for table in unum_client::sources::tables::ALL {
+    for table in unum_client::sources::tables::current::ALL {
         for (column, data_type, _) in table.columns {
             items.insert(format!("source\t{}\t{column}\t{data_type}", table.name));
         }

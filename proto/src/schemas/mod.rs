@@ -3,9 +3,11 @@
 //! A measurement has the same name and unit for every source. Units are seconds and bytes, with nanoseconds where a
 //! column name ends in `latency` or the table comes from TiDB.
 
+pub mod current;
 pub mod processlist;
 pub mod slow_query;
 pub mod statements_summary;
+pub mod workload;
 
 use crate::model::DataType;
 
@@ -31,7 +33,7 @@ pub const STATUS: PublishedTable = PublishedTable {
         ("name", DataType::Text, "Variable name reported by the database"),
         ("value", DataType::Text, "Value as text"),
         ("number", DataType::Float64, "Value as a number; NULL if not numeric"),
-        ("per_second", DataType::Float64, "Increase per second since the previous poll"),
+        ("per_second", DataType::Float64, "Increase per second since the previous poll; NULL for gauges"),
     ],
 };
 
@@ -306,7 +308,7 @@ pub const SOURCES: PublishedTable = PublishedTable {
     ],
 };
 
-/// All tables that sources fill, but for `config`.
+/// The tables of feature level 1, except `config`. [`current::ALL`] has the later tables and columns too.
 pub const ALL: &[PublishedTable] = &[
     SOURCES,
     processlist::TABLE,

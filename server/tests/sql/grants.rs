@@ -85,7 +85,7 @@ async fn tables_with_statements_are_not_for_every_reader() {
     fixture.change("GRANT reader TO ann");
     fixture.ask_as("ann", &ActiveRoles::All);
     let mut with_statements = 0;
-    for table in tables::ALL {
+    for table in tables::current::ALL {
         let has_statements = table.columns.iter().any(|(_, data_type, about)| {
             let about = about.to_lowercase();
             *data_type == DataType::Text && about.contains("statement") && !about.contains("whether")

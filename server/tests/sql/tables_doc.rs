@@ -77,7 +77,7 @@ fn document() -> String {
     out.push_str(
         "\n## Database tables\nSee [Sources](SOURCES.md) for the tables that each source fills and the privileges it requires.\n",
     );
-    for table in sources::tables::ALL {
+    for table in sources::tables::current::ALL {
         section(&mut out, table.name, table.comment, table.columns);
     }
     out.push_str("\n## Replica tables\nEach replica pushes these tables as a node of type `unum`. The first three use a subset of the columns of the database tables with the same names.\n");

@@ -1,7 +1,9 @@
 //! Database sources against current servers, with only the documented grants. Expected values come from the servers.
 
 mod mysql;
+mod mysql_workload;
 mod postgres;
+mod postgres_workload;
 mod redis;
 
 use std::time::{Duration, Instant};
@@ -40,7 +42,10 @@ fn check(url: &str, more: &str) -> Result<String, String> {
 
 impl Monitor {
     async fn start(nodes: &str) -> anyhow::Result<Self> {
-        let cluster = Cluster::start(1).await?;
+        Self::attach(Cluster::start(1).await?, nodes)
+    }
+
+    fn attach(cluster: Cluster, nodes: &str) -> anyhow::Result<Self> {
         let mut monitor = Self { agent: None, client: cluster.client(1)?, cluster, failures: Vec::new() };
         monitor.restart(nodes)?;
         Ok(monitor)

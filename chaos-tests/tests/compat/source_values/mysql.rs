@@ -5,10 +5,13 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 
 use super::{Monitor, check, node};
 
-async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
+pub(super) async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
     let Some(server) = Database::start_current(kind, more).await? else { return Ok(None) };
-    let grants =
-        if kind == Kind::Mysql { "REPLICATION CLIENT, SYSTEM_VARIABLES_ADMIN" } else { "SLAVE MONITOR, SUPER" };
+    let grants = if kind == Kind::Mysql {
+        "REPLICATION CLIENT, SYSTEM_VARIABLES_ADMIN"
+    } else {
+        "SLAVE MONITOR, BINLOG MONITOR, SUPER"
+    };
     server.ask(&format!("CREATE USER unum IDENTIFIED BY 'hush'; GRANT PROCESS, {grants} ON *.* TO unum; \
          GRANT SELECT ON performance_schema.* TO unum; GRANT SELECT ON mysql.slow_log TO unum; CREATE DATABASE app; \
          GRANT SELECT ON app.* TO unum; CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT); INSERT INTO app.t VALUES (1, 'a')"))?;

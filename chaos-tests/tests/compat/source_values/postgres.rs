@@ -6,7 +6,7 @@ use unum_chaos_tests::harness::host::{sh, skip_unless};
 
 use super::{Monitor, check, node};
 
-async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
+pub(super) async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
     let Some(server) = Database::start_current(Kind::Postgres, more).await? else { return Ok(None) };
     server.ask(
         "CREATE ROLE unum LOGIN; GRANT pg_monitor TO unum; CREATE SCHEMA ext; GRANT USAGE ON SCHEMA ext TO unum; \

@@ -16,6 +16,8 @@ with open(sys.argv[1], encoding="utf-8") as lines:
         table, _, column, data_type, _ = line.rstrip("\n").split("\t")
         COLUMNS.setdefault(table, {})[column.lower()] = data_type
 
+COLUMNS["STATEMENTS_SUMMARY_HISTORY"] = COLUMNS["STATEMENTS_SUMMARY"]
+
 # What a client asks before it asks for anything.
 FIXED = {
     "SELECT @@MAX_ALLOWED_PACKET,@@WAIT_TIMEOUT": ([(67108864, 28800)], ["a", "b"]),

@@ -133,7 +133,13 @@ impl NodeSpec {
             let before = self.sources[..number].iter().filter(|other| other.kind == spec.kind).count();
             let name = if alike > 1 { format!("{}_{}", spec.kind, before + 1) } else { spec.kind.to_string() };
             let told = |why: String| format!("source {name} of node {key}: {why}");
-            let wanted = Wanted::of(spec.kind, spec.tables.as_deref()).map_err(told)?;
+            // A command or file keeps a table name that a later version gave to a default table.
+            let yields = |table: &str| {
+                let is_released = table == "config" || sources::tables::ALL.iter().any(|known| known.name == table);
+                let is_taken = self.sources.iter().any(|other| other.table.as_deref() == Some(table));
+                spec.tables.is_none() && is_taken && !is_released
+            };
+            let wanted = Wanted::of(spec.kind, spec.tables.as_deref()).map_err(told)?.without(yields);
             // Settings of several sources are one table; any other is one source's.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
@@ -169,6 +175,19 @@ impl NodeSpec {
 #[cfg(test)]
 mod tests {
     use super::File;
+
+    #[test]
+    fn a_command_keeps_the_name_of_a_new_default_table() {
+        let parse = |tables: &str, table: &str| {
+            let sources = format!(
+                "[[node.source]]\nkind = 'postgres'\n{tables}\n[[node.source]]\nkind = 'command'\ntable = '{table}'"
+            );
+            File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{sources}").as_bytes()).map(drop)
+        };
+        assert_eq!(parse("", "index_usage"), Ok(()));
+        assert!(parse("tables = ['index_usage']", "index_usage").unwrap_err().contains("already publishes"));
+        assert!(parse("", "status").unwrap_err().contains("already publishes"));
+    }
 
     #[test]
     fn an_invalid_password_lists_the_valid_forms_without_the_secret() {

@@ -62,7 +62,7 @@ impl Outages {
             if kind != Kind::Pd
                 && !self.known.contains(missing.table)
                 && !self.current.contains_key(missing.table)
-                && let Some(schema) = schemas::ALL.iter().find(|schema| schema.name == missing.table)
+                && let Some(schema) = schemas::current::table(missing.table)
             {
                 reading.tables.push(Table::new(schema.name, schema.columns).expect("a built-in schema").snapshot());
             }

@@ -1,11 +1,14 @@
 //! The push loop of one node: holds the lease on its name and pushes its feeds' tables sequentially.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use unum_host::collect::host_ip;
+use unum_proto::model::FeatureLevel;
+use unum_proto::schemas::{current, statements_summary};
 use unum_sdk::config::Subscription;
 use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
 
@@ -108,7 +111,7 @@ impl Node {
     /// One push; says whether it was acknowledged. What a retry cannot mend is an error; anything else is told, and the feed
     /// tries again.
     async fn push(&mut self, news: News) -> Result<bool, Error> {
-        let News { tables, failed, unchanged, unread, outages, version } = news;
+        let News { mut tables, failed, unchanged, unread, outages, version } = news;
         self.refused.outages.extend(outages);
         if let Some(version) = version {
             self.publisher.set_version(version);
@@ -119,6 +122,9 @@ impl Node {
         unread.into_iter().for_each(|unread| self.refused.read(unread));
         if tables.is_empty() && failed.is_empty() && (unchanged.is_empty() || !had_trouble) {
             return Ok(true);
+        }
+        if self.publisher.feature_level() < FeatureLevel::V2 {
+            tables.iter_mut().for_each(limit_to_level_1);
         }
         let names: Vec<_> = tables.iter().map(|table: &TableSnapshot| table.schema.name.clone()).collect();
         self.publisher.leave_out(self.refused.all(Duration::from_millis(self.publisher.node().ttl_ms.into())));
@@ -134,6 +140,15 @@ impl Node {
             }
             Err(error) => Err(error),
         }
+    }
+}
+
+/// Removes the columns for which a replica of version 0.1.0 would reject the table.
+fn limit_to_level_1(table: &mut TableSnapshot) {
+    let (released, current) = (statements_summary::TABLE.columns, current::STATEMENTS_SUMMARY);
+    if table.schema.name.as_str() == current.name && table.schema.columns.len() == current.columns.len() {
+        Arc::make_mut(&mut table.schema).columns.truncate(released.len());
+        table.rows.iter_mut().for_each(|row| row.truncate(released.len()));
     }
 }
 

@@ -6,17 +6,18 @@
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio::sync::Mutex;
+use tokio::time::MissedTickBehavior;
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
 
 use super::feed::{Feeder, News};
 use super::outages::Outages;
-use crate::sources::{Cluster, Kind, ProcessFacts, Reading, Source, SourceSpec, Wanted};
+use crate::sources::{Cluster, Kind, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, Wanted, now_us};
 
 /// The longest pause before a source that fails is asked again.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
@@ -55,11 +56,6 @@ struct State {
     /// What its tables lack, by name: some are read seldom.
     missing: BTreeMap<&'static str, String>,
     duration: Duration,
-}
-
-fn now_us() -> i64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    since_epoch.as_micros().try_into().unwrap_or(i64::MAX)
 }
 
 impl Shared {
@@ -159,14 +155,39 @@ pub type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
 /// Polls a source once. A timeout or panic is a failure; the next poll uses a new connection.
 pub async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
-    match tokio::time::timeout(source.spec.timeout, AssertUnwindSafe(source.source.read(wanted)).catch_unwind()).await {
-        Ok(read) => read.unwrap_or_else(|_| Err("internal error: the source panicked; see the agent's log".into())),
+    supervised(source, source.source.read(wanted)).await?
+}
+
+async fn supervised<T>(source: &Numbered, call: impl Future<Output = T>) -> Result<T, String> {
+    match tokio::time::timeout(source.spec.timeout, AssertUnwindSafe(call).catch_unwind()).await {
+        Ok(result) => result.map_err(|_| "internal error: the source panicked; see the agent's log".into()),
         Err(_) => Err(format!("no answer within {}", humantime::format_duration(source.spec.timeout))),
     }
 }
 
-/// Reads a source every interval, and publishes what it says and how it is.
+/// Polls and samples a source until the future is dropped.
 pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
+    tokio::join!(sample(source.clone()), poll(source, shared, feeder, clusters));
+}
+
+/// Samples the active sessions, also while a push waits for the cluster.
+async fn sample(source: Numbered) {
+    if !source.wanted.has(schemas::workload::SESSION_SAMPLES.name) {
+        return;
+    }
+    // The offset keeps samples from coinciding with polls.
+    let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + SAMPLE_INTERVAL / 2, SAMPLE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        ticks.tick().await;
+        if let Err(why) = supervised(&source, source.source.sample()).await {
+            tracing::warn!(node = %source.node, source = source.name, why, "cannot sample sessions");
+        }
+    }
+}
+
+/// Reads a source every interval, and publishes its tables and its state.
+async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
     let mut rounds = feeder.rounds(source.spec.interval);
     let mut read_at: BTreeMap<&'static str, Instant> = BTreeMap::new();
     let mut outages = Outages::default();

@@ -1,4 +1,5 @@
-//! Links slow queries to `statements_summary` on servers that report no digest for them: MariaDB, and PostgreSQL 12 and 13.
+//! Finds the `statements_summary` digest of a statement on servers that report only its text in the slow log and the
+//! session list: MariaDB, and PostgreSQL 12 and 13.
 //!
 //! Statements are matched by database and normalized text. One without a unique match keeps the agent's own digest.
 
@@ -9,7 +10,6 @@ use regex::Regex;
 use unum_proto::model::{Row, TableSnapshot, Value};
 
 use super::redact::{Dialect, without_literals};
-use super::source::Reading;
 
 /// Keywords that MariaDB's digest text spells differently.
 const SYNONYMS: [(&str, &str); 7] = [
@@ -22,29 +22,64 @@ const SYNONYMS: [(&str, &str); 7] = [
     ("system_user", "user"),
 ];
 
-/// Gives each slow query the digest of its statement in the same reading.
-pub(super) fn link(reading: &mut Reading, dialect: Dialect) {
-    let find =
-        |name| reading.tables.iter().position(|table| table.schema.name.as_str() == name && !table.rows.is_empty());
-    let (Some(slow), Some(summary)) = (find("slow_query"), find("statements_summary")) else { return };
-    let (summary, mut digests) = (&reading.tables[summary], HashMap::new());
-    for row in &summary.rows {
-        let key =
-            (cell(summary, row, "schema_name").to_owned(), normalized(cell(summary, row, "digest_text"), dialect));
-        let digest = Some(cell(summary, row, "digest").to_owned());
-        let known = digests.entry(key).or_insert_with(|| digest.clone());
-        if *known != digest {
-            *known = None;
+/// The digests of a server's last `statements_summary`.
+#[derive(Debug)]
+pub(super) struct Digests {
+    dialect: Dialect,
+    /// By database and normalized text; none if that is ambiguous.
+    digests: HashMap<(String, String), Option<String>>,
+    /// Normalized texts that were used since the last update, and before it. Normalizing is slow.
+    cache: [HashMap<String, String>; 2],
+}
+
+impl Digests {
+    pub(super) fn new(dialect: Dialect) -> Self {
+        Self { dialect, digests: HashMap::new(), cache: Default::default() }
+    }
+
+    /// Replaces the digests with those of the summary among `tables`.
+    pub(super) fn update(&mut self, tables: &[TableSnapshot]) {
+        self.cache = [HashMap::new(), std::mem::take(&mut self.cache[0])];
+        self.digests.clear();
+        for summary in tables.iter().filter(|table| table.schema.name.as_str() == "statements_summary") {
+            for row in &summary.rows {
+                let key = self.key(cell(summary, row, "schema_name"), cell(summary, row, "digest_text"));
+                let digest = Some(cell(summary, row, "digest").to_owned());
+                let known = self.digests.entry(key).or_insert_with(|| digest.clone());
+                known.take_if(|known| Some(&*known) != digest.as_ref());
+            }
         }
     }
-    let slow = &mut reading.tables[slow];
-    let Some(column) = slow.schema.position("digest") else { return };
-    for at in 0..slow.rows.len() {
-        let row = &slow.rows[at];
-        let key = (cell(slow, row, "db").to_owned(), normalized(cell(slow, row, "query"), dialect));
-        if let Some(Some(digest)) = digests.get(&key) {
-            slow.rows[at][column] = digest.as_str().into();
+
+    /// The server's digest of a statement.
+    pub(super) fn find(&mut self, database: &str, sql: &str) -> Option<String> {
+        if self.digests.is_empty() {
+            return None;
         }
+        let key = self.key(database, sql);
+        self.digests.get(&key)?.clone()
+    }
+
+    /// Gives the slow queries among `tables` the server's digests.
+    pub(super) fn link(&mut self, tables: &mut [TableSnapshot]) {
+        for slow in tables.iter_mut().filter(|table| table.schema.name.as_str() == "slow_query") {
+            let Some(column) = slow.schema.position("digest") else { return };
+            for at in 0..slow.rows.len() {
+                let row = &slow.rows[at];
+                if let Some(digest) = self.find(cell(slow, row, "db"), cell(slow, row, "query")) {
+                    slow.rows[at][column] = digest.into();
+                }
+            }
+        }
+    }
+
+    fn key(&mut self, database: &str, sql: &str) -> (String, String) {
+        let [used, earlier] = &mut self.cache;
+        if !used.contains_key(sql) {
+            let (sql, text) = earlier.remove_entry(sql).unwrap_or_else(|| (sql.into(), normalized(sql, self.dialect)));
+            used.insert(sql, text);
+        }
+        (database.to_owned(), used[sql].clone())
     }
 }
 

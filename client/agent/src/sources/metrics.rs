@@ -58,7 +58,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 }
 
 /// What is looked at of every page, whatever the filter takes.
-const OF_PROCESS: [&str; 3] = ["process_", "go_memstats_heap_inuse_bytes", "go_threads"];
+const OF_PROCESS: [&str; 4] = ["process_", "go_memstats_heap_inuse_bytes", "go_threads", "tikv_server_info"];
 
 /// The lines of a page that count: a large one has tens of thousands that nobody wants. And how many samples are over.
 fn thinned(text: &[u8], filter: &Filter) -> (String, usize) {
@@ -127,6 +127,13 @@ impl Page {
         let mut values =
             self.samples.iter().filter(|sample| sample.name == name).filter_map(|sample| sample.value).peekable();
         values.peek().is_some().then(|| values.sum())
+    }
+
+    /// A label of the first sample of a metric.
+    pub(super) fn label(&self, name: &str, label: &str) -> Option<String> {
+        let sample = self.samples.iter().find(|sample| sample.name == name)?;
+        let Value::Text(labels) = sample.row.get(1)? else { return None };
+        serde_json::from_str::<serde_json::Value>(labels).ok()?[label].as_str().map(str::to_owned)
     }
 
     /// What every program says that has the usual collectors.

@@ -22,8 +22,10 @@ mod prometheus;
 mod redact;
 mod redis;
 mod rows;
+mod samples;
 mod source;
 mod spec;
+mod statements;
 mod status;
 mod tidb;
 mod tikv;
@@ -33,6 +35,8 @@ use unum_host::Program;
 pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
+pub(crate) use self::rows::now_us;
+pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub use self::source::{Cluster, Lasting, Missing, Reading, Settled, Source, Wanted};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 

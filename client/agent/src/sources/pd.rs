@@ -286,7 +286,7 @@ impl From<'_> {
     }
 
     fn stores(&self, json: &Json) -> TableSnapshot {
-        let mut table = Rows::of(&schemas::PD_STORES);
+        let mut table = Rows::of(&schemas::current::PD_STORES);
         for one in json["stores"].as_array().into_iter().flatten() {
             let (store, status) = (&one["store"], &one["status"]);
             // `1TiB`, as it writes sizes.
@@ -319,6 +319,11 @@ impl From<'_> {
                 ("started_at", of_json(&status["start_ts"])),
                 ("last_heartbeat_at", of_json(&status["last_heartbeat_ts"])),
                 ("uptime_s", uptime.map_or(Value::Null, Into::into)),
+                // PD omits the state when it is 0.
+                ("state_code", store["state"].as_i64().unwrap_or(0).into()),
+                ("leader_score", of_json(&status["leader_score"])),
+                ("region_score", of_json(&status["region_score"])),
+                ("leader_bytes", mebibytes(&status["leader_size"])),
             ];
             table.add(cells.into_iter().chain(self.cells()));
         }

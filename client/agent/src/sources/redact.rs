@@ -132,7 +132,7 @@ pub(super) fn without_values(error: &str) -> String {
 }
 
 /// What statements that differ in their literals have in common: the same for all kinds of databases.
-fn digest(sql: &str, dialect: Dialect) -> String {
+pub(super) fn digest(sql: &str, dialect: Dialect) -> String {
     let words = without_literals(sql, dialect).to_lowercase();
     let normal = words.split_whitespace().collect::<Vec<_>>().join(" ");
     Sha256::digest(normal.trim_end_matches([';', ' '])).iter().map(|byte| format!("{byte:02x}")).collect()

@@ -20,7 +20,7 @@ use unum_sdk::config::{ConfigEntry, ConfigRequest};
 use super::rows::Rows;
 use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted, made_otherwise};
 use super::spec::{SourceSpec, Tls};
-use super::status::{Counters, started_at_us};
+use super::status::{Counters, Names, started_at_us};
 
 /// An idle primary pings its replicas every 10 s by default, so a shorter silence is no lag.
 const PING_PERIOD_S: i64 = 11;
@@ -42,7 +42,12 @@ impl Redis {
         // CLIENT SETINFO is not among the documented privileges, and would fill the ACL log.
         let settings = info.redis_settings().clone().set_skip_set_lib_name();
         let info = info.set_redis_settings(settings);
-        Ok(Self { info, spec: spec.clone(), counters: Mutex::default(), connection: Mutex::new(None) })
+        Ok(Self {
+            info,
+            spec: spec.clone(),
+            counters: Mutex::new(Counters::new(Names::Redis)),
+            connection: Mutex::new(None),
+        })
     }
 
     /// With the password and the certificates as they are now: they may change.

@@ -1,5 +1,7 @@
 //! Row builder that maps a source's column names and value formats to the schema of a published table.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use chrono::{DateTime, NaiveDateTime};
 use serde_json::Value as Json;
 use unum_proto::model::{DataType, Row, TableSnapshot, Value};
@@ -17,10 +19,31 @@ pub(super) type Named = Vec<(String, Value)>;
 
 /// The text of a column, unless it is NULL.
 pub(super) fn text(row: &Named, column: &str) -> Option<String> {
+    text_ref(row, column).map(str::to_owned)
+}
+
+/// Like [`text`], without a copy.
+pub(super) fn text_ref<'a>(row: &'a Named, column: &str) -> Option<&'a str> {
     row.iter().find_map(|(name, value)| match value {
-        Value::Text(text) if name == column => Some(text.clone()),
+        Value::Text(text) if name == column => Some(text.as_str()),
         _ => None,
     })
+}
+
+/// The value of a column as a number, unless it is NULL.
+pub(super) fn number(row: &Named, column: &str) -> Option<f64> {
+    text_ref(row, column)?.parse().ok()
+}
+
+/// Rounds a rate to six decimal places.
+pub(super) fn rounded(rate: f64) -> f64 {
+    (rate * 1e6).round() / 1e6
+}
+
+/// The agent's clock, in microseconds since the epoch.
+pub(crate) fn now_us() -> i64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    since_epoch.as_micros().try_into().unwrap_or(i64::MAX)
 }
 
 /// Rows of one table.
@@ -37,8 +60,12 @@ impl Rows {
 
     /// A row. A name that is no column of the table is passed over, and of one that comes twice the last value counts.
     pub(super) fn add<'a>(&mut self, cells: impl IntoIterator<Item = (&'a str, Value)>) {
+        self.add_to(vec![Value::Null; self.table.columns.len()], cells);
+    }
+
+    /// Adds a row that was made before, with some cells replaced.
+    pub(super) fn add_to<'a>(&mut self, mut row: Row, cells: impl IntoIterator<Item = (&'a str, Value)>) {
         let columns = self.table.columns;
-        let mut row = vec![Value::Null; columns.len()];
         let mut is_cut = false;
         for (name, value) in cells {
             if let Some(position) = columns.iter().position(|(column, ..)| *column == name) {
@@ -46,7 +73,7 @@ impl Rows {
             }
         }
         if let Some(position) = columns.iter().position(|(column, ..)| *column == CUT) {
-            row[position] = is_cut.into();
+            row[position] = (is_cut || row[position] == Value::Bool(true)).into();
         }
         self.rows.push(row);
     }

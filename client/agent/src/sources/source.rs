@@ -7,9 +7,12 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use unum_host::process::ProcessFacts;
 use unum_proto::model::{ConfigOutcome, NodeKey, TableSnapshot};
+use unum_proto::schemas::PublishedTable;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
-use super::spec::Kind;
+use super::redact::{self, Dialect};
+use super::rows::{Named, Rows};
+use super::spec::{Kind, SourceSpec};
 
 /// What a source said at one time.
 #[derive(Debug, Default)]
@@ -56,11 +59,28 @@ impl Missing {
     }
 }
 
+impl Reading {
+    /// Adds a table of at most `rows_max` redacted rows.
+    pub(super) fn add(
+        &mut self,
+        schema: &'static PublishedTable,
+        rows: Vec<Named>,
+        dialect: Dialect,
+        spec: &SourceSpec,
+    ) {
+        let mut table = Rows::of(schema);
+        rows.into_iter().for_each(|row| table.add_named(&redact::row(row, dialect, spec.redact)));
+        let mut table = table.snapshot();
+        self.missing.extend(cut(&mut table, spec.rows_max));
+        self.tables.push(table);
+    }
+}
+
 /// Cuts a table that has a row too many, and tells it of lists. Of other tables the first are meant to be all: the slowest, the largest.
-pub(super) fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
+fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
     let is_cut = table.rows.len() > most;
     table.rows.truncate(most);
-    let lists = ["processlist", "transactions", "lock_waits"];
+    let lists = ["processlist", "transactions", "lock_waits", "table_activity", "index_usage", "client_errors"];
     let name = lists.into_iter().find(|name| table.schema.name.as_str() == *name).filter(|_| is_cut)?;
     Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max"))
 }
@@ -80,6 +100,10 @@ impl fmt::Display for Missing {
 pub trait Source: fmt::Debug + Send + Sync {
     /// Reads the tables that are wanted. An error says why there is none at all; it has no secret in it.
     async fn read(&self, wanted: &Wanted) -> Result<Reading, String>;
+
+    /// Samples the active sessions. The agent calls this once a second if it publishes `session_samples`. The next
+    /// [`Source::read`] reports a lasting failure.
+    async fn sample(&self) {}
 
     /// Sets keys of one change, and says what came of each, in their order. A value counts as set when the source itself says so.
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled>;
@@ -139,7 +163,17 @@ pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
 pub struct Wanted(Vec<&'static str>);
 
 /// Between two readings of tables that cost a source more than they change.
-const SELDOM: [(&str, Duration); 2] = [("config", Duration::from_secs(15)), ("table_sizes", Duration::from_secs(60))];
+const SELDOM: [(&str, Duration); 9] = [
+    ("config", Duration::from_secs(15)),
+    ("table_sizes", Duration::from_secs(60)),
+    ("table_activity", Duration::from_secs(60)),
+    ("statements_summary_history", Duration::from_secs(60)),
+    ("client_errors", Duration::from_secs(60)),
+    ("pd_region_stats", Duration::from_secs(60)),
+    ("index_usage", Duration::from_secs(300)),
+    ("sequence_usage", Duration::from_secs(300)),
+    ("database_sizes", Duration::from_secs(300)),
+];
 
 impl Wanted {
     /// These of a kind's tables; all of them if none is named.
@@ -165,6 +199,12 @@ impl Wanted {
             read.get(**table).is_none_or(|at| at.elapsed() >= pause)
         };
         Self(self.0.iter().filter(is_due).copied().collect())
+    }
+
+    /// These tables, except the ones that `is_omitted` selects.
+    pub(crate) fn without(mut self, is_omitted: impl Fn(&str) -> bool) -> Self {
+        self.0.retain(|table| !is_omitted(table));
+        self
     }
 
     /// Whether a table is among them.

@@ -6,11 +6,14 @@ use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use unum_host::process::ProcessFacts;
+use unum_proto::model::TableSnapshot;
+use unum_proto::schemas::workload::TIDB_SERVER;
 use unum_sdk::config::ConfigRequest;
 
 use super::config;
 use super::http::Http;
 use super::metrics::{Filter, Page};
+use super::rows::{Rows, of_json};
 use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 
@@ -40,9 +43,15 @@ struct Status {
     version: String,
 }
 
-#[derive(Deserialize)]
-struct Info {
-    start_timestamp: i64,
+/// The table `tidb_server` from the response to `/info`.
+fn server(info: &Json) -> TableSnapshot {
+    let labels = info["labels"].as_object().into_iter().flatten();
+    let labels: Vec<_> = labels.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default())).collect();
+    let same = ["ddl_id", "ip", "status_port", "lease", "version", "git_hash"].map(|name| (name, of_json(&info[name])));
+    let mut table = Rows::of(&TIDB_SERVER);
+    table
+        .add(same.into_iter().chain([("port", of_json(&info["listening_port"])), ("labels", labels.join(",").into())]));
+    table.snapshot()
 }
 
 impl Tidb {
@@ -58,8 +67,14 @@ impl Source for Tidb {
         let version = status.version.rsplit("-TiDB-").next().map(str::to_owned);
         let mut reading = Reading { version, ..Reading::default() };
         // It says when it started where its metrics are not to be had.
-        let info = self.http.get("/info").await.and_then(|answer| answer.json::<Info>());
-        let started_at_us = info.ok().map(|info| info.start_timestamp.saturating_mul(1_000_000));
+        let info = self.http.get("/info").await.and_then(|answer| answer.json::<Json>());
+        let started_at_s = info.as_ref().ok().and_then(|info| info["start_timestamp"].as_i64());
+        let started_at_us = started_at_s.map(|seconds| seconds.saturating_mul(1_000_000));
+        match info {
+            _ if !wanted.has(TIDB_SERVER.name) => {}
+            Ok(info) => reading.tables.push(server(&info)),
+            Err(why) => reading.missing.push(Missing::new(TIDB_SERVER.name, why, "")),
+        }
         if wanted.has("config") {
             match self.http.get("/settings").await.and_then(|answer| answer.json::<Json>()) {
                 Ok(settings) => reading.config = Some(config::flattened(&settings)),

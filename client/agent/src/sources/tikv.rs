@@ -55,7 +55,10 @@ impl Source for Tikv {
             }
         }
         match Page::of(self.http.get("/metrics").await, &self.filter).await {
-            Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
+            Ok(page) => {
+                reading.version = page.label("tikv_server_info", "version");
+                page.add_to(&mut reading, &self.filter, wanted);
+            }
             Err(why) => reading.missing.push(Missing::new("metrics", why, "")),
         }
         Ok(reading)

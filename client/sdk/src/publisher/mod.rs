@@ -18,7 +18,7 @@ use std::time::Duration;
 pub use instance::{OwnInstance, state_directory};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
-use unum_proto::model::{Instance, NodeDescription, Push, PushOutcome, TableRefusal, TableSnapshot};
+use unum_proto::model::{FeatureLevel, Instance, NodeDescription, Push, PushOutcome, TableRefusal, TableSnapshot};
 
 use self::unchanged::{Lean, Pushed};
 use crate::config::{ConfigOutcome, ConfigRequest, Subscription};
@@ -61,6 +61,7 @@ pub struct Publisher {
     pushed: Pushed,
     /// What the last answer noted.
     noted: Vec<String>,
+    feature_level: FeatureLevel,
     timeout: Duration,
     stream: Mutex<Option<PublishStream>>,
 }
@@ -79,6 +80,7 @@ impl Publisher {
             unsettled: None,
             pushed: Pushed::default(),
             noted: Vec::new(),
+            feature_level: FeatureLevel::V1,
             timeout,
             stream: Mutex::new(None),
         }
@@ -99,6 +101,11 @@ impl Publisher {
     /// Returns the node's description.
     pub fn node(&self) -> &NodeDescription {
         &self.node
+    }
+
+    /// Returns the cluster's feature level as of the last push, or level 1 before the first.
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.feature_level
     }
 
     /// Sets the node's IP address for subsequent pushes.
@@ -299,6 +306,9 @@ impl Publisher {
             Ok(Some(ack)) => Ok(ack),
             Err(error) => Err(error),
         };
+        if let Some(stream) = self.stream.get_mut() {
+            self.feature_level = stream.feature_level;
+        }
         if let Ok(Ack { revision, refused, notes, .. }) = &sent
             // What is taken in another way than it is sent is told each time.
             && notes.is_empty()

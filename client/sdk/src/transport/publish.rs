@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{NodeKey, Push, PushOutcome, Registered, Registration, RetryReason, SchemasSent};
+use unum_proto::model::{FeatureLevel, NodeKey, Push, PushOutcome, Registered, Registration, RetryReason, SchemasSent};
 use unum_proto::wire;
 use unum_proto::wire::ingest_client::IngestClient;
 
@@ -55,6 +55,8 @@ async fn answered<T>(
 #[derive(Debug)]
 pub(crate) struct PublishStream {
     pub(crate) addr: String,
+    /// The cluster's feature level according to the last reply.
+    pub(crate) feature_level: FeatureLevel,
     pushes: mpsc::Sender<wire::Push>,
     replies: Streaming<wire::PushReply>,
     schemas: SchemasSent,
@@ -72,7 +74,13 @@ impl PublishStream {
                 other => other,
             })?
             .into_inner();
-        Ok(Self { addr: endpoint.addr.clone(), pushes, replies, schemas: SchemasSent::default() })
+        Ok(Self {
+            addr: endpoint.addr.clone(),
+            feature_level: FeatureLevel::V1,
+            pushes,
+            replies,
+            schemas: SchemasSent::default(),
+        })
     }
 
     /// The stream, unless the replica has ended it or the connection is gone: every reply was read with its push, so
@@ -95,6 +103,7 @@ impl PublishStream {
                 format!("{}: received a reply to push {}, expected {}", self.addr, reply.sequence, push.sequence);
             return Err(Attempt::Final(Error::Protocol(what)));
         }
+        self.feature_level = FeatureLevel::new(reply.feature_level);
         match reply.into_result().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))? {
             Ok(outcome) => Ok(outcome),
             Err(retry) => {

@@ -314,7 +314,7 @@ impl wire::PushReply {
                 Reply::Unavailable(wire::PushUnavailable { message, retry_after_ms, reason })
             }
         };
-        Self { sequence, result: Some(result) }
+        Self { sequence, result: Some(result), feature_level: 0 }
     }
 
     /// What the reply says.

@@ -36,6 +36,8 @@ pub(super) enum Grammar {
     Describe,
     /// `SHOW words [FROM x] [LIKE | WHERE]`.
     Show(&'static Show),
+    /// `ADMIN SHOW SLOW`.
+    ShowSlow,
     /// What changes the configuration of nodes.
     Configure(Verb),
     /// What changes something else that is replicated: the grammar behind the head.
@@ -118,6 +120,7 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW MASTER STATUS", "SHOW BINARY LOG STATUS"], "", "", &show::LOG_STATUS),
     show(&["SHOW CREATE DATABASE", "SHOW CREATE SCHEMA"], "SHOW CREATE DATABASE s", "Shows a schema definition as a `CREATE DATABASE` statement.", &show::CREATE_DATABASE),
     show(&["SHOW CONFIG"], "SHOW CONFIG", "Shows the configuration of all nodes in TiDB's format. `LIKE` matches the setting name.", &show::CONFIG),
+    Head { words: &["ADMIN SHOW SLOW"], usage: "ADMIN SHOW SLOW RECENT n, ADMIN SHOW SLOW TOP [INTERNAL \\| ALL] n", about: "Lists the latest or slowest queries of all nodes in TiDB's format.", grammar: Grammar::ShowSlow },
     sql(&["USE"], "USE s", "Sets the default schema. The Unum client preserves it across failover."),
     Head { words: &["SET"], usage: "SET name = value, SET @name = value, SET NAMES …", about: "Sets session or user variables. The Unum client preserves them across failover. To change server settings, use `SET CONFIG` instead of `SET GLOBAL`.", grammar: Grammar::Set },
     Head { words: &["START TRANSACTION"], usage: "", about: "", grammar: Grammar::Transaction },

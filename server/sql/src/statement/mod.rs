@@ -100,6 +100,11 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             complexity::check_reads(&select.statement)?;
             return Ok(boxed(select));
         }
+        Some((Head { grammar: Grammar::ShowSlow, .. }, words)) => {
+            let mut statement = Cursor::new(tokens.in_lower_case());
+            statement.skip(words);
+            return show::slow::parse(&mut statement, context).map(boxed);
+        }
         Some((Head { grammar: Grammar::Describe, .. }, words)) => {
             if let Some(select) = describe::parse(tokens.in_lower_case(), words, context)? {
                 return Ok(boxed(select));

@@ -47,7 +47,8 @@ impl wire::ingest_server::Ingest for IngestApi {
                 let push = schemas.push(push);
                 async move {
                     let outcome = service.push_as(&who, push, &address).await.map_err(from_propose)?;
-                    Ok(wire::PushReply::new(sequence, outcome))
+                    let feature_level = service.feature_level().get();
+                    Ok(wire::PushReply { feature_level, ..wire::PushReply::new(sequence, outcome) })
                 }
             })
             .try_buffered(WINDOW)

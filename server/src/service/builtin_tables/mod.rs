@@ -6,6 +6,9 @@
 //!
 //! Many tables of database sources have generic names that other publishers also use, such as `metrics` and `status`.
 //! These accept extra columns; the known columns keep their built-in types.
+//!
+//! Only the columns of feature level 1 are padded, so that all versions compute the same content hash. Later tables,
+//! and later columns of tables that accept extra ones, are stored as they are pushed.
 
 #[cfg(test)]
 pub(crate) mod compatibility;
@@ -36,6 +39,8 @@ type Columns = &'static [(&'static str, DataType, &'static str)];
 struct Published {
     /// As it is stored: with the comments of [`RELEASED_COMMENTS`].
     schema: Arc<TableSchema>,
+    /// `schema` and the columns of later feature levels, if the table has any and accepts no others.
+    extended: Option<Arc<TableSchema>>,
     /// With the comments that users see.
     columns: Columns,
     /// Whether others may have columns of their own in it.
@@ -57,12 +62,16 @@ static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
     let published = |(name, columns): (&'static str, Columns)| {
         let released = |(column, data_type, _): &(&'static str, DataType, &str)| {
             let comment = comments.get(format!("{name}\t{column}").as_str());
-            (*column, *data_type, *comment.expect("a new built-in column needs a feature level"))
+            (*column, *data_type, *comment.expect("new columns belong in schemas::current"))
         };
         let stored: Vec<_> = columns.iter().map(released).collect();
         let schema = Arc::new(TableSchema::of(name, &stored).expect("a legal schema"));
         let is_of_databases = schemas::ALL.iter().any(|table| table.name == name);
-        (name, Published { schema, columns, is_open: is_of_databases && !OF_REPLICAS.contains(&name) })
+        let is_open = is_of_databases && !OF_REPLICAS.contains(&name);
+        let later = schemas::current::table(name).map_or(&[][..], |current| &current.columns[columns.len()..]);
+        let extended = (!is_open && !later.is_empty())
+            .then(|| Arc::new(TableSchema::of(name, &[&stored[..], later].concat()).expect("a legal schema")));
+        (name, Published { schema, extended, columns, is_open })
     };
     own.into_iter().chain(agents).map(published).collect()
 });
@@ -74,10 +83,12 @@ pub fn comment(table: &str, column: &str) -> Option<&'static str> {
 
 /// Whether a table, or a column of it, stays though nobody has anything in it: its publishers would bring it again.
 pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
-    TABLES.get(table.as_str()).is_some_and(|own| match column {
-        Some(column) => own.schema.position(column.as_str()).is_some(),
-        None => !own.is_open,
-    })
+    let current = schemas::current::table(table.as_str()).map_or(&[][..], |current| current.columns);
+    column.is_some_and(|column| current.iter().any(|(name, ..)| *name == column.as_str()))
+        || TABLES.get(table.as_str()).is_some_and(|own| match column {
+            Some(column) => own.schema.position(column.as_str()).is_some(),
+            None => !own.is_open,
+        })
 }
 
 /// The push with its tables as the code has them; those that cannot be are refused in it.
@@ -95,7 +106,12 @@ pub fn conformed(push: Push) -> Push {
 
 fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
     let name = table.schema.name.as_str();
-    let Some(Published { schema: own, is_open, .. }) = TABLES.get(name) else { return Ok(table) };
+    let Some(Published { schema: released, extended, is_open, .. }) = TABLES.get(name) else { return Ok(table) };
+    let has_later_column = |extended: &&Arc<TableSchema>| {
+        let later = &extended.columns[released.columns.len()..];
+        later.iter().any(|column| table.schema.position(column.name.as_str()).is_some())
+    };
+    let own = extended.as_ref().filter(has_later_column).unwrap_or(released);
     let is_same = |(a, b): (&Column, &Column)| a.name == b.name && a.data_type == b.data_type;
     if own.columns.len() == table.schema.columns.len() && own.columns.iter().zip(&table.schema.columns).all(is_same) {
         return Ok(TableSnapshot { schema: Arc::clone(own), ..table });
@@ -215,6 +231,16 @@ mod tests {
             let push = conformed("load", vec![(column, of, "")].leak(), vec![value]);
             assert!(push.tables.is_empty() && push.refused[0].why.contains(part), "{:?}", push.refused);
         }
+    }
+
+    #[test]
+    fn only_a_push_with_a_later_column_is_padded_to_the_later_columns() {
+        let width = |column: &'static str| {
+            let push = conformed("statements_summary", vec![(column, DataType::UInt64, "")].leak(), vec![1u64.into()]);
+            push.tables[0].rows[0].len()
+        };
+        assert_eq!(width("exec_count"), schemas::statements_summary::TABLE.columns.len());
+        assert_eq!(width("sum_wal_bytes"), schemas::current::STATEMENTS_SUMMARY.columns.len());
     }
 
     #[test]

@@ -34,7 +34,7 @@ use unum_common::disk::DiskSpace;
 use unum_common::fault_injection::{Bug, planted};
 use unum_common::rate_limit::RateLimiter;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{Invalid, NodeKey, Principal, Push, PushOutcome, PushRetry, RetryReason};
+use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Principal, Push, PushOutcome, PushRetry, RetryReason};
 use unum_raft::transport::PeerError;
 use unum_raft::{Group, Leader, ProposeError, Route};
 
@@ -103,6 +103,11 @@ impl IngestService {
             );
         };
         (service, run)
+    }
+
+    /// The feature level that this replica has applied.
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.group.state_reader().newest().level()
     }
 
     /// How much the catalog may hold.

@@ -15,7 +15,10 @@ mod replication;
 mod session;
 mod settings;
 mod slow;
+mod status;
+mod tables;
 mod url;
+mod workload;
 
 use std::time::Instant;
 
@@ -26,16 +29,18 @@ use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
 use unum_proto::model::TableSnapshot;
+use unum_proto::schemas::current;
 use unum_sdk::config::ConfigRequest;
 
-use self::queries::Query;
 use self::session::{Flavor, Session, is_forbidden, is_refusal, rows, told};
 use self::slow::SlowQueries;
-use super::redact::{self, Dialect};
-use super::rows::Rows;
-use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
+use self::status::Status;
+use super::digest::Digests;
+use super::redact::Dialect;
+use super::samples::Samples;
+use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
-use super::status::Counters;
+use super::statements::Statements;
 
 /// A server, and how it is read.
 #[derive(Debug)]
@@ -43,22 +48,31 @@ pub(super) struct Mysql {
     opts: Opts,
     allows_plain: bool,
     spec: SourceSpec,
-    /// None before the first reading, after one that failed, and while one runs.
+    /// Locked during a poll or a sample. None before the first poll and after a failure.
     session: Mutex<Option<Session>>,
-    /// What is since the last reading.
     memory: Mutex<Memory>,
 }
 
+/// What is kept between polls.
 #[derive(Debug)]
 struct Memory {
     slow: SlowQueries,
-    counters: Counters,
+    status: Status,
+    statements: Statements,
+    samples: Samples,
+    digests: Digests,
 }
 
 impl Mysql {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
         let (opts, allows_plain) = url::parse(spec)?;
-        let memory = Memory { slow: SlowQueries::new(spec, program), counters: Counters::default() };
+        let memory = Memory {
+            slow: SlowQueries::new(spec, program),
+            status: Status::new(),
+            statements: Statements::default(),
+            samples: Samples::default(),
+            digests: Digests::new(Dialect::MySql),
+        };
         Ok(Self { opts, allows_plain, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::new(memory) })
     }
 
@@ -78,9 +92,10 @@ impl Mysql {
 
     async fn read_with(&self, session: &mut Session, wanted: &Wanted) -> Result<Reading, String> {
         let mut reading = Reading { version: Some(session.server.version.clone()), ..Reading::default() };
+        let memory = &mut *self.memory.lock().await;
         for table in wanted.names() {
             let began = Instant::now();
-            self.read_table(session, table, &mut reading).await?;
+            self.read_table(session, memory, table, &mut reading).await?;
             tracing::trace!(table, took = ?began.elapsed(), "read");
         }
         if self.spec.is_local() {
@@ -89,8 +104,13 @@ impl Mysql {
         }
         reading.process.started_at_us = session.server.started_at_us;
         if session.server.flavor == Flavor::Mariadb {
-            super::digest::link(&mut reading, Dialect::MySql);
+            memory.digests.update(&reading.tables);
+            memory.digests.link(&mut reading.tables);
         }
+        if wanted.has("session_samples") && memory.samples.is_running() {
+            reading.tables.push(memory.samples.table(|schema, statement| memory.digests.find(schema, statement)));
+        }
+        tables::complete_processlist(&mut reading.tables);
         Ok(reading)
     }
 }
@@ -98,20 +118,35 @@ impl Mysql {
 #[async_trait]
 impl Source for Mysql {
     async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
-        // It is put back when all went well: what was cut off in the middle is never used again.
-        let open = self.session.lock().await.take();
-        if let Some(mut session) = open {
-            // Servers close what is idle.
-            if session.conn.ping().await.is_ok() {
-                let reading = self.read_with(&mut session, wanted).await?;
-                *self.session.lock().await = Some(session);
-                return Ok(reading);
-            }
+        // The connection is put back only on success, so one that was interrupted in a response is never reused.
+        let mut slot = self.session.lock().await;
+        let mut open = slot.take();
+        // Servers close idle connections.
+        if let Some(session) = &mut open
+            && session.conn.ping().await.is_err()
+        {
+            open = None;
         }
-        let mut session = self.open().await?;
+        let mut session = match open {
+            Some(session) => session,
+            None => {
+                self.memory.lock().await.status.counters.restart();
+                self.open().await?
+            }
+        };
         let reading = self.read_with(&mut session, wanted).await?;
-        *self.session.lock().await = Some(session);
+        *slot = Some(session);
         Ok(reading)
+    }
+
+    async fn sample(&self) {
+        let mut slot = self.session.lock().await;
+        let samples = &mut self.memory.lock().await.samples;
+        let Some(mut session) = slot.take_if(|_| samples.is_running()) else { return };
+        let sampled = self.sample_with(&mut session, samples).await;
+        if sampled.as_ref().err().is_none_or(is_refusal) {
+            *slot = Some(session);
+        }
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
@@ -123,56 +158,44 @@ impl Source for Mysql {
 }
 
 impl Mysql {
-    /// One table into the reading, or why not. An error is of the connection: there is no next table.
+    /// Adds a table to the reading, or the reason why it is missing. An error means that the connection failed.
     async fn read_table(
         &self,
         session: &mut Session,
+        memory: &mut Memory,
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<(), String> {
-        let server = session.server.clone();
-        let server = &server;
-        let conn = &mut session.conn;
-        let needs_performance_schema = matches!(
-            (table, server.flavor),
-            ("statements_summary", Flavor::Mysql | Flavor::Mariadb) | ("lock_waits", Flavor::Mysql)
-        );
-        if needs_performance_schema && !server.has_performance_schema {
+        let server = &session.server.clone();
+        if queries::needs_performance_schema(table, server) && !server.has_performance_schema {
             reading.missing.push(Missing::new(table, "performance_schema is OFF", "enable it and restart the server"));
             return Ok(());
         }
+        let conn = &mut session.conn;
         let read = match table {
             "config" => settings::read(conn, server).await.map(|entries| reading.config = Some(entries)),
-            "status" => {
-                let found = rows(conn, "SHOW GLOBAL STATUS").await;
-                let counters = &mut self.memory.lock().await.counters;
-                found.map(|rows| reading.tables.push(counters.of_rows(rows)))
+            "status" => memory.status.read(conn, server).await.map(|table| reading.tables.push(table)),
+            "slow_query" => memory.slow.read(session, &self.spec).await.map(|found| match found {
+                Ok(table) => reading.tables.push(table),
+                Err(missing) => reading.missing.push(missing),
+            }),
+            "statements_summary" => {
+                self.read_statements(session, &mut memory.statements).await.map(|table| reading.tables.push(table))
             }
-            "slow_query" => {
-                let mut memory = self.memory.lock().await;
-                let found = memory.slow.read(session, &self.spec).await;
-                found.map(|found| match found {
-                    Ok(table) => reading.tables.push(table),
-                    Err(missing) => reading.missing.push(missing),
-                })
-            }
+            "session_samples" if !memory.samples.is_running() => self.sample_with(session, &mut memory.samples).await,
+            "session_samples" => Ok(()),
             "replication" if server.flavor == Flavor::Tidb => Ok(()),
             "replication" => {
                 replication::read(conn, server, self.spec.redact).await.map(|table| reading.tables.push(table))
             }
-            _ => match queries::of(table, server, self.spec.rows_max + 1) {
-                Some(query) => self.answer(session, &query, &mut reading.missing).await.map(|found| match found {
-                    Ok(mut table) => {
-                        reading.missing.extend(cut(&mut table, self.spec.rows_max));
-                        reading.tables.push(table);
-                    }
-                    Err(missing) => reading.missing.push(missing),
-                }),
-                // Nothing that this server has.
-                None => Ok(()),
-            },
+            _ => {
+                let Some(schema) = current::table(table) else { return Ok(()) };
+                let found = tables::read(session, schema, self.spec.rows_max + 1, &mut reading.missing).await;
+                found
+                    .map(|rows| rows.into_iter().for_each(|rows| reading.add(schema, rows, Dialect::MySql, &self.spec)))
+            }
         };
-        if table == "processlist" && !server.sees_all {
+        if matches!(table, "processlist" | "session_samples") && !server.sees_all {
             let grant = queries::grant(table, server);
             reading.missing.push(Missing::new(table, "only the monitoring user's own sessions are visible", grant));
         }
@@ -187,43 +210,34 @@ impl Mysql {
         }
     }
 
-    async fn answer(
+    async fn read_statements(
         &self,
         session: &mut Session,
-        query: &Query,
-        missing: &mut Vec<Missing>,
-    ) -> Result<Found, mysql_async::Error> {
-        let sql = match &query.sql {
-            queries::Sql::Text(sql) => sql.clone(),
-            queries::Sql::Columns { of, rest } => match session.select(of, query.table).await? {
-                Some(select) => format!("{select} {rest}"),
-                None => {
-                    let why = format!("this server has no {of}");
-                    return Ok(Err(Missing::new(query.table.name, why, "omit it from the source's `tables` list")));
-                }
-            },
-        };
-        let mut table = Rows::of(query.table);
-        let mut found = rows(&mut session.conn, &sql).await?;
-        if query.table.name == "lock_waits" {
-            match rows(&mut session.conn, &format!("{} LIMIT {}", queries::METADATA_LOCK_WAITS, self.spec.rows_max + 1))
-                .await
-            {
-                Err(error) if is_forbidden(&error) => missing.push(Missing::new(
-                    "lock_waits",
-                    "metadata locks are not visible",
-                    queries::grant("lock_waits", &session.server),
-                )),
-                waits => found.extend(waits?),
+        statements: &mut Statements,
+    ) -> Result<TableSnapshot, mysql_async::Error> {
+        let totals = rows(&mut session.conn, &workload::statement_totals(&session.server)).await?;
+        let poll = statements.poll(&totals, self.spec.rows_max, Instant::now());
+        let sql = match (poll.filter("DIGEST"), session.server.flavor) {
+            (None, _) => None,
+            (Some(filter), Flavor::Tidb) => {
+                let select = session.select("STATEMENTS_SUMMARY", &current::STATEMENTS_SUMMARY).await?;
+                select.map(|select| format!("{select} WHERE {filter}"))
             }
-        }
-        found
-            .into_iter()
-            .map(|row| redact::row(row, Dialect::MySql, self.spec.redact))
-            .for_each(|row| table.add_named(&row));
-        Ok(Ok(table.snapshot()))
+            (Some(filter), _) => Some(workload::statement_details(&session.server, &filter)),
+        };
+        let details = match sql {
+            Some(sql) => rows(&mut session.conn, &sql).await?,
+            None => Vec::new(),
+        };
+        let table;
+        (table, *statements) = poll.finish(details, Dialect::MySql, self.spec.redact);
+        Ok(table)
+    }
+
+    async fn sample_with(&self, session: &mut Session, samples: &mut Samples) -> Result<(), mysql_async::Error> {
+        samples.begin();
+        let sessions = workload::active_sessions(&mut session.conn, &session.server).await?;
+        samples.add(&sessions, Dialect::MySql, self.spec.rows_max, Instant::now());
+        Ok(())
     }
 }
-
-/// A table, or why it is not there.
-type Found = Result<TableSnapshot, Missing>;

@@ -1,77 +1,33 @@
-//! The query and required grant for each table, by server flavour.
-
-use unum_proto::schemas;
-use unum_proto::schemas::PublishedTable;
+//! The queries for sessions, transactions, locks and table sizes, and the grant that each table requires.
 
 use super::session::{Flavor, Server};
 
-/// How a table is filled.
-#[derive(Debug)]
-pub(super) struct Query {
-    pub(super) table: &'static PublishedTable,
-    pub(super) sql: Sql,
+/// Unlike `information_schema.PROCESSLIST`, this does not lock all sessions while it is read.
+pub(super) const PROCESSLIST: &str = "SELECT ID AS id, USER AS user, HOST AS host, DB AS db, COMMAND AS command, TIME AS time, \
+    STATE AS state, LEFT(INFO, 16384) AS info FROM performance_schema.processlist";
+
+/// The clauses that select the longest-running sessions from a process list.
+pub(super) fn busiest_sessions(most: usize) -> String {
+    format!("WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC LIMIT {most}")
 }
 
-/// A statement whose columns are the table's.
-#[derive(Debug)]
-pub(super) enum Sql {
-    Text(String),
-    /// Those columns of a table of `information_schema` that ours has, too: versions differ.
-    Columns {
-        of: &'static str,
-        rest: String,
-    },
+pub(super) fn row_lock_waits(server: &Server) -> &'static str {
+    if server.flavor == Flavor::Mariadb { LOCK_WAITS_MARIADB } else { LOCK_WAITS_MYSQL }
 }
 
-/// What a server is asked for a table; none if it has nothing of the kind.
-pub(super) fn of(table: &str, server: &Server, most: usize) -> Option<Query> {
-    use Flavor::{Mariadb, Mysql, Tidb};
-    let columns = |of, rest: String| Sql::Columns { of, rest };
-    let busiest = || format!("WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC LIMIT {most}");
-    let (table, sql) = match (table, server.flavor) {
-        ("processlist", Mysql) if server.has_performance_schema && (server.number, server.patch) >= (800, 22) => {
-            // The other one locks all sessions while it is read.
-            let from = "SELECT ID AS id, USER AS user, HOST AS host, DB AS db, COMMAND AS command, TIME AS time, STATE AS state, \
-                        LEFT(INFO, 16384) AS info FROM performance_schema.processlist";
-            (&schemas::processlist::TABLE, Sql::Text(format!("{from} {}", busiest())))
-        }
-        ("processlist", _) => (&schemas::processlist::TABLE, columns("PROCESSLIST", busiest())),
-        ("statements_summary", Tidb) => {
-            let rest = format!("ORDER BY SUM_LATENCY DESC LIMIT {most}");
-            (&schemas::statements_summary::TABLE, columns("STATEMENTS_SUMMARY", rest))
-        }
-        ("statements_summary", flavor) => {
-            (&schemas::statements_summary::TABLE, Sql::Text(digests(flavor == Mysql, most)))
-        }
-        ("transactions", Tidb) => return None,
-        ("transactions", _) => (&schemas::TRANSACTIONS, Sql::Text(format!("{TRANSACTIONS} LIMIT {most}"))),
-        ("lock_waits", Mysql) => (&schemas::LOCK_WAITS, Sql::Text(format!("{LOCK_WAITS_MYSQL} LIMIT {most}"))),
-        ("lock_waits", Mariadb) => (&schemas::LOCK_WAITS, Sql::Text(format!("{LOCK_WAITS_MARIADB} LIMIT {most}"))),
-        ("table_sizes", _) => (&schemas::TABLE_SIZES, Sql::Text(format!("{TABLE_SIZES} LIMIT {most}"))),
-        ("memory_usage", Tidb) => (&schemas::MEMORY_USAGE, columns("MEMORY_USAGE", String::new())),
-        ("tidb_trx", Tidb) => (&schemas::TIDB_TRX, columns("TIDB_TRX", format!("LIMIT {most}"))),
-        ("deadlocks", Tidb) => (&schemas::DEADLOCKS, columns("DEADLOCKS", format!("LIMIT {most}"))),
-        _ => return None,
-    };
-    Some(Query { table, sql })
-}
+pub(super) const TIDB_WAITING_TRANSACTIONS: &str = "SELECT `ID`, `SESSION_ID` AS waiting_id, \
+    UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(`WAITING_START_TIME`) AS seconds FROM information_schema.TIDB_TRX WHERE STATE = 'LockWaiting'";
 
-/// Picoseconds are nanoseconds here.
-fn digests(has_sample: bool, most: usize) -> String {
-    let sample = if has_sample { ", QUERY_SAMPLE_TEXT AS query_sample_text" } else { "" };
-    format!(
-        "SELECT SCHEMA_NAME AS schema_name, DIGEST AS digest, DIGEST_TEXT AS digest_text, SUBSTRING_INDEX(DIGEST_TEXT, ' ', 1) AS stmt_type, \
-         COUNT_STAR AS exec_count, SUM_ERRORS AS sum_errors, SUM_WARNINGS AS sum_warnings, SUM_TIMER_WAIT DIV 1000 AS sum_latency, \
-         MAX_TIMER_WAIT DIV 1000 AS max_latency, MIN_TIMER_WAIT DIV 1000 AS min_latency, AVG_TIMER_WAIT DIV 1000 AS avg_latency, \
-         SUM_LOCK_TIME DIV 1000 AS sum_lock_time, SUM_ROWS_EXAMINED AS sum_rows_examined, \
-         SUM_ROWS_SENT / GREATEST(COUNT_STAR, 1) AS avg_result_rows, SUM_ROWS_AFFECTED / GREATEST(COUNT_STAR, 1) AS avg_affected_rows, \
-         UNIX_TIMESTAMP(FIRST_SEEN) AS first_seen, UNIX_TIMESTAMP(LAST_SEEN) AS last_seen{sample} \
-         FROM performance_schema.events_statements_summary_by_digest ORDER BY SUM_TIMER_WAIT DESC LIMIT {most}"
-    )
-}
+pub(super) const TIDB_LOCK_WAITS: &str = "SELECT `KEY`, `KEY_INFO`, `TRX_ID` AS waiting_transaction, \
+    `CURRENT_HOLDING_TRX_ID` AS blocking_transaction, `SQL_DIGEST` AS digest, `SQL_DIGEST_TEXT` AS waiting_query \
+    FROM information_schema.DATA_LOCK_WAITS";
+
+/// TiDB's history table includes the current window.
+pub(super) const TIDB_LAST_WINDOW: &str = "WHERE SUMMARY_END_TIME = \
+    (SELECT MAX(SUMMARY_END_TIME) FROM information_schema.STATEMENTS_SUMMARY_HISTORY WHERE SUMMARY_END_TIME <= NOW())";
 
 /// InnoDB reports times in the system's time zone, whatever the session's is.
-const TRANSACTIONS: &str = "SELECT t.trx_id AS id, t.trx_mysql_thread_id AS session_id, p.USER AS user, t.trx_state AS state, \
+pub(super) const TRANSACTIONS: &str = "SELECT t.trx_id AS id, t.trx_mysql_thread_id AS session_id, p.USER AS user, t.trx_state AS state, \
     UNIX_TIMESTAMP() - TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS started_at, \
     TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds, \
     t.trx_isolation_level AS isolation, t.trx_rows_locked AS rows_locked, t.trx_rows_modified AS rows_modified, t.trx_query AS query \
@@ -106,18 +62,30 @@ pub(super) const METADATA_LOCK_WAITS: &str = "SELECT DISTINCT w.ID AS waiting_id
     LEFT JOIN performance_schema.threads b ON b.THREAD_ID = g.OWNER_THREAD_ID \
     WHERE w.STATE LIKE 'Waiting for % lock' AND w.STATE <> 'Waiting for table level lock'";
 
-const TABLE_SIZES: &str = "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name, ENGINE AS engine, TABLE_ROWS AS row_count, \
+pub(super) const TABLE_SIZES: &str = "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name, ENGINE AS engine, TABLE_ROWS AS row_count, \
     DATA_LENGTH AS data_bytes, INDEX_LENGTH AS index_bytes, DATA_LENGTH + INDEX_LENGTH AS total_bytes \
     FROM information_schema.TABLES \
     WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema', 'information_schema') \
     ORDER BY DATA_LENGTH + INDEX_LENGTH DESC";
 
-/// What mends it when a table is refused, as SQL to paste.
+pub(super) fn needs_performance_schema(table: &str, server: &Server) -> bool {
+    match table {
+        "statements_summary" | "wait_events" | "io_stats" | "table_activity" | "index_usage" => {
+            server.flavor != Flavor::Tidb
+        }
+        "lock_waits" => server.flavor == Flavor::Mysql,
+        _ => false,
+    }
+}
+
+/// The statement that grants access to a table.
 pub(super) fn grant(table: &str, server: &Server) -> String {
     let user = &server.user;
     let privilege = match (table, server.flavor) {
-        ("statements_summary", Flavor::Mysql | Flavor::Mariadb) => "SELECT ON performance_schema.*",
-        ("lock_waits", Flavor::Mysql | Flavor::Mariadb) if server.sees_all => "SELECT ON performance_schema.*",
+        _ if needs_performance_schema(table, server) && table != "lock_waits" => "SELECT ON performance_schema.*",
+        ("lock_waits" | "session_samples", Flavor::Mysql | Flavor::Mariadb) if server.sees_all => {
+            "SELECT ON performance_schema.*"
+        }
         ("slow_query", Flavor::Mysql | Flavor::Mariadb) => "SELECT ON mysql.slow_log",
         ("replication", Flavor::Mariadb) => "SLAVE MONITOR ON *.*",
         ("replication", _) => "REPLICATION CLIENT ON *.*",

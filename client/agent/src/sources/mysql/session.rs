@@ -50,6 +50,13 @@ pub(super) struct Server {
     pub(super) sees_all: bool,
 }
 
+impl Server {
+    /// Whether a MySQL server has `performance_schema.processlist`.
+    pub(super) fn has_processlist_table(&self) -> bool {
+        self.has_performance_schema && (self.number, self.patch) >= (800, 22)
+    }
+}
+
 impl Session {
     /// No statement of it runs longer than `limit`: one slow table costs no other.
     pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
@@ -79,7 +86,9 @@ impl Session {
         if flavor == Flavor::Mysql && number >= 800 {
             // By default, table sizes are cached for a day.
             conn.query_drop("SET SESSION information_schema_stats_expiry = 0").await.map_err(|e| told(&e))?;
-            // STATEMENT_DIGEST needs some default database. Without access to this one there is no summary to join.
+        }
+        if flavor != Flavor::Tidb {
+            // The default database marks the agent's statements in the summary, and STATEMENT_DIGEST needs one.
             match conn.query_drop("USE performance_schema").await {
                 Err(error) if is_forbidden(&error) => {}
                 result => result.map_err(|e| told(&e))?,
@@ -126,6 +135,11 @@ impl Session {
             let own = match name.to_lowercase().as_str() {
                 "memory_used" => "mem".to_owned(),
                 "examined_rows" => "rows_examined".to_owned(),
+                // TiDB's names in `TIDB_INDEX_USAGE`.
+                "table_schema" => "schema_name".to_owned(),
+                "query_total" => "scans".to_owned(),
+                "rows_access_total" => "rows_read".to_owned(),
+                "last_access_time" => "last_used".to_owned(),
                 other => other.to_owned(),
             };
             match table.columns.iter().find(|(column, ..)| *column == own) {
@@ -180,13 +194,11 @@ pub(super) fn is_forbidden(error: &mysql_async::Error) -> bool {
 /// The rows of an answer, each by the names of its columns.
 pub(super) async fn rows(conn: &mut Conn, sql: &str) -> Result<Vec<Named>, mysql_async::Error> {
     let rows: Vec<mysql_async::Row> = conn.query(sql).await?;
+    let names = rows.first().map(mysql_async::Row::columns).unwrap_or_default();
+    let names: Vec<String> = names.iter().map(|column| column.name_str().to_lowercase()).collect();
     let named = |row: mysql_async::Row| {
-        let columns = row.columns();
-        let cell = |(position, column): (usize, &mysql_async::Column)| {
-            let value = row.as_ref(position).and_then(text);
-            (column.name_str().to_lowercase(), value.map_or(Value::Null, Value::Text))
-        };
-        columns.iter().enumerate().map(cell).collect()
+        let cell = |(position, name): (usize, &String)| (name.clone(), row.as_ref(position).and_then(text).into());
+        names.iter().enumerate().map(cell).collect()
     };
     Ok(rows.into_iter().map(named).collect())
 }

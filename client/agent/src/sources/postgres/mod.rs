@@ -15,6 +15,7 @@ mod queries;
 mod session;
 mod settings;
 mod url;
+mod workload;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -30,12 +31,17 @@ use unum_proto::model::{Row, TableSnapshot};
 use unum_proto::schemas;
 use unum_sdk::config::ConfigRequest;
 
+use self::databases::PerDatabase;
 use self::session::{MakeTls, Session, limited, rows, told};
+use self::workload::Extension;
+use super::digest::Digests;
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, text};
-use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
+use super::samples::Samples;
+use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::{SourceSpec, Tls};
-use super::status::Counters;
+use super::statements::Statements;
+use super::status::{Counters, Names, Variable};
 use super::tls;
 
 /// How long a statement runs before it is a slow query.
@@ -47,15 +53,18 @@ pub(super) struct Postgres {
     config: Config,
     tls: Option<(Tls, tls::Verify)>,
     spec: SourceSpec,
-    /// None before the first reading, after one that failed, and while one runs.
+    /// Locked during a poll or a sample. None before the first poll and after a failure.
     session: Mutex<Option<Session>>,
     memory: Mutex<Memory>,
 }
 
-/// What is since the last readings.
-#[derive(Debug, Default)]
+/// What is kept between polls.
+#[derive(Debug)]
 struct Memory {
     counters: Counters,
+    statements: Statements,
+    samples: Samples,
+    digests: Digests,
     /// Slow statements that ran the last time, by session and begin.
     running: BTreeMap<String, Row>,
     /// Those that have ended.
@@ -68,7 +77,16 @@ impl Postgres {
     pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
         let (mut config, tls) = url::parse(spec)?;
         config.application_name("unum agent").connect_timeout(spec.timeout);
-        Ok(Self { config, tls, spec: spec.clone(), session: Mutex::new(None), memory: Mutex::default() })
+        let memory = Mutex::new(Memory {
+            counters: Counters::new(Names::Postgres),
+            statements: Statements::default(),
+            samples: Samples::default(),
+            digests: Digests::new(Dialect::Postgres),
+            running: BTreeMap::new(),
+            ended: VecDeque::new(),
+            caught_up_at: None,
+        });
+        Ok(Self { config, tls, spec: spec.clone(), session: Mutex::new(None), memory })
     }
 
     /// With the password and the certificates as they are now: they may change.
@@ -92,8 +110,25 @@ impl Postgres {
 
     async fn read_with(&self, session: &Session, wanted: &Wanted) -> Result<Reading, String> {
         let mut reading = Reading { version: Some(session.version.clone()), ..Reading::default() };
+        let memory = &mut *self.memory.lock().await;
+        let mut per_database = Vec::new();
         for table in wanted.names() {
-            self.read_table(session, table, &mut reading).await?;
+            let read = match PerDatabase::of(table, session.number, self.spec.rows_max + 1) {
+                Some(own) => {
+                    let rows = limited(&session.client, &own.sql, self.spec.timeout / 2).await;
+                    rows.map(|rows| per_database.push(own.with_rows(rows)))
+                }
+                None => self.read_table(session, memory, table, &mut reading).await,
+            };
+            match read {
+                Err(error) if error.as_db_error().is_some() => reading.missing.push(missing(table, &error, session)),
+                read => read.map_err(|error| told(&error))?,
+            }
+        }
+        if !per_database.is_empty() {
+            let databases = rows(&session.client, queries::OTHER_DATABASES).await.map_err(|error| told(&error))?;
+            reading.missing.extend(self.add_databases(&mut per_database, &databases).await);
+            per_database.into_iter().for_each(|read| self.add(read.table, read.rows, &mut reading));
         }
         if self.spec.is_local() {
             reading.process = ProcessFacts {
@@ -103,7 +138,11 @@ impl Postgres {
         }
         reading.process.started_at_us = session.started_at_us;
         if session.number < 140_000 {
-            super::digest::link(&mut reading, Dialect::Postgres);
+            memory.digests.update(&reading.tables);
+            memory.digests.link(&mut reading.tables);
+        }
+        if wanted.has("session_samples") && memory.samples.is_running() {
+            reading.tables.push(memory.samples.table(|schema, statement| memory.digests.find(schema, statement)));
         }
         Ok(reading)
     }
@@ -112,19 +151,29 @@ impl Postgres {
 #[async_trait]
 impl Source for Postgres {
     async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
-        let open = self.session.lock().await.take();
-        if let Some(session) = open {
-            // Servers close what is idle.
-            if session.client.check_connection().await.is_ok() {
-                let reading = self.read_with(&session, wanted).await?;
-                *self.session.lock().await = Some(session);
-                return Ok(reading);
+        // The connection is put back only on success, so one that was interrupted in a response is never reused.
+        let mut slot = self.session.lock().await;
+        let session = match slot.take() {
+            // Servers close idle connections.
+            Some(session) if session.client.check_connection().await.is_ok() => session,
+            _ => {
+                self.memory.lock().await.counters.restart();
+                self.open(None).await?
             }
-        }
-        let session = self.open(None).await?;
+        };
         let reading = self.read_with(&session, wanted).await?;
-        *self.session.lock().await = Some(session);
+        *slot = Some(session);
         Ok(reading)
+    }
+
+    async fn sample(&self) {
+        let mut slot = self.session.lock().await;
+        let samples = &mut self.memory.lock().await.samples;
+        let Some(session) = slot.take_if(|_| samples.is_running()) else { return };
+        let sampled = self.sample_with(&session, samples).await;
+        if sampled.err().is_none_or(|error| error.as_db_error().is_some()) {
+            *slot = Some(session);
+        }
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
@@ -141,89 +190,124 @@ impl Source for Postgres {
 }
 
 impl Postgres {
-    /// The rows of a table that needs no history. Adds what they lack to `missing`.
-    async fn query(
-        &self,
-        session: &Session,
-        table: &str,
-        missing: &mut Vec<Missing>,
-    ) -> Result<Vec<Named>, tokio_postgres::Error> {
-        let Session { client, number: version, .. } = session;
-        let most = self.spec.rows_max + 1;
-        let sql = match table {
-            "processlist" => queries::processlist(*version, most),
-            "statements_summary" => {
-                let schema = rows(client, queries::EXTENSION).await?.first().and_then(|row| text(row, "schema"));
-                queries::digests(*version, schema.as_deref().unwrap_or("public"), most)
-            }
-            "replication" => queries::REPLICATION.to_owned(),
-            "transactions" => queries::transactions(most),
-            "lock_waits" => queries::lock_waits(*version, most),
-            "table_sizes" => format!("{} LIMIT {most}", queries::TABLE_SIZES),
-            _ => return Ok(Vec::new()),
-        };
-        let mut found = limited(client, &sql, self.spec.timeout / 2).await?;
-        match table {
-            "replication" => self.memory.lock().await.bound_lag(&mut found),
-            "lock_waits" => missing.extend(self.name_relations(&mut found).await),
-            "table_sizes" => {
-                let databases = rows(client, queries::OTHER_DATABASES).await?;
-                missing.extend(self.add_table_sizes(&mut found, &databases).await);
-            }
-            _ => {}
+    fn add(&self, table: &str, rows: Vec<Named>, reading: &mut Reading) {
+        if let Some(schema) = schemas::current::table(table) {
+            reading.add(schema, rows, Dialect::Postgres, &self.spec);
         }
-        Ok(found)
     }
 
-    /// One table into the reading, or why not. An error is of the connection: there is no next table.
-    async fn read_table(&self, session: &Session, table: &'static str, reading: &mut Reading) -> Result<(), String> {
-        let client = &session.client;
-        let read = match table {
-            "config" => settings::read(client).await.map(|entries| reading.config = Some(entries)),
-            "status" => {
-                let found = rows(client, &queries::status(session.number)).await;
-                let counters = &mut self.memory.lock().await.counters;
-                found.map(|rows| reading.tables.push(counters.of_rows(rows)))
-            }
-            "slow_query" => {
-                let found = rows(client, &queries::slow(session.number, SLOW, self.spec.rows_max)).await;
-                let mut memory = self.memory.lock().await;
-                found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)))
-            }
-            _ => self.query(session, table, &mut reading.missing).await.map(|found| {
-                let Some(schema) = schemas::ALL.iter().find(|schema| schema.name == table) else { return };
-                let mut table = Rows::of(schema);
-                found
-                    .into_iter()
-                    .map(|row| redact::row(row, Dialect::Postgres, self.spec.redact))
-                    .for_each(|row| table.add_named(&row));
-                let mut table = table.snapshot();
-                reading.missing.extend(cut(&mut table, self.spec.rows_max));
-                reading.tables.push(table);
-            }),
-        };
-        if table == "processlist" && !session.sees_all {
+    /// Adds a server-wide table to the reading.
+    async fn read_table(
+        &self,
+        session: &Session,
+        memory: &mut Memory,
+        table: &'static str,
+        reading: &mut Reading,
+    ) -> Result<(), tokio_postgres::Error> {
+        let (Session { client, number: version, .. }, most) = (session, self.spec.rows_max + 1);
+        if matches!(table, "processlist" | "session_samples" | "maintenance_progress") && !session.sees_all {
             let grant = format!("GRANT pg_monitor TO {};", session.user);
             reading.missing.push(Missing::new(table, "other users' activity is not visible", grant));
         }
-        match read {
-            Err(error) if error.as_db_error().is_some() => {
-                reading.missing.push(missing(table, &error, session));
-                Ok(())
+        let sql = match table {
+            "config" => return settings::read(client).await.map(|entries| reading.config = Some(entries)),
+            "status" => return status(session).await.map(|found| reading.tables.push(memory.counters.table(found))),
+            "slow_query" => {
+                let found = rows(client, &queries::slow(*version, SLOW, self.spec.rows_max)).await;
+                return found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)));
             }
-            read => read.map_err(|error| told(&error)),
+            "statements_summary" => return self.read_statements(session, &mut memory.statements, reading).await,
+            "session_samples" if !memory.samples.is_running() => {
+                return self.sample_with(session, &mut memory.samples).await;
+            }
+            "processlist" => Some(queries::processlist(*version, most)),
+            "replication" => Some(queries::REPLICATION.to_owned()),
+            "transactions" => Some(queries::transactions(most)),
+            "lock_waits" => Some(queries::lock_waits(*version, most)),
+            "io_stats" => workload::io_stats(*version),
+            "database_sizes" => Some(workload::DATABASE_SIZES.to_owned()),
+            "maintenance_progress" => Some(workload::maintenance_progress(*version)),
+            _ => None,
+        };
+        let Some(sql) = sql else { return Ok(()) };
+        let mut found = limited(client, &sql, self.spec.timeout / 2).await?;
+        match table {
+            "replication" => memory.bound_lag(&mut found),
+            "lock_waits" | "maintenance_progress" => {
+                reading.missing.extend(self.name_relations(table, &mut found).await)
+            }
+            _ => {}
+        }
+        self.add(table, found, reading);
+        Ok(())
+    }
+
+    async fn read_statements(
+        &self,
+        session: &Session,
+        statements: &mut Statements,
+        reading: &mut Reading,
+    ) -> Result<(), tokio_postgres::Error> {
+        let Some(extension) = extension(session).await? else {
+            let why = "the extension pg_stat_statements is not installed in this database";
+            reading.missing.push(Missing::new("statements_summary", why, "CREATE EXTENSION pg_stat_statements;"));
+            return Ok(());
+        };
+        let (client, limit) = (&session.client, self.spec.timeout / 2);
+        let totals = limited(client, &extension.totals(), limit).await?;
+        let poll = statements.poll(&totals, self.spec.rows_max, Instant::now());
+        let details = match poll.filter("s.queryid") {
+            Some(filter) => limited(client, &extension.details(&filter), limit).await?,
+            None => Vec::new(),
+        };
+        let table;
+        (table, *statements) = poll.finish(details, Dialect::Postgres, self.spec.redact);
+        reading.tables.push(table);
+        Ok(())
+    }
+
+    async fn sample_with(&self, session: &Session, samples: &mut Samples) -> Result<(), tokio_postgres::Error> {
+        samples.begin();
+        let sessions = rows(&session.client, &workload::active_sessions(session.number)).await?;
+        samples.add(&sessions, Dialect::Postgres, self.spec.rows_max, Instant::now());
+        Ok(())
+    }
+}
+
+async fn extension(session: &Session) -> Result<Option<Extension>, tokio_postgres::Error> {
+    let found = rows(&session.client, workload::EXTENSION).await?;
+    let extension =
+        |row: &Named| Some(Extension { schema: text(row, "schema")?, minor: text(row, "minor")?.parse().ok()? });
+    Ok(found.first().and_then(extension))
+}
+
+async fn status(session: &Session) -> Result<Vec<Variable>, tokio_postgres::Error> {
+    let mut found = rows(&session.client, &queries::status(session.number)).await?;
+    if let Some(info) = extension(session).await?.and_then(|extension| extension.info()) {
+        match rows(&session.client, &info).await {
+            // `statements_summary` fails for the same reason, and reports it.
+            Err(error) if error.as_db_error().is_some() => {}
+            info => found.extend(info?),
         }
     }
+    let variable = |row: &Named| {
+        Some(Variable {
+            schema: text(row, "schema"),
+            name: text(row, "name")?,
+            value: text(row, "value").unwrap_or_default(),
+        })
+    };
+    Ok(found.iter().filter_map(variable).collect())
 }
 
 /// Why a table is not there, and what mends it.
 fn missing(table: &'static str, error: &tokio_postgres::Error, session: &Session) -> Missing {
     let user = &session.user;
     let remedy = match error.code() {
-        Some(code) if *code == SqlState::UNDEFINED_TABLE && table == "statements_summary" => {
-            "CREATE EXTENSION pg_stat_statements;".to_owned()
-        }
-        Some(code) if *code == SqlState::UNDEFINED_COLUMN && table == "statements_summary" => {
+        Some(code)
+            if [SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_FUNCTION].contains(code)
+                && table == "statements_summary" =>
+        {
             "ALTER EXTENSION pg_stat_statements UPDATE;".to_owned()
         }
         // It is there, and was not loaded when the server started.

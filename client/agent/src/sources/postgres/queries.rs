@@ -4,10 +4,6 @@ use std::time::Duration;
 
 use super::session::lossy;
 
-/// The schema that has `pg_stat_statements`.
-pub(super) const EXTENSION: &str =
-    "SELECT extnamespace::regnamespace::text AS schema FROM pg_extension WHERE extname = 'pg_stat_statements'";
-
 /// The databases besides the session's.
 pub(super) const OTHER_DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datname <> current_database() ORDER BY 1";
 
@@ -39,43 +35,37 @@ pub(super) fn slow(version: u32, than: Duration, most: usize) -> String {
     )
 }
 
-/// One row per database, user and query ID, with top-level and nested calls added up. Times are in nanoseconds.
-pub(super) fn digests(version: u32, schema: &str, most: usize) -> String {
-    let time = if version >= 130_000 { "exec_time" } else { "time" };
-    format!(
-        "SELECT d.datname AS schema_name, s.queryid::text AS digest, min(s.query) AS digest_text, \
-         upper(substring(min(s.query) FROM '^(?:[[:space:](]|/[*][^*]*[*]/)*([[:alpha:]]+)')) AS stmt_type, \
-         r.rolname AS sample_user, sum(s.calls) AS exec_count, (sum(s.total_{time}) * 1e6)::numeric(30, 0) AS sum_latency, \
-         (sum(s.total_{time}) * 1e6 / greatest(sum(s.calls), 1))::numeric(30, 0) AS avg_latency, \
-         (min(s.min_{time}) * 1e6)::numeric(30, 0) AS min_latency, (max(s.max_{time}) * 1e6)::numeric(30, 0) AS max_latency, \
-         sum(s.rows)::float8 / greatest(sum(s.calls), 1) AS avg_result_rows, \
-         sum(s.shared_blks_hit) AS sum_blocks_hit, sum(s.shared_blks_read) AS sum_blocks_read \
-         FROM {schema}.pg_stat_statements s LEFT JOIN pg_database d ON d.oid = s.dbid LEFT JOIN pg_roles r ON r.oid = s.userid \
-         GROUP BY d.datname, r.rolname, s.queryid ORDER BY sum_latency DESC LIMIT {most}"
-    )
-}
-
-/// Names and values: of each database, and of what writes in the background.
+/// Names and values. Those of one database have its `schema`.
 pub(super) fn status(version: u32) -> String {
-    let counters = |from: &str, prefix: &str, filter: &str| {
-        format!(
-            "SELECT {prefix} || key AS name, value FROM {from} s, jsonb_each_text(to_jsonb(s) - 'datid' - 'datname') {filter}"
-        )
+    let counters = |from: &str, prefix: &str| {
+        format!("SELECT NULL, '{prefix}.' || key, value FROM {from} s, jsonb_each_text(to_jsonb(s))")
     };
     let mut all = vec![
-        counters("pg_stat_database", "datname || '.'", "WHERE datname IS NOT NULL"),
-        counters("pg_stat_bgwriter", "'bgwriter.'", ""),
+        "SELECT datname::text AS schema, key AS name, value FROM pg_stat_database s, \
+         jsonb_each_text(to_jsonb(s) - 'datid' - 'datname') WHERE datname IS NOT NULL"
+            .to_owned(),
+        "SELECT datname::text, 'xid_age', age(datfrozenxid)::text FROM pg_database".to_owned(),
+        "SELECT datname::text, 'multixact_age', mxid_age(datminmxid)::text FROM pg_database".to_owned(),
+        counters("pg_stat_bgwriter", "bgwriter"),
+        counters("pg_stat_archiver", "archiver"),
     ];
     if version >= 140_000 {
-        all.push(counters("pg_stat_wal", "'wal.'", ""));
+        all.push(counters("pg_stat_wal", "wal"));
     }
     if version >= 170_000 {
-        all.push(counters("pg_stat_checkpointer", "'checkpointer.'", ""));
+        all.push(counters("pg_stat_checkpointer", "checkpointer"));
     }
-    all.push(
-        "SELECT 'connections', count(*)::text FROM pg_stat_activity WHERE backend_type = 'client backend'".to_owned(),
-    );
-    all.push("SELECT 'wal_receiver.last_message_age_s', extract(epoch FROM now() - last_msg_receipt_time)::text FROM pg_stat_wal_receiver".to_owned());
+    let server_wide = [
+        "'connections', count(*)::text FROM pg_stat_activity WHERE backend_type = 'client backend'",
+        "'wal_receiver.last_message_age_s', extract(epoch FROM now() - last_msg_receipt_time)::text FROM pg_stat_wal_receiver",
+        // The oldest transaction ID that keeps VACUUM from removing rows.
+        "'oldest_xmin_age', coalesce(max(age(x)), 0)::text FROM (SELECT unnest(ARRAY[backend_xmin, backend_xid]) FROM pg_stat_activity \
+         UNION ALL SELECT unnest(ARRAY[xmin, catalog_xmin]) FROM pg_replication_slots \
+         UNION ALL SELECT transaction FROM pg_prepared_xacts) horizons (x)",
+        "'slot.' || slot_name || '.retained_bytes', pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
+         ELSE pg_current_wal_lsn() END, restart_lsn)::text FROM pg_replication_slots",
+    ];
+    all.extend(server_wide.map(|select| format!("SELECT NULL, {select}")));
     all.join(" UNION ALL ")
 }
 

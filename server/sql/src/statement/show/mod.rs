@@ -3,6 +3,7 @@
 //! User input is inserted into the SELECT's AST, never into its SQL text.
 
 mod kinds;
+pub(super) mod slow;
 
 use std::ops::ControlFlow;
 

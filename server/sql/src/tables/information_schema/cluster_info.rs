@@ -58,7 +58,7 @@ fn rows(view: &View) -> Vec<Row> {
 const EPOCH_MIN: i64 = 946_684_800_000_000;
 
 /// As TiDB writes it: `26h7m14.5s`.
-fn uptime(micros: i64) -> String {
+pub(super) fn uptime(micros: i64) -> String {
     let seconds = micros as f64 / 1e6;
     let whole = seconds as i64;
     let (hours, minutes) = (whole / 3600, whole / 60 % 60);

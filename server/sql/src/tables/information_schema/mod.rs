@@ -6,6 +6,7 @@
 pub mod absent;
 pub mod accounts;
 pub mod character_sets;
+pub mod client_errors;
 pub mod cluster_config;
 pub mod cluster_deadlocks;
 pub mod cluster_hardware;
@@ -21,6 +22,7 @@ pub mod collation_applicability;
 pub mod collations;
 pub mod columns;
 pub mod create_statements;
+pub mod data_lock_waits;
 pub mod enabled_roles;
 pub mod engines;
 pub mod grants;
@@ -33,6 +35,10 @@ pub mod session_status;
 pub mod session_variables;
 pub mod session_warnings;
 pub mod tables;
+pub mod tidb_index_usage;
+pub mod tidb_servers_info;
+pub mod tikv_store_status;
+pub mod unprefixed;
 
 use super::view::SystemTable;
 
@@ -63,6 +69,20 @@ pub const TABLES: &[&SystemTable] = &[
     &cluster_memory_usage::TABLE,
     &cluster_tidb_trx::TABLE,
     &cluster_deadlocks::TABLE,
+    &tidb_index_usage::CLUSTER,
+    &unprefixed::SLOW_QUERY,
+    &unprefixed::STATEMENTS_SUMMARY,
+    &unprefixed::STATEMENTS_SUMMARY_HISTORY,
+    &unprefixed::MEMORY_USAGE,
+    &unprefixed::TIDB_TRX,
+    &unprefixed::DEADLOCKS,
+    &tidb_index_usage::TABLE,
+    &data_lock_waits::TABLE,
+    &client_errors::GLOBAL,
+    &client_errors::BY_USER,
+    &client_errors::BY_HOST,
+    &tidb_servers_info::TABLE,
+    &tikv_store_status::TABLE,
     &character_sets::TABLE,
     &collations::TABLE,
     &collation_applicability::TABLE,

@@ -9,7 +9,7 @@ use crate::tables::view::{Columns, View};
 
 /// Whether docs/TABLES.md has a pushed table of that name, which is there as soon as it has a row.
 pub fn is_documented(name: &str) -> bool {
-    name == AUDIT_TABLE || schemas::HOST_TABLES.contains(&name) || schemas::ALL.iter().any(|table| table.name == name)
+    name == AUDIT_TABLE || schemas::HOST_TABLES.contains(&name) || schemas::current::table(name).is_some()
 }
 
 /// What TiDB calls INSTANCE: the node's label `instance` (as `10.0.0.1:4000`), or else its id.
@@ -24,14 +24,38 @@ pub type Column = (&'static str, DataType, &'static str);
 /// Columns of a pushed table under the names that TiDB writes, and before them whose row it is. A name that the table lacks does not
 /// compile.
 pub const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
-    let mut columns = [("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"); N];
+    let mut columns = [INSTANCE; N];
     let mut at = 1;
     while at < N {
-        let mut found = 0;
-        while !names[at].eq_ignore_ascii_case(pushed[found].0) {
-            found += 1;
+        columns[at] = renamed(names[at], names[at], pushed);
+        at += 1;
+    }
+    columns
+}
+
+/// The column that names a row's node.
+pub const INSTANCE: Column =
+    ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set");
+
+/// The pushed column `source` under TiDB's `name`. A column that the table lacks does not compile.
+pub const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
+    let mut found = 0;
+    while !source.eq_ignore_ascii_case(pushed[found].0) {
+        found += 1;
+    }
+    (name, pushed[found].1, pushed[found].2)
+}
+
+/// TiDB's name of a column, and the pushed column that fills it.
+pub type Mapping = (&'static str, &'static str);
+
+/// The columns of a mapping.
+pub const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
+    let (mut columns, mut at) = ([INSTANCE; N], 0);
+    while at < N {
+        if !mapping[at].0.eq_ignore_ascii_case(INSTANCE.0) {
+            columns[at] = renamed(mapping[at].0, mapping[at].1, pushed);
         }
-        columns[at] = (names[at], pushed[found].1, pushed[found].2);
         at += 1;
     }
     columns
@@ -39,10 +63,18 @@ pub const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) ->
 
 /// The rows of all nodes of the pushed table `name`, with these columns. TYPE and INSTANCE are the node's.
 pub fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
+    mapped_rows(view, name, columns, &[])
+}
+
+/// Like [`rows`], where `mapping` names the pushed columns.
+pub fn mapped_rows(view: &View, name: &str, columns: &[Column], mapping: &[Mapping]) -> Vec<Row> {
     let table = name.parse::<TableName>().ok().and_then(|name| view.table(&name));
     let Some(table) = table else { return Vec::new() };
-    let positions: Vec<Option<usize>> =
-        columns.iter().map(|(name, ..)| table.schema.position(&name.to_lowercase())).collect();
+    let position = |(name, ..): &Column| {
+        let source = mapping.iter().find(|(own, _)| own == name).map_or(*name, |(_, source)| source);
+        table.schema.position(&source.to_lowercase())
+    };
+    let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
     let of_node = |(key, snapshot): (&NodeKey, &std::sync::Arc<Hashed<Snapshot>>)| -> Vec<Row> {
         let Some(node) = view.state.nodes.get(key) else { return Vec::new() };
         let value = |row: &Row, (name, data_type, _): &(&str, DataType, &str), position: Option<usize>| match *name {

@@ -1,0 +1,129 @@
+//! A benchmark of the CPU time that monitoring costs in the agent and in the database.
+//!
+//! Each server has 300 tables and 600 distinct statements, of which one session runs 20 a second. The database's cost is
+//! the difference to a period without the agent. The agent's period covers one poll of the least frequent tables.
+
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use tokio::io::AsyncWriteExt;
+
+use super::trial::{Trial, cannot_run, case};
+use crate::harness::cluster::{Cluster, Process, binary, until};
+use crate::harness::databases::{Database, Kind};
+use crate::harness::host::tell;
+
+pub(super) const TRIAL: Trial =
+    Trial { name: "sources", about: "the CPU cost of database sources", cases: &[case!(long 900 overhead_measured)] };
+
+const TABLES: usize = 300;
+const PAUSE: Duration = Duration::from_millis(50);
+const BASELINE: Duration = Duration::from_secs(60);
+const MONITORED: Duration = Duration::from_secs(300);
+
+async fn overhead_measured(_: u64) -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut servers = Vec::new();
+    for kind in [Kind::Mariadb, Kind::Mysql, Kind::Postgres, Kind::Redis] {
+        let server = Database::start_current(kind, &[]).await?;
+        cannot_run(server.is_none().then(|| "run .ci/databases".to_owned()))?;
+        servers.extend(server.map(|server| prepare(kind, &server).map(|url| (kind, server, url))).transpose()?);
+    }
+    let measured = servers.iter().map(async |(kind, server, url)| {
+        tokio::select! {
+            failed = load(*kind, server) => failed,
+            measured = measure(&cluster, *kind, server, url) => measured,
+        }
+    });
+    futures::future::try_join_all(measured).await.map(drop)
+}
+
+/// The statement of the load with this number.
+fn statement(kind: Kind, number: usize) -> String {
+    let table = number % TABLES;
+    match (kind, number / TABLES % 2) {
+        (Kind::Redis, 0) => format!("INCR t{table}\n"),
+        (Kind::Redis, _) => format!("GET t{table}\n"),
+        (_, 0) => format!("SELECT v FROM app.t{table} WHERE id = 1;\n"),
+        _ => format!("SELECT count(*) FROM app.t{table} WHERE v > 1;\n"),
+    }
+}
+
+/// Creates the tables and runs every statement once. Returns the URL for the agent.
+fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
+    let address = format!("127.0.0.1:{}", server.port);
+    if kind == Kind::Redis {
+        return Ok(format!("redis://{address}"));
+    }
+    let table = |number| {
+        format!("CREATE TABLE app.t{number} (id SERIAL PRIMARY KEY, v INT); INSERT INTO app.t{number} VALUES (1, 1);")
+    };
+    server.ask(&format!("CREATE SCHEMA app; {}", (0..TABLES).map(table).collect::<String>()))?;
+    server.ask(&(0..2 * TABLES).map(|number| statement(kind, number)).collect::<String>())?;
+    if kind == Kind::Postgres {
+        server.ask("CREATE EXTENSION pg_stat_statements")?;
+        return Ok(format!("postgres://postgres@{address}/postgres"));
+    }
+    Ok(format!("mysql://root@{address}"))
+}
+
+/// Runs statements until it is dropped.
+async fn load(kind: Kind, server: &Database) -> anyhow::Result<()> {
+    let mut client = tokio::process::Command::from(server.interactive_client());
+    let mut client = client.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true).spawn()?;
+    let (mut input, mut ticks) = (client.stdin.take().context("no pipe")?, tokio::time::interval(PAUSE));
+    for number in 0.. {
+        ticks.tick().await;
+        input.write_all(statement(kind, number).as_bytes()).await?;
+    }
+    Ok(())
+}
+
+async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) -> anyhow::Result<()> {
+    let database = server.process_id().context("the database is not running")?;
+    let baseline = percent(database, BASELINE).await?;
+    let (id, source) = (format!("{kind:?}").to_lowercase(), url.split(':').next().unwrap_or_default());
+    let (file, endpoints) = (cluster.dir().join(format!("{id}.toml")), cluster.endpoints());
+    let node = format!("[[node]]\ntype = 'db'\nid = '{id}'\n[[node.source]]\nkind = '{source}'\nurl = '{url}'");
+    std::fs::write(&file, format!("endpoints = {endpoints:?}\nstate_dir = {:?}\n{node}", cluster.dir().join(&id)))?;
+    let args = ["agent".into(), "--config".into(), file.display().to_string()];
+    let agent = Process::spawn(&binary("unum")?, &args, &file.with_extension("log"))?;
+    let client = cluster.client(1)?;
+    let healthy = format!("SELECT `rows` FROM cluster_sources WHERE node_id = '{id}' AND state = 'ok'");
+    let rows = async || client.query(&healthy).await.ok()?.rows().next()?.get::<u64>("rows").ok();
+    until("the source is read", &rows).await?;
+    let (in_agent, in_database) = tokio::try_join!(percent(agent.id(), MONITORED), percent(database, MONITORED))?;
+    let rows = rows().await;
+    ensure!(rows.is_some(), "{id} is no longer ok: {}", agent.log());
+    tell(&format!(
+        "{id}: {} rows; agent {in_agent:.2}% of a core, database {:.2}% ({baseline:.2}% without the agent, {in_database:.2}% with it)",
+        rows.unwrap_or(0),
+        in_database - baseline
+    ));
+    Ok(())
+}
+
+/// The share of a core that a process and its descendants use over a period.
+async fn percent(process: u32, period: Duration) -> anyhow::Result<f64> {
+    let (before, start) = (ticks(process)?, Instant::now());
+    tokio::time::sleep(period).await;
+    // A clock tick is 10 ms, which is 1% of a second.
+    Ok((ticks(process)? - before) / start.elapsed().as_secs_f64())
+}
+
+fn ticks(process: u32) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
+    // utime, stime, cutime and cstime.
+    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(4);
+    let mut total = fields.map(str::parse::<f64>).sum::<Result<f64, _>>()?;
+    for entry in std::fs::read_dir("/proc")? {
+        let Some(child) = entry?.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
+        // A process may exit at any moment.
+        let stat = std::fs::read_to_string(format!("/proc/{child}/stat")).unwrap_or_default();
+        if stat.rsplit(") ").next().and_then(|rest| rest.split(' ').nth(1)) == Some(&process.to_string()) {
+            total += ticks(child)?;
+        }
+    }
+    Ok(total)
+}

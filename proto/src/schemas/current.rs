@@ -1,0 +1,141 @@
+//! The schemas that this version's sources publish.
+//!
+//! The constants of the parent module keep the columns of feature level 1, because released programs build rows for
+//! them and replicas pad pushes to them. Later columns are appended here.
+
+use super::{PublishedTable, statements_summary, workload};
+use crate::model::DataType::{self, Bool, Float64, Int64, Text, UInt64};
+
+type Column = (&'static str, DataType, &'static str);
+
+const fn concat<const N: usize>(first: &[Column], second: &[Column]) -> [Column; N] {
+    let (mut all, mut at) = ([first[0]; N], 0);
+    while at < N {
+        all[at] = if at < first.len() { first[at] } else { second[at - first.len()] };
+        at += 1;
+    }
+    all
+}
+
+/// A level-1 table with more columns.
+macro_rules! extended {
+    ($table:expr, $columns:expr) => {{
+        const MORE: &[Column] = $columns;
+        const COLUMNS: [Column; $table.columns.len() + MORE.len()] = concat($table.columns, MORE);
+        PublishedTable { columns: &COLUMNS, ..$table }
+    }};
+}
+
+/// Statement statistics. Replicas accept the added columns from feature level 2 on.
+pub const STATEMENTS_SUMMARY: PublishedTable = extended!(
+    statements_summary::TABLE,
+    &[
+        ("db_time_per_second", Float64, "Seconds of execution completed per second since the previous poll"),
+        ("exec_per_second", Float64, "Executions per second since the previous poll"),
+        (
+            "is_top_level",
+            Bool,
+            "Whether clients ran it directly; the time of nested statements is also in their caller"
+        ),
+        (
+            "is_monitoring",
+            Bool,
+            "Whether the agent's PostgreSQL role ran it, or its MySQL schema is performance_schema"
+        ),
+        ("sum_result_rows", UInt64, "Total rows returned; in PostgreSQL also rows affected"),
+        ("sum_affected_rows", UInt64, "Total rows affected"),
+        ("sum_cpu_time", UInt64, "Total CPU time in nanoseconds, if the server measures it"),
+        ("sum_io_time", UInt64, "Total block I/O time in nanoseconds; 0 without track_io_timing"),
+        ("sum_compile_latency", UInt64, "Total planning time in nanoseconds; 0 without track_planning"),
+        ("sum_wal_bytes", UInt64, "Total bytes written to the write-ahead log"),
+        ("sum_temp_bytes", UInt64, "Total bytes written to temporary files"),
+        ("sum_temp_tables", UInt64, "Internal temporary tables created"),
+        ("sum_temp_disk_tables", UInt64, "Internal temporary tables created on disk"),
+        ("sum_sort_rows", UInt64, "Total rows sorted"),
+        ("sum_sort_merge_passes", UInt64, "Merge passes of sorts that did not fit in memory"),
+        ("sum_no_index_used", UInt64, "Executions that scanned a table without an index"),
+        ("sum_full_joins", UInt64, "Joins that scanned a table without an index"),
+        ("p95_latency", UInt64, "Upper estimate of the 95th percentile latency in nanoseconds"),
+        ("p99_latency", UInt64, "Upper estimate of the 99th percentile latency in nanoseconds"),
+    ]
+);
+
+/// TiDB's previous summary window.
+pub const STATEMENTS_SUMMARY_HISTORY: PublishedTable = PublishedTable {
+    name: "statements_summary_history",
+    comment: "Statement statistics of the last completed summary window (TiDB)",
+    ..statements_summary::TABLE
+};
+
+/// Status variables.
+pub const STATUS: PublishedTable = extended!(
+    super::STATUS,
+    &[
+        ("kind", Text, "counter (only grows until a reset) or gauge; NULL if unknown or not numeric"),
+        ("unit", Text, "bytes, pages, seconds, milliseconds or microseconds; NULL for counts and unknown units"),
+        ("schema_name", Text, "Database that the value belongs to; NULL for the whole server"),
+        ("metric", Text, "The name without its database prefix"),
+    ]
+);
+
+/// Lock waits.
+pub const LOCK_WAITS: PublishedTable = extended!(
+    super::LOCK_WAITS,
+    &[
+        ("waiting_transaction", UInt64, "ID of the waiting transaction; matches tidb_trx.id (TiDB)"),
+        ("blocking_transaction", UInt64, "ID of the blocking transaction (TiDB)"),
+        ("digest", Text, "Digest of the waiting statement (TiDB)"),
+        ("key", Text, "Locked key, with redact = false (TiDB)"),
+        ("key_info", Text, "Details of the key, with redact = false (TiDB)"),
+    ]
+);
+
+/// TiKV and TiFlash stores.
+pub const PD_STORES: PublishedTable = extended!(
+    super::PD_STORES,
+    &[
+        ("state_code", Int64, "Administrative state: 0 (up), 1 (offline) or 2 (tombstone)"),
+        ("leader_score", Float64, "Score for leader balancing"),
+        ("region_score", Float64, "Score for region balancing"),
+        ("leader_bytes", UInt64, "Size of leader regions in bytes, estimated by PD"),
+    ]
+);
+
+/// All tables that sources fill, except `config`.
+pub const ALL: &[PublishedTable] = &[
+    super::SOURCES,
+    super::processlist::TABLE,
+    super::slow_query::TABLE,
+    STATEMENTS_SUMMARY,
+    STATEMENTS_SUMMARY_HISTORY,
+    STATUS,
+    super::REPLICATION,
+    super::TRANSACTIONS,
+    LOCK_WAITS,
+    super::TABLE_SIZES,
+    workload::SESSION_SAMPLES,
+    workload::WAIT_EVENTS,
+    workload::IO_STATS,
+    workload::TABLE_ACTIVITY,
+    workload::INDEX_USAGE,
+    workload::SEQUENCE_USAGE,
+    workload::DATABASE_SIZES,
+    workload::MAINTENANCE_PROGRESS,
+    workload::CLIENT_ERRORS,
+    super::METRICS,
+    super::MEMORY_USAGE,
+    super::TIDB_TRX,
+    super::DEADLOCKS,
+    workload::TIDB_SERVER,
+    super::PD_HEALTH,
+    super::PD_MEMBERS,
+    PD_STORES,
+    super::PD_SCHEDULERS,
+    super::PD_HOT_STORES,
+    super::PD_REGION_STATS,
+];
+
+/// Looks up a table of [`ALL`] by name.
+pub fn table(name: &str) -> Option<&'static PublishedTable> {
+    ALL.iter().find(|table| table.name == name)
+}

@@ -1,0 +1,36 @@
+//! `information_schema.data_lock_waits`: TiDB transactions that wait for a pessimistic lock (TiDB-compatible).
+
+use unum_proto::model::{Row, Value};
+use unum_proto::schemas::current::LOCK_WAITS;
+
+use super::pushed::{Column, Mapping, mapped, mapped_rows};
+use crate::syntax::names::INFORMATION_SCHEMA;
+use crate::tables::view::{Reads, SystemTable, View};
+
+/// The rows of `lock_waits` that have TiDB's transaction IDs.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "data_lock_waits",
+    comment: "TiDB transactions waiting for locks; cluster_lock_waits covers all databases",
+    columns: &COLUMNS,
+    reads: Reads::Pushed(LOCK_WAITS.name),
+    rows,
+};
+
+const MAPPING: [Mapping; 6] = [
+    ("KEY", "key"),
+    ("KEY_INFO", "key_info"),
+    ("TRX_ID", "waiting_transaction"),
+    ("CURRENT_HOLDING_TRX_ID", "blocking_transaction"),
+    ("SQL_DIGEST", "digest"),
+    ("SQL_DIGEST_TEXT", "waiting_query"),
+];
+
+const COLUMNS: [Column; 6] = mapped(MAPPING, LOCK_WAITS.columns);
+
+fn rows(view: &View) -> Vec<Row> {
+    const TRX_ID: usize = 2;
+    let mut rows = mapped_rows(view, LOCK_WAITS.name, &COLUMNS, &MAPPING);
+    rows.retain(|row| row[TRX_ID] != Value::Null);
+    rows
+}
