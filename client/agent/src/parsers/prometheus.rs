@@ -12,18 +12,15 @@ use super::sheet::Sheet;
 use super::types::Cell;
 
 /// The ends of names that belong to a metric of another name.
-const ENDS: [&str; 6] = ["_bucket", "_sum", "_count", "_total", "_created", "_info"];
+const ENDS: [&str; 8] = ["_bucket", "_sum", "_count", "_gsum", "_gcount", "_total", "_created", "_info"];
 
 pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
     let mut rows = Rows::default();
-    let mut types: HashMap<&str, &str> = HashMap::new();
+    let mut types: HashMap<String, &str> = HashMap::new();
     for (line, text) in (1..).zip(text.lines()) {
         let text = text.trim();
         if let Some(comment) = text.strip_prefix('#') {
-            let mut words = comment.split_whitespace();
-            if let (Some("TYPE"), Some(name), Some(kind)) = (words.next(), words.next(), words.next()) {
-                types.insert(name, kind);
-            }
+            types.extend(declared_type(comment));
             continue;
         }
         if text.is_empty() {
@@ -36,6 +33,7 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
                 "use the form name{label=\"text\"} 1.5",
             )
         })?;
+        let name = name.as_str();
         let base = ENDS.iter().find_map(|end| types.get(name.strip_suffix(end)?));
         let kind = types.get(name).or(base);
         // What is not finite is nothing that a column could have.
@@ -54,7 +52,7 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
 }
 
 struct Sample<'a> {
-    name: &'a str,
+    name: String,
     labels: Map<String, Json>,
     value: &'a str,
 }
@@ -64,45 +62,64 @@ pub(super) fn is_sample(line: &str) -> bool {
     sample(line).is_some()
 }
 
-fn sample(line: &str) -> Option<Sample<'_>> {
-    let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | ':');
-    let end = line.find(|c: char| !is_name(c))?;
-    let (name, rest) = line.split_at(end);
-    if !name.starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '_' | ':')) {
-        return None;
-    }
-    let mut labels = Map::new();
-    let rest = match rest.strip_prefix('{') {
-        Some(inside) => read_labels(inside, &mut labels)?,
-        None => rest,
-    };
-    let value = rest.split_whitespace().next()?;
-    value.parse::<f64>().is_ok().then_some(Sample { name, labels, value })
+/// The metric and the type in a `# TYPE` comment.
+fn declared_type(comment: &str) -> Option<(String, &str)> {
+    let rest = comment.trim_start().strip_prefix("TYPE")?.strip_prefix([' ', '\t'])?;
+    let (name, rest) = name(rest.trim_start())?;
+    Some((name, rest.split_whitespace().next()?))
 }
 
-/// What is behind the labels.
-fn read_labels<'a>(mut rest: &'a str, labels: &mut Map<String, Json>) -> Option<&'a str> {
+fn sample(line: &str) -> Option<Sample<'_>> {
+    let (mut metric, rest) =
+        if line.starts_with(['{', '"']) { (None, line) } else { name(line).map(|(name, rest)| (Some(name), rest))? };
+    let mut labels = Map::new();
+    let rest = match rest.trim_start().strip_prefix('{') {
+        Some(inside) => read_labels(inside, &mut metric, &mut labels)?,
+        None => rest,
+    };
+    let value = rest.split_whitespace().next().filter(|value| value.parse::<f64>().is_ok())?;
+    Some(Sample { name: metric?, labels, value })
+}
+
+/// Reads the contents of the braces, where a quoted name without a value is the metric's. Returns what follows them.
+fn read_labels<'a>(mut rest: &'a str, metric: &mut Option<String>, labels: &mut Map<String, Json>) -> Option<&'a str> {
     loop {
-        rest = rest.trim_start_matches([',', ' ']);
-        if let Some(behind) = rest.strip_prefix('}') {
-            return Some(behind);
+        rest = rest.trim_start_matches([',', ' ', '\t']);
+        if let Some(after) = rest.strip_prefix('}') {
+            return Some(after);
         }
-        let (name, behind) = rest.split_once('=')?;
-        let inside = behind.trim_start().strip_prefix('"')?;
-        let mut value = String::new();
-        let mut chars = inside.char_indices();
-        let end = loop {
-            match chars.next()? {
-                (at, '"') => break at,
-                (_, '\\') => match chars.next()?.1 {
-                    'n' => value.push('\n'),
-                    other => value.push(other),
-                },
-                (_, c) => value.push(c),
+        // Some exporters put dots or dashes in unquoted label names.
+        let unquoted = || rest.find('=').map(|at| (rest[..at].trim().to_owned(), &rest[at..]));
+        let (label, after) = if rest.starts_with('"') { string(rest) } else { unquoted() }?;
+        rest = match after.trim_start().strip_prefix('=') {
+            Some(value) => {
+                let (value, after) = string(value.trim_start())?;
+                labels.insert(label, Json::String(value));
+                after
             }
+            None => metric.replace(label).is_none().then_some(after)?,
         };
-        labels.insert(name.trim().to_owned(), Json::String(value));
-        rest = &inside[end + 1..];
+    }
+}
+
+/// A plain or quoted metric name, and what follows it.
+fn name(text: &str) -> Option<(String, &str)> {
+    if text.starts_with('"') {
+        return string(text);
+    }
+    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | ':'))?;
+    (end > 0 && !text.starts_with(|c: char| c.is_ascii_digit())).then(|| (text[..end].to_owned(), &text[end..]))
+}
+
+/// A quoted string without its escapes, and what follows it.
+fn string(text: &str) -> Option<(String, &str)> {
+    let (mut value, mut chars) = (String::new(), text.strip_prefix('"')?.chars());
+    loop {
+        match chars.next()? {
+            '"' => return Some((value, chars.as_str())),
+            '\\' => value.push(chars.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })?),
+            other => value.push(other),
+        }
     }
 }
 
@@ -112,5 +129,46 @@ fn decimal(value: &str) -> String {
         Ok(number) if number.fract() != 0.0 || number.abs() > 1e15 => format!("{number:e}"),
         Ok(number) => format!("{number}"),
         Err(_) => value.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use serde_json::json;
+
+    use super::*;
+
+    fn parts(line: &str) -> Option<(String, Json)> {
+        sample(line).map(|sample| (sample.name, sample.labels.into()))
+    }
+
+    /// The forms are those of Prometheus's exposition format specification.
+    #[test]
+    fn names_may_be_quoted_and_followed_by_spaces() {
+        for (line, name, labels) in [
+            (r#"foo {a="b"} 2"#, "foo", json!({ "a": "b" })),
+            (r#"{"my.metric",a="b"} 2"#, "my.metric", json!({ "a": "b" })),
+            (r#"foo{"a.b"="c"} 2"#, "foo", json!({ "a.b": "c" })),
+        ] {
+            assert_eq!(parts(line), Some((name.to_owned(), labels)), "{line}");
+        }
+        for line in [r#"{a="b"} 2"#, r#"foo{"bar"} 2"#, r#""foo" 2"#, r#"{"a": 1}"#] {
+            assert_eq!(parts(line), None, "{line}");
+        }
+        assert_eq!(declared_type(r#" TYPE "my metric" gauge"#), Some(("my metric".to_owned(), "gauge")));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn any_quoted_text_survives(texts in prop::array::uniform3(r#"[a=,{} "\\\nü]{0,6}"#)) {
+            let escaped = |text: &String| text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+            let [name, label, value] = texts.each_ref().map(escaped);
+            let line = format!(r#"{{"{name}", "{label}" = "{value}"}} 1"#);
+            prop_assert_eq!(parts(&line), Some((texts[0].clone(), json!({ &texts[1]: texts[2] }))));
+        }
     }
 }
