@@ -133,3 +133,15 @@ async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
     }
     monitor.finish()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_query_without_a_host_name_has_the_address() -> anyhow::Result<()> {
+    let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
+    server.ask("CREATE USER root@'127.0.0.1'")?;
+    server.kill()?;
+    server.serve(&["--skip-name-resolve"]).await?;
+    let host = server.ask("SELECT SUBSTRING_INDEX(USER(), '@', -1) AS logged, SLEEP(1)")?.replace("\t0", "");
+    let mut monitor = Monitor::start(&node("n", &url, "tables = ['slow_query']")).await?;
+    monitor.expect("SELECT host FROM cluster_slow_query WHERE node_id = 'n' AND query LIKE '%AS logged%'", &host).await;
+    monitor.finish()
+}

@@ -109,3 +109,35 @@ async fn tls_modes_match_psql() -> anyhow::Result<()> {
     check(&format!("{url}?sslmode=verify-ca"), &format!("tls.ca = '{own}'")).unwrap_err();
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn few_rows_and_an_old_extension() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&[]).await? else { return Ok(()) };
+    server.ask(
+        "DROP EXTENSION pg_stat_statements; CREATE EXTENSION pg_stat_statements VERSION '1.7'; CREATE TABLE t (id INT)",
+    )?;
+    server.ask("SELECT 1 AS counted, 2")?;
+    let mut monitor =
+        Monitor::start(&(node("n", &url, "") + &node("few", &url, "tables = ['processlist']\nrows_max = 3"))).await?;
+    let counted =
+        "SELECT exec_count FROM cluster_statements_summary WHERE node_id = 'n' AND digest_text LIKE '%AS counted%'";
+    monitor.expect(counted, "1").await;
+
+    let _holder = server.begin("BEGIN; LOCK TABLE t; SELECT pg_sleep(600)")?;
+    let held = "SELECT pid FROM pg_locks WHERE relation = 't'::regclass AND granted";
+    let holder = until("the lock is held", async || server.ask(held).ok().filter(|pid| !pid.is_empty())).await?;
+    monitor
+        .expect(&format!("SELECT state FROM cluster_processlist WHERE node_id = 'few' AND id = {holder}"), "active")
+        .await;
+    // Earlier versions do not record when a wait began.
+    if server.ask("SHOW server_version_num")?.parse::<u32>()? >= 140_000 {
+        let _waiter = server.begin("SELECT pg_sleep(5); SELECT * FROM t")?;
+        let began = "SELECT extract(epoch FROM waitstart) FROM pg_locks WHERE waitstart IS NOT NULL";
+        let began = until("the wait begins", async || server.ask(began).ok().filter(|at| !at.is_empty())).await?;
+        let waits = format!(
+            "SELECT object, seconds < UNIX_TIMESTAMP(collected_at) - {began} + 1 AS only_wait FROM cluster_lock_waits"
+        );
+        monitor.expect(&waits, "t 1").await;
+    }
+    monitor.finish()
+}

@@ -84,7 +84,9 @@ async fn workload() -> anyhow::Result<()> {
     monitor.expect(&published, &server.ask(spilled)?.replace('\t', " ")).await;
     monitor.expect(&format!("SELECT DISTINCT is_monitoring {summary} AND sample_user = 'unum'"), "true").await;
     if version >= 140_000 {
-        let nested = format!("SELECT stmt_type, is_top_level {summary} AND (stmt_type = 'DO' OR digest_text LIKE '%AS nested%') ORDER BY 1");
+        let nested = format!(
+            "SELECT stmt_type, is_top_level {summary} AND (stmt_type = 'DO' OR digest_text LIKE '%AS nested%') ORDER BY 1"
+        );
         monitor.expect(&nested, "DO true\nSELECT false").await;
         monitor.expect("SELECT value FROM cluster_status WHERE name = 'statements.dealloc'", "0").await;
     }
