@@ -59,6 +59,9 @@ async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
             assert!(own, "{table}.{column} is {value:?}");
         }
     }
+    let sql = "SELECT CONCAT(value, ' ', default_value) AS `values` FROM cluster_config WHERE `key` = 'sql_mode'";
+    let values = async || client.query(sql).await.ok()?.rows().next()?.get::<String>("values").ok();
+    assert_eq!(until("the settings are published", values).await?, "STRICT_TRANS_TABLES ANSI");
     assert_eq!(agent.terminate(PATIENCE)?, Some(0));
     Ok(())
 }

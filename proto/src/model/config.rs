@@ -319,6 +319,32 @@ impl ConfigReport {
     }
 }
 
+/// Optional additions to a [`ConfigReport`]. Clusters below feature level 2 ignore them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReportDetails {
+    /// The requested value as the node publishes it, such as `1s` for `1000ms`. It becomes the desired value, so the
+    /// node must accept it as input. Ignored for secrets.
+    pub canonical: Option<String>,
+    /// Shown in `config_change_nodes` while the setting needs a restart.
+    pub warning: Option<String>,
+    /// Whether the node persisted the value in a place that had no entry for the setting. A rollback of the change
+    /// then asks the node to remove the entry.
+    pub added_override: bool,
+}
+
+impl ReportDetails {
+    /// Applies the size limits: truncates the warning, and omits a canonical value that could not be requested.
+    #[must_use]
+    pub fn limited(mut self) -> Self {
+        self.canonical.take_if(|value| value.len() > CONFIG_VALUE_BYTES_MAX);
+        if let Some(warning) = &mut self.warning {
+            warning.truncate(warning.floor_char_boundary(CONFIG_ERROR_BYTES_MAX));
+        }
+        self
+    }
+}
+
 /// What a node says of its settings at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigReports {

@@ -34,7 +34,7 @@ pub use admin::{Change, ChangeRequest, MemberStatus, ReplicaStatus};
 pub use cells::{Cells, CellsWriter, ValueRef};
 pub use config::{
     CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigReport, ConfigReports, ConfigType, ConfigValue, DesiredValue,
-    MASK,
+    MASK, ReportDetails,
 };
 pub use data_type::DataType;
 pub use identity::{AuthorityId, Identity, Principal, ROOT, Who};

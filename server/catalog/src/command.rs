@@ -183,6 +183,18 @@ pub enum Command {
         /// A command of level 1.
         command: Box<Command>,
     },
+    /// [`Command::ReportConfig`] with details.
+    #[serde(skip)]
+    DetailedReports {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The reporting node.
+        node: NodeKey,
+        /// The outcomes.
+        reports: Vec<ConfigReport>,
+        /// One per report.
+        details: Vec<stored::ReportDetails>,
+    },
 }
 
 impl Command {
@@ -195,6 +207,7 @@ impl Command {
             | Self::ProposeConfig { at_us, .. }
             | Self::StepConfig { at_us, .. }
             | Self::ReportConfig { at_us, .. }
+            | Self::DetailedReports { at_us, .. }
             | Self::Change { at_us, .. }
             | Self::Register { at_us, .. }
             | Self::Sweep { at_us, .. }
@@ -296,6 +309,7 @@ impl Command {
             | Self::ProposeConfig { at_us: at, .. }
             | Self::StepConfig { at_us: at, .. }
             | Self::ReportConfig { at_us: at, .. }
+            | Self::DetailedReports { at_us: at, .. }
             | Self::Change { at_us: at, .. }
             | Self::Register { at_us: at, .. }
             | Self::Sweep { at_us: at, .. }
@@ -317,6 +331,7 @@ impl Command {
         match self {
             Self::By { command, .. } => command.check_level(current),
             Self::Audited { .. } => current.require(FeatureLevel::V2, "the atomic audit log"),
+            Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
@@ -413,6 +428,12 @@ impl Command {
                 let kind = Some(stored::command::Kind::Audited(audited));
                 (VERSION_PROTOBUF, Ok(stored::Command { at_us: command.at_us(), kind }.encode_to_vec()))
             }
+            Self::DetailedReports { at_us, node, reports, details } => {
+                let command = Self::ReportConfig { at_us: 0, node: node.clone(), reports: reports.clone() }.encode()?;
+                let reports = stored::DetailedReports { command, details: details.clone() };
+                let kind = Some(stored::command::Kind::DetailedReports(reports));
+                (VERSION_PROTOBUF, Ok(stored::Command { at_us: *at_us, kind }.encode_to_vec()))
+            }
             other => (VERSION, postcard::to_stdvec(other)),
         };
         let body = body.expect("model types always encode");
@@ -505,6 +526,16 @@ impl Command {
                 match kind {
                     Some(stored::command::Kind::SetLevel(number)) if number == level.get() => {
                         Self::SetLevel { at_us, level }
+                    }
+                    Some(stored::command::Kind::DetailedReports(stored::DetailedReports { command, details }))
+                        if Self::level_of(&command) == FeatureLevel::V1 =>
+                    {
+                        match Self::decode(&command)? {
+                            Self::ReportConfig { node, reports, .. } if reports.len() == details.len() => {
+                                Self::DetailedReports { at_us, node, reports, details }
+                            }
+                            _ => return Err(malformed(&"the details do not match the reports")),
+                        }
                     }
                     // The level check also bounds the recursion.
                     Some(stored::command::Kind::Audited(stored::Audited { entry: Some(entry), command }))

@@ -1,9 +1,9 @@
 //! Commands typed by their outcome, so that a proposer receives the result type that matches its command.
 
 use unum_proto::model::{
-    ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,
+    ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration, ReportDetails,
 };
-use unum_proto::stored::AuditEntry;
+use unum_proto::stored::{self, AuditEntry};
 
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
@@ -50,6 +50,14 @@ impl Proposal<u32> {
             other => Err(other),
         };
         Self { command: Command::ReportConfig { at_us, node, reports }, read }
+    }
+
+    /// See [`Command::DetailedReports`]. Returns the number of reports that were not duplicates.
+    pub fn detailed_reports(at_us: i64, node: NodeKey, reports: Vec<(ConfigReport, ReportDetails)>) -> Self {
+        let (reports, details) =
+            reports.into_iter().map(|(report, details)| (report, stored::ReportDetails::from(details))).unzip();
+        let command = Command::DetailedReports { at_us, node: node.clone(), reports, details };
+        Self { command, ..Self::report_config(at_us, node, Vec::new()) }
     }
 }
 

@@ -6,10 +6,10 @@
 
 use prost::Message;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{NodeDescription, NodeKey, TableName, UserName, Who};
-use unum_proto::stored::{Level, Refusals};
+use unum_proto::model::{ChangeId, NodeDescription, NodeKey, TableName, UserName, Who};
+use unum_proto::stored::{Level, Refusals, TargetDetails};
 
-use crate::config::{ConfigRecord, ConfigRecordKey};
+use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::state_hash::Hashed;
 use crate::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Unused};
@@ -24,6 +24,7 @@ const NODE: u8 = b'n';
 const SCHEMA: u8 = b's';
 const SNAPSHOT: u8 = b't';
 const CONFIG: u8 = b'c';
+const TARGET_DETAILS: u8 = b'g';
 const CHANGE_KEY: u8 = b'k';
 const PUBLISHER: u8 = b'p';
 const UNUSED: u8 = b'u';
@@ -70,6 +71,8 @@ pub enum RecordKey {
     Level,
     /// The tables that `apply` left out of a node's last push.
     Refusals(NodeKey),
+    /// Additions to one target of a configuration change.
+    TargetDetails(ChangeId, Setting),
 }
 
 /// A record, as it is read.
@@ -103,6 +106,8 @@ pub enum Record {
     Level(Level),
     /// See [`RecordKey::Refusals`].
     Refusals(Refusals),
+    /// See [`RecordKey::TargetDetails`].
+    TargetDetails(TargetDetails),
 }
 
 /// A record of a state.
@@ -136,6 +141,8 @@ pub enum RecordRef<'a> {
     Level(&'a Level),
     /// See [`RecordKey::Refusals`].
     Refusals(&'a Refusals),
+    /// See [`RecordKey::TargetDetails`].
+    TargetDetails(&'a TargetDetails),
 }
 
 /// Why bytes are not a record.
@@ -240,6 +247,13 @@ impl Hashed<EnrolmentGrant> {
     }
 }
 
+impl Hashed<TargetDetails> {
+    /// Additions to one target of a configuration change.
+    pub fn target_details(target: &(ChangeId, Setting), value: TargetDetails) -> Self {
+        Self::message(TARGET_DETAILS, target, value)
+    }
+}
+
 impl Hashed<Level> {
     /// The feature level.
     pub fn level(value: Level) -> Self {
@@ -263,6 +277,9 @@ impl RecordKey {
             Self::Schema(table) => key(SCHEMA, table.as_str().as_bytes()),
             Self::Snapshot(node, table) => key(SNAPSHOT, format!("{node}/{table}").as_bytes()),
             Self::Config(name) => key(CONFIG, &postcard::to_stdvec(name).expect("model types always encode")),
+            Self::TargetDetails(change, setting) => {
+                key(TARGET_DETAILS, &postcard::to_stdvec(&(change, setting)).expect("model types always encode"))
+            }
             Self::ChangeKey(revision) => key(CHANGE_KEY, &revision.to_be_bytes()),
             Self::Publisher(node) => key(PUBLISHER, node.to_string().as_bytes()),
             Self::Unused(table) => key(UNUSED, table.as_str().as_bytes()),
@@ -293,6 +310,7 @@ impl RecordRef<'_> {
             (_, Self::Account(account)) => encode(account),
             (_, Self::Revoked(until_us)) => encode(until_us),
             (_, Self::Token(grant)) => encode(grant),
+            (_, Self::TargetDetails(details)) => encode_message(*details),
             (_, Self::Level(level)) => encode_message(*level),
             (_, Self::Refusals(refusals)) => encode_message(*refusals),
             // The key is in the record, too: it cannot be read back from its bytes.
@@ -335,6 +353,11 @@ impl Record {
             CONFIG => {
                 let (key, record) = decode::<(ConfigRecordKey, ConfigRecord)>(key, bytes)?;
                 (RecordKey::Config(key), Self::Config(record))
+            }
+            TARGET_DETAILS => {
+                let (change, setting) = postcard::from_bytes(name).map_err(|_| corrupt("invalid target"))?;
+                let details = decode_message(bytes).map_err(|why| corrupt(&why))?;
+                (RecordKey::TargetDetails(change, setting), Self::TargetDetails(details))
             }
             CHANGE_KEY => {
                 let revision = name.try_into().map_err(|_| corrupt("its key has no revision"))?;
@@ -481,6 +504,7 @@ impl RecordRef<'_> {
             Self::Schema(schema) => Record::Schema((*schema).clone()),
             Self::Snapshot(snapshot) => Record::Snapshot((*snapshot).clone()),
             Self::Config(record) => Record::Config(record.clone()),
+            Self::TargetDetails(details) => Record::TargetDetails((*details).clone()),
             Self::ChangeKey(key) => Record::ChangeKey((*key).clone()),
             Self::Publisher(publisher) => Record::Publisher((*publisher).clone()),
             Self::Unused(unused) => Record::Unused((*unused).clone()),

@@ -36,6 +36,9 @@ impl State {
                 RecordRef::Snapshot(self.tables.get(table)?.snapshots.get(node)?.value())
             }
             RecordKey::Config(key) => RecordRef::Config(self.config.get(key)?),
+            RecordKey::TargetDetails(change, setting) => {
+                RecordRef::TargetDetails(self.target_details(*change, setting)?)
+            }
             RecordKey::ChangeKey(revision) => RecordRef::ChangeKey(self.change_keys.get(*revision)?.value()),
             RecordKey::Publisher(node) => RecordRef::Publisher(self.publishers.get(node)?.value()),
             RecordKey::Unused(table) => RecordRef::Unused(self.unused.get(table)?.value()),
@@ -61,6 +64,9 @@ impl State {
             })
         });
         let config = self.config.records().map(|(key, record)| (RecordKey::Config(key), RecordRef::Config(record)));
+        let config = config.chain(self.target_details.iter().map(|((change, setting), details)| {
+            (RecordKey::TargetDetails(*change, setting.clone()), RecordRef::TargetDetails(details.value()))
+        }));
         let change_keys = self.change_keys.iter();
         let change_keys =
             change_keys.map(|(revision, key)| (RecordKey::ChangeKey(revision), RecordRef::ChangeKey(key.value())));
@@ -134,6 +140,9 @@ impl State {
                     let added = config::part_of(&key, &record);
                     state.config.set(&key, Some(record));
                     added
+                }
+                (RecordKey::TargetDetails(change, setting), Record::TargetDetails(details)) => {
+                    put(&mut state.target_details, (change, setting), |target| Hashed::target_details(target, details))
                 }
                 (RecordKey::ChangeKey(revision), Record::ChangeKey(change_key)) => {
                     let change_key = Hashed::change_key(revision, change_key);

@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{FeatureLevel, NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits};
-use unum_proto::stored::{Level, Refusals};
+use unum_proto::model::{
+    ChangeId, FeatureLevel, NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits,
+};
+use unum_proto::stored::{Level, Refusals, TargetDetails};
 
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::columnar::chunks::Chunks;
-use crate::config::Config;
+use crate::config::{Config, Setting};
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::schema::KnownSchema;
@@ -42,6 +44,8 @@ pub struct State {
     pub unused: OrdMap<TableName, Arc<Hashed<Unused>>>,
     /// Changes of the nodes' configuration, and its past.
     pub config: Config,
+    /// From level 2 on, additions to the targets in `config`.
+    pub(super) target_details: OrdMap<(ChangeId, Setting), Arc<Hashed<TargetDetails>>>,
     /// Which other changes were made.
     pub change_keys: ChangeKeys,
     /// Users and roles.

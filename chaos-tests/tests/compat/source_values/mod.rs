@@ -3,6 +3,7 @@
 mod mysql;
 mod postgres;
 mod redis;
+mod settings;
 
 use std::time::{Duration, Instant};
 

@@ -23,6 +23,7 @@ FIXED = {
     "SELECT CURRENT_USER()": ([("unum@%",)], ["CURRENT_USER()"]),
     "SHOW GRANTS": ([("GRANT PROCESS ON *.* TO 'unum'@'%'",)], ["Grants for User"]),
     "SHOW GLOBAL STATUS LIKE 'UPTIME'": ([("Uptime", "100")], ["Variable_name", "Value"]),
+    "SHOW GLOBAL VARIABLES": ([("sql_mode", "STRICT_TRANS_TABLES")], ["Variable_name", "Value"]),
     "SHOW GLOBAL STATUS": ([("Uptime", "100")], ["Variable_name", "Value"]),
 }
 
@@ -50,6 +51,11 @@ class Tidb(Session):
             return FIXED[sql.upper()]
         if sql.upper().startswith("SET "):
             return [], []
+        if "VARIABLES_INFO" in sql:
+            # CURRENT_VALUE is the session's value, and the agent's session has an empty sql_mode.
+            row = {"name": "sql_mode", "value": "", "standard": "ANSI", "fixed": "NO"}
+            names = re.findall(r" AS (\w+)", sql)
+            return [tuple(row[name] for name in names)], names
         asked = re.search(r"information_schema\.COLUMNS.*TABLE_NAME = '(\w+)'", sql)
         if asked:
             return [(name,) for name in COLUMNS.get(asked.group(1), {})], ["name"]

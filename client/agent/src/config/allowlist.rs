@@ -31,6 +31,12 @@ impl SettableKeys {
         self.0.as_ref().is_none_or(|keys| keys.is_match(key))
     }
 
+    /// The outcome for a key that may not be set.
+    pub(crate) fn refusal(&self, key: &str) -> Option<ConfigOutcome> {
+        let why = || format!("the node's agent does not allow setting {key} (--config-keys)");
+        (!self.has(key)).then(|| ConfigOutcome::Rejected(why()))
+    }
+
     /// Sets those that may be set, and refuses the others; what came of each, in their order.
     pub async fn set<F: Future<Output = Vec<ConfigOutcome>>>(
         &self,
@@ -41,12 +47,8 @@ impl SettableKeys {
         let settable: Vec<ConfigRequest> = requests.into_iter().filter(|request| self.has(&request.key)).collect();
         let outcomes = if settable.is_empty() { Vec::new() } else { set(settable).await };
         let mut outcomes = outcomes.into_iter();
-        let outcome = |key: String| match self.has(&key) {
-            true => {
-                outcomes.next().unwrap_or_else(|| ConfigOutcome::Failed("no outcome was reported for this key".into()))
-            }
-            false => ConfigOutcome::Rejected(format!("the node's agent does not allow setting {key} (--config-keys)")),
-        };
+        let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into());
+        let outcome = |key: String| self.refusal(&key).or_else(|| outcomes.next()).unwrap_or_else(nothing);
         keys.into_iter().map(outcome).collect()
     }
 }

@@ -1,9 +1,73 @@
-//! Flattening of a JSON configuration document into settings keyed by path.
+//! What the sources share to read and change settings: outcomes, and JSON documents flattened into keys.
 
 use serde_json::{Map, Value as Json};
 use unum_proto::model::config::parse_boolean;
-use unum_proto::model::{ConfigOutcome, ConfigType};
-use unum_sdk::config::ConfigEntry;
+use unum_proto::model::{ConfigOutcome, ConfigType, ReportDetails};
+use unum_sdk::config::{ConfigEntry, ConfigRequest};
+
+use super::source::{Lasting, Settled, Source};
+
+/// The result of [`Source::update`] for one setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Updated {
+    /// The outcome, and whether it survives a restart.
+    pub settled: Settled,
+    /// Further results. The canonical value is also the one to write to the source's configuration file.
+    pub details: ReportDetails,
+}
+
+impl<T: Into<Settled>> From<T> for Updated {
+    fn from(settled: T) -> Self {
+        Self { settled: settled.into(), details: ReportDetails::default() }
+    }
+}
+
+impl Updated {
+    pub(super) fn new(outcome: ConfigOutcome, lasting: Lasting, canonical: Option<String>) -> Self {
+        let mut updated = Self::from(Settled { outcome, lasting });
+        updated.details.canonical = canonical;
+        updated
+    }
+
+    pub(super) fn rejected(why: String) -> Self {
+        ConfigOutcome::Rejected(why).into()
+    }
+
+    /// A setting that the server refused with `why` because it reads it only at startup.
+    pub(super) fn only_in_file(why: &str, canonical: String) -> Self {
+        let why = format!("{why}; to change it in the server's configuration file, set config_file for this source");
+        Self::new(ConfigOutcome::Rejected(why), Lasting::OnlyInFile, Some(canonical))
+    }
+
+    /// Adds the warning for a restart-only value that could not be checked.
+    pub(super) fn not_validated(mut self, why: &str) -> Self {
+        self.details.warning = Some(format!(
+            "the value was not validated because {why}; an invalid value can prevent the server from starting"
+        ));
+        self
+    }
+}
+
+/// [`Source::set`] for a source that implements [`Source::update`].
+pub(super) async fn set_by_update(source: &impl Source, requests: &[ConfigRequest]) -> Vec<Settled> {
+    let updates: Vec<_> = requests.iter().cloned().map(Into::into).collect();
+    source.update(&updates).await.into_iter().map(|updated| updated.settled).collect()
+}
+
+/// Whether a server that accepted `sent` and now shows `actual` changed the value, as opposed to its spelling.
+///
+/// Servers clamp and round numbers, and reset switches that only trigger an action. They either accept a word or list
+/// or return an error, so any other difference is an alias, another order or an expansion.
+pub(super) fn is_adjusted(sent: &str, actual: &str) -> bool {
+    fn differ<T: PartialEq>(parse: impl Fn(&str) -> Option<T>, a: &str, b: &str) -> Option<bool> {
+        Some(parse(a)? != parse(b)?)
+    }
+    differ(|text| text.parse::<i128>().ok(), sent, actual)
+        .or_else(|| differ(|text| text.parse::<f64>().ok().filter(|number| number.is_finite()), sent, actual))
+        .or_else(|| differ(parse_boolean, sent, actual))
+        .unwrap_or(false)
+}
 
 /// Whole numbers below are exact as fractions, too.
 const EXACT: i64 = 1 << 53;

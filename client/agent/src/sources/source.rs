@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use unum_host::process::ProcessFacts;
 use unum_proto::model::{ConfigOutcome, NodeKey, TableSnapshot};
-use unum_sdk::config::{ConfigEntry, ConfigRequest};
+use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
+use super::config::Updated;
 use super::spec::Kind;
 
 /// What a source said at one time.
@@ -83,6 +84,12 @@ pub trait Source: fmt::Debug + Send + Sync {
 
     /// Sets keys of one change, and says what came of each, in their order. A value counts as set when the source itself says so.
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled>;
+
+    /// Like [`Source::set`], but also removes overrides and reports how the source spells each value.
+    async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
+        let requests: Vec<_> = updates.iter().map(|update| update.request.clone()).collect();
+        self.set(&requests).await.into_iter().map(Into::into).collect()
+    }
 }
 
 /// What came of a key that was set.

@@ -9,13 +9,13 @@ mod push_request;
 mod subscription;
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
-pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK};
+pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
 use unum_proto::model::{Invalid, TableSnapshot, Value};
 
 #[allow(deprecated)]
 pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
-pub use self::subscription::{ConfigRequest, Subscription};
+pub use self::subscription::{ConfigRequest, ConfigUpdate, Subscription};
 use crate::Table;
 
 /// One setting of a node: a row of the `config` table.

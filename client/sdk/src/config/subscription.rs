@@ -3,13 +3,15 @@
 //! A replica redelivers each pending value until its outcome is recorded. The subscriber remembers its outcomes, so
 //! that it can resend a lost report without applying the value twice.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, ConfigReports, ConfigValue, DesiredValue, NodeKey};
+use unum_proto::model::{
+    ChangeId, ConfigOutcome, ConfigReport, ConfigReports, ConfigValue, DesiredValue, NodeKey, ReportDetails,
+};
 use unum_proto::pki::sealed_secret::OpeningKey;
 
 use crate::retry::{Attempt, Repeat, Time};
@@ -25,6 +27,9 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 /// Before a stream that broke off is opened again, elsewhere.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
+/// Reports per request. With values and messages of the maximum size, they still fit into one log entry.
+const REPORTS_PER_REQUEST: usize = 64;
+
 /// A request to change one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRequest {
@@ -38,17 +43,36 @@ pub struct ConfigRequest {
     pub attempt: u32,
 }
 
+/// A [`ConfigRequest`] for a handler that returns [`ReportDetails`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConfigUpdate {
+    /// The setting and its new value.
+    pub request: ConfigRequest,
+    /// Whether this rolls back a change that reported [`ReportDetails::added_override`]. The handler should restore
+    /// the value and remove the override.
+    pub removes_override: bool,
+}
+
+impl From<ConfigRequest> for ConfigUpdate {
+    fn from(request: ConfigRequest) -> Self {
+        Self { request, removes_override: false }
+    }
+}
+
 /// A running subscription to configuration changes. Dropping it cancels the subscription.
 #[derive(Debug)]
 pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task")] AbortOnDropHandle<()>);
 
-type Apply = Arc<dyn Fn(Vec<ConfigRequest>) -> BoxFuture<'static, Vec<ConfigOutcome>> + Send + Sync>;
+type Apply = Arc<dyn Fn(Vec<ConfigUpdate>) -> BoxFuture<'static, Vec<(ConfigOutcome, ReportDetails)>> + Send + Sync>;
+
+type Report = (ConfigReport, ReportDetails);
 
 impl Subscription {
     pub(crate) fn start<F, Fut>(endpoints: Endpoints, node: NodeKey, timeout: Duration, apply: F) -> Self
     where
-        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
+        F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
     {
         let apply: Apply = Arc::new(move |requests| Box::pin(apply(requests)));
         let subscriber = Subscriber {
@@ -59,6 +83,7 @@ impl Subscription {
             opening_key: None,
             is_unreadable: false,
             done: HashMap::new(),
+            removals: HashSet::new(),
         };
         Self(AbortOnDropHandle::new(tokio::spawn(subscriber.run())))
     }
@@ -74,7 +99,9 @@ struct Subscriber {
     /// Whether one came that it did not open.
     is_unreadable: bool,
     /// What came of each change and key here.
-    done: HashMap<(ChangeId, String), ConfigReport>,
+    done: HashMap<(ChangeId, String), Report>,
+    /// The pending values that remove an override.
+    removals: HashSet<(ChangeId, String)>,
 }
 
 impl Subscriber {
@@ -118,6 +145,7 @@ impl Subscriber {
                 Ok(values) => values,
                 Err(attempt) => return attempt,
             };
+            self.removals = std::mem::take(&mut watch.removals);
             for values in by_change(values) {
                 if let Err(error) = self.set(values).await {
                     // The reports are sent again when the replica tells what is wanted again.
@@ -138,9 +166,7 @@ impl Subscriber {
         let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
         let known: Vec<_> =
             known.into_iter().filter_map(|value| self.done.get(&(value.change, value.key)).cloned()).collect();
-        if !known.is_empty() {
-            self.report(known).await?;
-        }
+        self.report(known).await?;
         for tried in 0..ATTEMPTS_MAX {
             if open.is_empty() {
                 break;
@@ -151,7 +177,7 @@ impl Subscriber {
             let reports = self.attempt(&open, tried).await;
             let is_failed = |report: &ConfigReport| matches!(report.outcome, ConfigOutcome::Failed(_));
             let failed: Vec<_> =
-                reports.iter().filter(|report| is_failed(report)).map(|report| report.key.clone()).collect();
+                reports.iter().filter(|(report, _)| is_failed(report)).map(|(report, _)| report.key.clone()).collect();
             open.retain(|value| failed.contains(&value.key));
             self.report(reports).await?;
         }
@@ -160,18 +186,19 @@ impl Subscriber {
 
     fn is_done(&self, value: &DesiredValue) -> bool {
         let report = self.done.get(&(value.change, value.key.clone()));
-        report.is_some_and(|report| report.attempt > value.attempts)
+        report.is_some_and(|(report, _)| report.attempt > value.attempts)
     }
 
     /// One attempt at all of them, and what came of each.
-    async fn attempt(&mut self, values: &[DesiredValue], tried: u32) -> Vec<ConfigReport> {
+    async fn attempt(&mut self, values: &[DesiredValue], tried: u32) -> Vec<Report> {
         let (mut requests, mut reports) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
         for DesiredValue { change, key, value, attempts } in values {
             let attempt = attempts + 1 + tried;
             match self.opened(key, value) {
                 Ok(value) => requests.push(ConfigRequest { change: *change, key: key.clone(), value, attempt }),
                 Err(why) => {
-                    reports.push(ConfigReport::new(*change, key.clone(), ConfigOutcome::Rejected(why), attempt))
+                    let report = ConfigReport::new(*change, key.clone(), ConfigOutcome::Rejected(why), attempt);
+                    reports.push((report, ReportDetails::default()));
                 }
             }
         }
@@ -179,26 +206,32 @@ impl Subscriber {
         if requests.is_empty() {
             return self.done(reports);
         }
+        let update = |request: &ConfigRequest| ConfigUpdate {
+            request: request.clone(),
+            removes_override: self.removals.contains(&(request.change, request.key.clone())),
+        };
+        let updates = requests.iter().map(update).collect();
         // A task of its own: a panic in what is not ours is one more way to fail.
-        let outcomes = AbortOnDropHandle::new(tokio::spawn((self.apply)(requests.clone()))).await;
+        let outcomes = AbortOnDropHandle::new(tokio::spawn((self.apply)(updates))).await;
         let mut outcomes = match outcomes {
             Ok(outcomes) => outcomes.into_iter(),
             Err(error) => {
                 let why = format!("the configuration handler panicked: {error}");
-                vec![ConfigOutcome::Failed(why); requests.len()].into_iter()
+                vec![(ConfigOutcome::Failed(why), ReportDetails::default()); requests.len()].into_iter()
             }
         };
         for ConfigRequest { change, key, attempt, .. } in requests {
             let nothing = || ConfigOutcome::Failed("the configuration handler returned no outcome for this key".into());
-            reports.push(ConfigReport::new(change, key, outcomes.next().unwrap_or_else(nothing), attempt));
+            let (outcome, details) = outcomes.next().unwrap_or_else(|| (nothing(), ReportDetails::default()));
+            reports.push((ConfigReport::new(change, key, outcome, attempt), details));
         }
         self.done(reports)
     }
 
     /// What came of these is known from now on.
-    fn done(&mut self, reports: Vec<ConfigReport>) -> Vec<ConfigReport> {
+    fn done(&mut self, reports: Vec<Report>) -> Vec<Report> {
         for report in &reports {
-            let ConfigReport { change, key, outcome, attempt, .. } = report;
+            let ConfigReport { change, key, outcome, attempt, .. } = &report.0;
             tracing::info!(%change, key, attempt, ?outcome, "configuration");
             self.done.insert((*change, key.clone()), report.clone());
         }
@@ -216,12 +249,16 @@ impl Subscriber {
         }
     }
 
-    async fn report(&self, reports: Vec<ConfigReport>) -> Result<(), Error> {
-        let reports = &ConfigReports { node: self.node.clone(), reports };
-        let attempt = |endpoint: Endpoint, time: Time| async move {
-            transport::report_config(&endpoint, reports, time.share).await
-        };
-        retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await
+    async fn report(&self, reports: Vec<Report>) -> Result<(), Error> {
+        for batch in reports.chunks(REPORTS_PER_REQUEST) {
+            let (reports, details): (Vec<_>, Vec<_>) = batch.iter().cloned().unzip();
+            let (reports, details) = (&ConfigReports { node: self.node.clone(), reports }, &details);
+            let attempt = |endpoint: Endpoint, time: Time| async move {
+                transport::report_config(&endpoint, reports, details, time.share).await
+            };
+            retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await?;
+        }
+        Ok(())
     }
 }
 

@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 use unum_proto::model::{Instance, NodeDescription, Push, PushOutcome, TableRefusal, TableSnapshot};
 
 use self::unchanged::{Lean, Pushed};
-use crate::config::{ConfigOutcome, ConfigRequest, Subscription};
+use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, Subscription};
 use crate::retry::{Attempt, Repeat, Time};
 use crate::session::Session;
 use crate::transport::{self, Endpoint, Endpoints, PublishStream};
@@ -142,6 +142,20 @@ impl Publisher {
     where
         F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
+    {
+        self.on_config_updates(move |updates| {
+            let outcomes = apply(updates.into_iter().map(|update| update.request).collect());
+            async move { outcomes.await.into_iter().map(|outcome| (outcome, ReportDetails::default())).collect() }
+        })
+    }
+
+    /// Like [`Publisher::on_config_changes`], for a node that publishes values in its own spelling or persists them as
+    /// overrides. See [`ReportDetails`].
+    #[must_use = "dropping it ends the subscription"]
+    pub fn on_config_updates<F, Fut>(&self, apply: F) -> Subscription
+    where
+        F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
     {
         Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, apply)
     }

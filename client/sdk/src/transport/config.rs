@@ -1,10 +1,11 @@
 //! RPCs that watch a node's desired configuration and report the outcomes.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use tonic::Streaming;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{ConfigReports, DesiredValue, NodeKey};
+use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, NodeKey, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
@@ -19,6 +20,8 @@ use crate::retry::Attempt;
 pub(crate) struct ConfigWatch {
     addr: String,
     desired: Streaming<wire::ConfigDesired>,
+    /// The values of the last message that remove an override, by change and key.
+    pub(crate) removals: HashSet<(ChangeId, String)>,
 }
 
 impl ConfigWatch {
@@ -36,22 +39,33 @@ impl ConfigWatch {
         let opened = opened
             .map_err(|_| Attempt::Retry(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis())))?
             .map_err(|status| to_attempt(&endpoint.addr, &status))?;
-        Ok(Self { addr: endpoint.addr.clone(), desired: opened.into_inner() })
+        Ok(Self { addr: endpoint.addr.clone(), desired: opened.into_inner(), removals: HashSet::new() })
     }
 
     /// The next message: all that is to be set now.
     pub(crate) async fn next(&mut self) -> Result<Vec<DesiredValue>, Attempt> {
         let message = self.desired.message().await.map_err(|status| to_attempt(&self.addr, &status))?;
         let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.addr)))?;
+        let removals = message.values.iter().filter(|value| value.removes_override);
+        self.removals = removals.map(|value| (value.change.into(), value.key.clone())).collect();
         let values = message.values.into_iter().map(DesiredValue::try_from).collect::<Result<_, _>>();
         values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.addr))))
     }
 }
 
-/// Says what came of it.
-pub(crate) async fn report_config(endpoint: &Endpoint, reports: &ConfigReports, time: Duration) -> Result<(), Attempt> {
+/// Sends reports, with one entry of `details` for each.
+pub(crate) async fn report_config(
+    endpoint: &Endpoint,
+    reports: &ConfigReports,
+    details: &[ReportDetails],
+    time: Duration,
+) -> Result<(), Attempt> {
+    let mut request = wire::ConfigReportRequest::from(reports);
+    for (report, details) in request.reports.iter_mut().zip(details) {
+        report.details = Some(details.clone().into());
+    }
     let mut client = ConfigClient::new(endpoint.channel.clone());
-    let reported = tokio::time::timeout(time, client.report(wire::ConfigReportRequest::from(reports))).await;
+    let reported = tokio::time::timeout(time, client.report(request)).await;
     let late = || Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()));
     reported.map_err(|_| late())?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(())

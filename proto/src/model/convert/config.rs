@@ -4,13 +4,13 @@ use super::parts::required;
 use crate::model::config::{check_key, check_value};
 use crate::model::invalid::at_most;
 use crate::model::limits::CONFIG_REPORTS_MAX;
-use crate::model::{ConfigOutcome, ConfigReport, ConfigReports, DesiredValue, Invalid};
-use crate::wire;
+use crate::model::{ConfigOutcome, ConfigReport, ConfigReports, DesiredValue, Invalid, ReportDetails};
+use crate::{stored, wire};
 
 impl From<DesiredValue> for wire::ConfigDesiredValue {
     fn from(value: DesiredValue) -> Self {
         let DesiredValue { change, key, value, attempts } = value;
-        Self { change: change.into(), key, value: value.into(), attempts }
+        Self { change: change.into(), key, value: value.into(), attempts, removes_override: false }
     }
 }
 
@@ -18,7 +18,7 @@ impl TryFrom<wire::ConfigDesiredValue> for DesiredValue {
     type Error = Invalid;
 
     fn try_from(wire: wire::ConfigDesiredValue) -> Result<Self, Invalid> {
-        let wire::ConfigDesiredValue { change, key, value, attempts } = wire;
+        let wire::ConfigDesiredValue { change, key, value, attempts, .. } = wire;
         check_key(&key)?;
         let value = value.into();
         check_value(&key, &value)?;
@@ -41,6 +41,7 @@ impl From<&ConfigReports> for wire::ConfigReportRequest {
                 outcome: outcome.into(),
                 error: error.to_owned(),
                 attempt: report.attempt,
+                details: None,
             }
         };
         Self { node: Some((&reports.node).into()), reports: reports.reports.iter().map(report).collect() }
@@ -76,5 +77,24 @@ impl TryFrom<wire::ConfigReportRequest> for ConfigReports {
         };
         let reports = wire.reports.into_iter().map(report).collect::<Result<_, Invalid>>()?;
         Ok(Self { node: required(wire.node, "node key")?.try_into()?, reports })
+    }
+}
+
+impl From<ReportDetails> for wire::ConfigReportDetails {
+    fn from(details: ReportDetails) -> Self {
+        let ReportDetails { canonical, warning, added_override } = details.limited();
+        Self { canonical, warning, added_override }
+    }
+}
+
+impl From<wire::ConfigReportDetails> for ReportDetails {
+    fn from(wire::ConfigReportDetails { canonical, warning, added_override }: wire::ConfigReportDetails) -> Self {
+        Self { canonical, warning, added_override }.limited()
+    }
+}
+
+impl From<ReportDetails> for stored::ReportDetails {
+    fn from(ReportDetails { canonical, warning, added_override }: ReportDetails) -> Self {
+        Self { canonical, warning, added_override }
     }
 }

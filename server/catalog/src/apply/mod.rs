@@ -107,7 +107,10 @@ impl State {
             Command::StepConfig { change, step, .. } => Outcome::Config(transition.step_config(change, step)),
             Command::Change { change_key, change, .. } => Outcome::Changed(transition.change(change_key, change)),
             Command::ReportConfig { node, reports, .. } => {
-                Outcome::ConfigReported { new: transition.report_config(&node, reports) }
+                Outcome::ConfigReported { new: transition.report_config(&node, reports, Vec::new()) }
+            }
+            Command::DetailedReports { node, reports, details, .. } => {
+                Outcome::ConfigReported { new: transition.report_config(&node, reports, details) }
             }
             Command::SetLevel { level, .. } => Outcome::Changed(Ok(transition.set_level(level))),
             Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::secrets::is_secret_value_in_apply;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, MASK, NodeKey};
+use unum_proto::stored::TargetDetails;
 
+use super::database::Database;
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
 use super::rows::{ConfigRow, config_row};
 use super::{CHANGES_MAX, TARGETS_MAX};
@@ -97,6 +99,9 @@ fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
 pub(super) fn check_type(state: &State, setting: &Setting, value: &str, is_secret: bool) -> Result<(), String> {
     let Setting { node, key } = setting;
     let data_type = config_row(state, node, key).map_or(ConfigType::Text, |row| row.data_type);
+    if Database::in_apply(state, node).is_some_and(|database| database.may_accept(&data_type, value)) {
+        return Ok(());
+    }
     data_type.check(value).map_err(|remedy| {
         let shown = if is_secret { MASK } else { value };
         format!("{shown:?} is not a valid {data_type} value for {key} of node {node}; {remedy}")
@@ -139,6 +144,9 @@ impl Transition<'_> {
         let change = ConfigChange { change_key, who, host, at_us: self.at_us, statement, kind, phase, enforce };
         self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
         for (setting, target) in targets {
+            if matches!(kind, Kind::Rollback { of } if self.state.added_override(of, &setting)) {
+                self.put_details(id, &setting, TargetDetails { removes_override: true, ..TargetDetails::default() });
+            }
             if target.state == TargetState::Pending {
                 self.want(id, &setting, target.value.clone());
             }
@@ -168,6 +176,7 @@ impl Transition<'_> {
         let settings: Vec<Setting> =
             self.state.config.targets.get(&oldest).iter().flat_map(|targets| targets.keys().cloned()).collect();
         for setting in settings {
+            self.put_details(oldest, &setting, TargetDetails::default());
             self.put_config(ConfigRecordKey::Target(oldest, setting), None);
         }
         self.put_config(ConfigRecordKey::Change(oldest), None);
@@ -213,14 +222,15 @@ impl Transition<'_> {
     pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
         // Who has it already has nothing to do, unless something else is wanted of it.
         let wanted = self.state.config.desired_of(setting);
-        let is_wanted = |wanted: &Desired| match (wanted.value.plain(), value.plain()) {
-            (Some(wanted), Some(value)) => row.data_type.same(wanted, value),
-            _ => false,
-        };
-        let has = row.has(&value) == Some(true) && wanted.is_none_or(|wanted| is_wanted(wanted));
+        // Only a database knows its units: `1g` is not 1073741824 to Redis.
+        let is_database = Database::in_apply(self.state, &setting.node).is_some();
+        let data_type = if is_database { &ConfigType::Text } else { &row.data_type };
+        let is_same =
+            |other: Option<&str>| other.zip(value.plain()).is_some_and(|(other, value)| data_type.same(other, value));
+        let has = !row.secret && is_same(row.value) && wanted.is_none_or(|wanted| is_same(wanted.value.plain()));
         Target {
             old: row.value.map(str::to_owned),
-            secret: row.secret || value.plain().is_none_or(is_secret_value_in_apply),
+            secret: row.secret || value.plain().is_none_or(|value| self.looks_secret(setting, value)),
             value,
             state: if has { TargetState::Decided(ConfigOutcome::Applied) } else { TargetState::Pending },
             attempts: 0,
@@ -228,6 +238,12 @@ impl Transition<'_> {
             reported_at: None,
             before: wanted.map(|wanted| wanted.as_ref().clone()),
         }
+    }
+
+    /// The frozen rule mistakes MySQL's `optimizer_switch` for a secret. Readers still mask by the current rule.
+    fn looks_secret(&self, setting: &Setting, value: &str) -> bool {
+        let is_exempt = setting.key == "optimizer_switch" && Database::in_apply(self.state, &setting.node).is_some();
+        !is_exempt && is_secret_value_in_apply(value)
     }
 
     /// The revision at which a setting or what is wanted of it last changed.
@@ -264,7 +280,7 @@ impl Transition<'_> {
                     ));
                 }
             };
-            let is_bare = former.plain().is_some_and(|value| row.secret || is_secret_value_in_apply(value));
+            let is_bare = former.plain().is_some_and(|value| row.secret || self.looks_secret(setting, value));
             if is_bare && self.state.config.sealing_keys.contains_key(&setting.node) {
                 return refused(format!(
                     "the value of {} on node {} before change {of} is an unencrypted secret and cannot be \
@@ -272,7 +288,12 @@ impl Transition<'_> {
                     setting.key, setting.node,
                 ));
             }
-            targets.insert(setting.clone(), self.new_target(setting, &row, former));
+            let mut target = self.new_target(setting, &row, former);
+            // The override must go even if the value is already the former one.
+            if self.state.added_override(of, setting) {
+                target.state = TargetState::Pending;
+            }
+            targets.insert(setting.clone(), target);
         }
         match targets.is_empty() {
             true => refused(format!("change {of} has nothing to roll back")),

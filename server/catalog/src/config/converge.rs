@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, NodeKey};
+use unum_proto::stored::ReportDetails;
 
+use super::database::Database;
 use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Setting, Since, Target, TargetState};
 use super::rows::{ConfigRow, config_row, parse};
 use super::{Config, SPANS_PER_KEY_MAX};
@@ -38,9 +40,16 @@ impl State {
             let setting = Setting::new(node, key);
             let target = config.targets.get(&desired.change)?.get(&setting)?;
             let enforced = || config.changes.get(&desired.change).is_some_and(|change| change.enforce);
-            let has = config_row(self, node, key).and_then(|row| row.has(&desired.value));
+            let row = config_row(self, node, key);
+            let has = row.as_ref().and_then(|row| row.has(&desired.value));
+            // A database shows its spelling of a restart-only keyword only after the restart.
+            let differs_in_case = || {
+                let values = row.as_ref().and_then(|row| row.value).zip(desired.value.plain());
+                values.is_some_and(|(own, wanted)| own.eq_ignore_ascii_case(wanted))
+                    && Database::in_apply(self, node).is_some()
+            };
             let state = match (&target.state, has) {
-                (TargetState::Decided(ConfigOutcome::NeedsRestart), Some(true)) => {
+                (TargetState::Decided(ConfigOutcome::NeedsRestart), Some(has)) if has || differs_in_case() => {
                     TargetState::Decided(ConfigOutcome::Applied)
                 }
                 (TargetState::Decided(ConfigOutcome::Applied), Some(false)) if enforced() || self.manages(node) => {
@@ -55,10 +64,16 @@ impl State {
 }
 
 impl Transition<'_> {
-    /// What a node says came of it. Said again, it is nothing more; returns how many were new.
-    pub(crate) fn report_config(&mut self, node: &NodeKey, reports: Vec<ConfigReport>) -> u32 {
-        let mut new = 0;
+    /// Records a node's reports and returns how many were not duplicates. `details` is empty or has one per report.
+    pub(crate) fn report_config(
+        &mut self,
+        node: &NodeKey,
+        reports: Vec<ConfigReport>,
+        details: Vec<ReportDetails>,
+    ) -> u32 {
+        let (mut new, mut details) = (0, details.into_iter());
         for ConfigReport { change, key, outcome, attempt } in reports {
+            let details = details.next().unwrap_or_default();
             let setting = Setting { node: node.clone(), key };
             let known = self.state.config.targets.get(&change).and_then(|targets| targets.get(&setting));
             let Some(target) = known.map(|target| target.as_ref().clone()) else { continue };
@@ -72,6 +87,7 @@ impl Transition<'_> {
             if matches!(outcome, ConfigOutcome::Rejected(_)) {
                 self.want_as_before(change, &setting, &target);
             }
+            self.record_details(change, &setting, &outcome, details);
             self.decide(change, setting, Target { attempts: attempt, ..target }, outcome);
             new += 1;
         }
@@ -142,6 +158,13 @@ impl Transition<'_> {
     /// What the node's rows decide of what is wanted of it is so from now on.
     pub(crate) fn compare_with_wanted(&mut self, node: &NodeKey) {
         for (change, setting, target) in self.state.decided_by_rows(node) {
+            if target.state == TargetState::Decided(ConfigOutcome::Applied)
+                && Database::in_apply(self.state, node).is_some()
+                && let Some(value) =
+                    config_row(self.state, node, &setting.key).and_then(|row| row.value.map(str::to_owned))
+            {
+                self.canonicalize(change, &setting, &value);
+            }
             let target = Target { reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };
             self.put_config(ConfigRecordKey::Target(change, setting), Some(ConfigRecord::Target(target)));
         }

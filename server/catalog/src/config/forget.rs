@@ -1,5 +1,6 @@
 //! Removing a setting's desired value. The nodes keep their current value and are free to change it.
 
+use super::database::Database;
 use super::records::{ConfigRecordKey, Setting};
 use crate::apply::Transition;
 use crate::change::Nodes;
@@ -8,8 +9,12 @@ impl Transition<'_> {
     /// Whether anything was wanted of it. An error says why it has to stay.
     pub(crate) fn forget_setting(&mut self, nodes: &Nodes, key: &str) -> Result<bool, String> {
         let config = &self.state.config;
-        let wanted = config.desired.iter().filter(|(node, keys)| nodes.mean(node) && keys.contains_key(key));
-        let wanted: Vec<Setting> = wanted.map(|(node, _)| Setting::new(node, key)).collect();
+        let wanted = config.desired.iter().filter(|(node, _)| nodes.mean(node)).filter_map(|(node, keys)| {
+            let published = Database::in_apply(self.state, node).and_then(|_| self.state.config_key(node, key));
+            let key = published.unwrap_or(key);
+            keys.contains_key(key).then(|| Setting::new(node, key))
+        });
+        let wanted: Vec<Setting> = wanted.collect();
         if let Some((setting, change)) = wanted.iter().find_map(|setting| Some((setting, config.open.get(setting)?))) {
             return Err(format!(
                 "change {change} is setting {key} of node {}; wait for it or run CANCEL CHANGE {change}",

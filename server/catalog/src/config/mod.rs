@@ -7,6 +7,8 @@
 //! - `rows`: the configuration that a node published.
 //! - `change`: starting, resuming, cancelling and rolling back a change.
 //! - `converge`: progress according to the nodes' reports and pushes.
+//! - `details`: canonical values, warnings and overrides that nodes report.
+//! - `database`: the rules for nodes whose values a database server interprets.
 //! - `forget`: removing a desired value.
 //! - `inherit`: cluster-wide settings for new replicas.
 //! - `sealed`: secrets that only the target node can decrypt.
@@ -16,6 +18,8 @@
 
 mod change;
 mod converge;
+mod database;
+mod details;
 mod forget;
 mod inherit;
 mod records;
@@ -27,6 +31,7 @@ mod tests;
 use std::sync::Arc;
 
 pub use change::{Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish};
+pub use database::Database;
 use imbl::OrdMap;
 pub use records::{
     ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Kind, Phase, Setting, Since, Target, TargetState,

@@ -4,14 +4,16 @@
 //! the original.
 
 use unum_proto::model::{
-    CONFIG_COLUMNS, CONFIG_TABLE, ChangeId, ConfigOutcome, ConfigReport, ConfigValue, MASK, NodeDescription, NodeKey,
-    Push, Row, TableSchema, TableSnapshot, Value,
+    CONFIG_COLUMNS, CONFIG_TABLE, ChangeId, ConfigOutcome, ConfigReport, ConfigValue, DataType, FeatureLevel, MASK,
+    NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot, Value,
 };
 use unum_proto::pki::sealed_secret::OpeningKey;
 
+use unum_proto::stored::ReportDetails;
+
 use super::*;
 use crate::change::{CatalogChange, Changed};
-use crate::{Command, Outcome, StampedPush, State};
+use crate::{Command, Outcome, Record, StampedPush, State};
 
 fn node(id: u8) -> NodeKey {
     NodeKey::parse("tikv", &format!("tikv_{id}")).unwrap()
@@ -357,4 +359,89 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
     let gone = Command::RemoveNode { at_us: 1, node: node(3) };
     assert_eq!(cluster.apply(gone), Outcome::NodeRemoved(Ok(())));
     assert_eq!(cluster.state.config.sealing_keys.len(), 2, "its key goes with a node");
+}
+
+impl Cluster {
+    /// Node 1 is a PostgreSQL server with a `TimeZone`, a `timeout` and a password.
+    fn push_database(&mut self, zone: &str, timeout: &str) {
+        self.sequence += 1;
+        let rows =
+            vec![row("TimeZone", zone, "text"), row("timeout", timeout, "duration"), row("password", MASK, "text")];
+        let config = TableSnapshot::new(TableSchema::of(CONFIG_TABLE, CONFIG_COLUMNS).unwrap().into(), rows, 0);
+        let sources = TableSchema::of("sources", &[("kind", DataType::Text, "")]).unwrap();
+        let sources = TableSnapshot::new(sources.into(), vec![vec!["postgres".into()]], 0);
+        let push = Push::new(NodeDescription::new(node(1)), 1, self.sequence, vec![config, sources]).unwrap();
+        self.apply(Command::Pushes { received_at_us: 7, pushes: vec![StampedPush::new(push)] });
+    }
+
+    fn database(level: FeatureLevel) -> Self {
+        let mut cluster = Self::default();
+        cluster.push_database("UTC", "5s");
+        if level > FeatureLevel::V1 {
+            cluster.apply(Command::SetLevel { at_us: 9, level });
+        }
+        cluster
+    }
+
+    fn report_details(&mut self, change: ChangeId, key: &str, outcome: ConfigOutcome, canonical: &str) -> Outcome {
+        let reports = vec![ConfigReport::new(change, key.into(), outcome, 1)];
+        let details = vec![ReportDetails { canonical: Some(canonical.into()), warning: None, added_override: true }];
+        let command = Command::DetailedReports { at_us: 9, node: node(1), reports, details };
+        assert_eq!(Command::decode(&command.encode().unwrap()).unwrap(), command);
+        self.apply(command)
+    }
+
+    fn desired(&self, key: &str) -> &str {
+        self.state.config.desired_of(&Setting::new(&node(1), key)).unwrap().value.plain().unwrap()
+    }
+}
+
+#[test]
+fn level_1_knows_neither_databases_nor_details() {
+    let mut cluster = Cluster::database(FeatureLevel::V1);
+    assert!(refusal(cluster.set("timeout", "1000", &[1])).contains("not a valid duration"));
+    let change = cluster.set("timeout", "5000ms", &[1]).unwrap();
+    assert_eq!(cluster.states(change), ["applied"]);
+    assert!(matches!(cluster.report_details(change, "timeout", ConfigOutcome::Applied, "5s"), Outcome::Illegal(_)));
+}
+
+#[test]
+fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
+    let mut cluster = Cluster::database(FeatureLevel::V2);
+    assert!(refusal(cluster.set("timeout", "soon", &[1])).contains("not a valid duration"));
+    let mut wish = cluster.wish("timeout", "1000", &[1]);
+    if let ConfigWish::Set { enforce, .. } = &mut wish {
+        *enforce = true;
+    }
+    let change = cluster.propose("set", wish).unwrap().change;
+    cluster.push_database("UTC", "1s");
+    cluster.report_details(change, "timeout", ConfigOutcome::Applied, "1s");
+    cluster.push_database("UTC", "1s");
+    assert_eq!(cluster.states(change), ["applied"]);
+    assert_eq!(cluster.state.config.last_span(&node(1), "timeout").unwrap().1.ended_by, Some(change));
+    cluster.push_database("UTC", "2s");
+    assert_eq!(cluster.wanted(1), [pair("timeout", "1s")]);
+    cluster.report(1, change, "timeout", ConfigOutcome::Applied, 2);
+
+    let rollback = cluster.propose("undo", ConfigWish::Rollback { of: change }).unwrap().change;
+    assert!(cluster.state.target_details(rollback, &Setting::new(&node(1), "timeout")).unwrap().removes_override);
+    for (key, record) in cluster.state.records() {
+        assert_eq!(Record::read(&key.bytes(), &record.bytes(&key)).unwrap(), (key, record.to_owned()));
+    }
+    let key = crate::RecordKey::TargetDetails(rollback, Setting::new(&node(1), "timeout"));
+    assert_eq!(key.bytes(), b"g/\x0a\x04tikv\x06tikv_1\x07timeout");
+    assert_eq!(cluster.state.record(&key).unwrap().bytes(&key), [3, 0x18, 1]);
+}
+
+#[test]
+fn a_restart_reveals_the_case_of_a_keyword_and_secrets_are_not_replaced() {
+    let mut cluster = Cluster::database(FeatureLevel::V2);
+    let change = cluster.set("TimeZone", "cet", &[1]).unwrap();
+    cluster.report(1, change, "TimeZone", ConfigOutcome::NeedsRestart, 1);
+    cluster.push_database("CET", "5s");
+    assert_eq!((cluster.states(change), cluster.desired("TimeZone")), (vec!["applied"], "CET"));
+
+    let change = cluster.set("password", "hush", &[1]).unwrap();
+    cluster.report_details(change, "password", ConfigOutcome::Applied, "other");
+    assert_eq!(cluster.desired("password"), "hush");
 }

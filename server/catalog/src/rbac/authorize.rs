@@ -47,6 +47,7 @@ impl State {
             Command::Pushes { .. }
             | Command::Silences { .. }
             | Command::ReportConfig { .. }
+            | Command::DetailedReports { .. }
             | Command::Register { .. }
             | Command::Release { .. }
             | Command::Sweep { .. }

@@ -40,7 +40,11 @@ impl wire::config_server::Config for ConfigApi {
                 let (revision, values) = service.next(&node, &mut cursor).await;
                 // What was granted may have been taken away while nothing was to be said.
                 service.permit(&who, &node).await.map_err(from_propose)?;
-                let desired = wire::ConfigDesired { revision, values: values.into_iter().map(Into::into).collect() };
+                let values = values.into_iter().map(|value| wire::ConfigDesiredValue {
+                    removes_override: service.removes_override(&node, &value),
+                    ..value.into()
+                });
+                let desired = wire::ConfigDesired { revision, values: values.collect() };
                 Ok(Some((desired, (service, node, who, cursor))))
             },
         );
@@ -52,9 +56,12 @@ impl wire::config_server::Config for ConfigApi {
         request: Request<wire::ConfigReportRequest>,
     ) -> Result<Response<wire::ConfigReportReply>, Status> {
         let who = principal(&request)?;
-        let reports = ConfigReports::try_from(request.into_inner()).map_err(from_invalid)?;
+        let mut request = request.into_inner();
+        let details =
+            request.reports.iter_mut().map(|report| report.details.take().unwrap_or_default().into()).collect();
+        let reports = ConfigReports::try_from(request).map_err(from_invalid)?;
         self.service.permit(&who, &reports.node).await.map_err(from_propose)?;
-        self.service.report(reports).await.map_err(from_propose)?;
+        self.service.report_with(reports, details).await.map_err(from_propose)?;
         Ok(Response::new(wire::ConfigReportReply {}))
     }
 }

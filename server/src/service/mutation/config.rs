@@ -10,8 +10,7 @@ use std::sync::Arc;
 use arrow::array::{AsArray, RecordBatch};
 use tokio::time::Instant;
 use unum_catalog::config::{
-    Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish, Sealer, TargetState, config_row,
-    config_rows,
+    Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish, Sealer, TargetState, config_rows,
 };
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
@@ -234,16 +233,22 @@ fn chosen_assignments(
     let mut warnings = Vec::new();
     let mut assignments = Vec::with_capacity(wanted.len());
     for (key, value) in wanted {
-        let has = |node: &&NodeKey| config_row(state, node, key).is_some();
-        let with_key: Vec<NodeKey> = nodes.iter().copied().filter(has).cloned().collect();
-        if with_key.is_empty() {
+        let mut by_key: BTreeMap<&str, Vec<NodeKey>> = BTreeMap::new();
+        for node in nodes.iter().copied() {
+            if let Some(published) = state.config_key(node, key) {
+                by_key.entry(published).or_default().push(node.clone());
+            }
+        }
+        if by_key.is_empty() {
             return Err(refused(no_key(state, &nodes, chosen, key)));
         }
-        if with_key.len() < nodes.len() && *chosen != Chosen::All {
-            let without = nodes.len() - with_key.len();
+        let without = nodes.len() - by_key.values().map(Vec::len).sum::<usize>();
+        if without > 0 && *chosen != Chosen::All {
             warnings.push(format!("{without} of the {} nodes have no key {key} and were skipped", nodes.len()));
         }
-        assignments.push(Assignment { key: key.clone(), value: value.as_str().into(), nodes: with_key });
+        let assignment =
+            |(key, nodes): (&str, _)| Assignment { key: key.to_owned(), value: value.as_str().into(), nodes };
+        assignments.extend(by_key.into_iter().map(assignment));
     }
     Ok((assignments, warnings))
 }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use unum_catalog::change::CatalogChange;
+use unum_catalog::config::Setting;
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{ConfigReports, DesiredValue, NodeKey, Principal};
+use unum_proto::model::{ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_raft::{Group, ProposeError};
 
@@ -100,6 +101,28 @@ impl ConfigService {
         let ConfigReports { node, reports } = reports;
         let proposal = Proposal::report_config(clock::now_us(), node, reports);
         self.group.propose_anywhere(&proposal).await.map(drop)
+    }
+
+    /// Like [`ConfigService::report`], with the details of each report. They are dropped below feature level 2.
+    pub(crate) async fn report_with(
+        &self,
+        reports: ConfigReports,
+        details: Vec<ReportDetails>,
+    ) -> Result<(), ProposeError> {
+        let is_plain = details.iter().all(|details| *details == ReportDetails::default());
+        if is_plain || self.group.state_reader().newest().level() < FeatureLevel::V2 {
+            return self.report(reports).await;
+        }
+        let ConfigReports { node, reports } = reports;
+        let proposal = Proposal::detailed_reports(clock::now_us(), node, reports.into_iter().zip(details).collect());
+        self.group.propose_anywhere(&proposal).await.map(drop)
+    }
+
+    /// Whether a value from [`ConfigService::next`] rolls back a change that added an override.
+    pub(crate) fn removes_override(&self, node: &NodeKey, value: &DesiredValue) -> bool {
+        let state = self.group.state_reader().newest();
+        let details = state.target_details(value.change, &Setting::new(node, &value.key));
+        details.is_some_and(|details| details.removes_override)
     }
 }
 

@@ -170,23 +170,50 @@ impl Format {
         keys.into_keys().find(|own| self == Self::MySql && plain(own) == plain(key))
     }
 
-    /// The file with a key that it lacks, in the section that the key names. None if it has it, or has no sections as MySQL's do.
+    /// The file with a placeholder for a key that it lacks. `None` if it has the key, or if the format cannot add one.
     fn with_key(self, bytes: &[u8], key: &str) -> Option<Vec<u8>> {
         let encoded = Encoded::of(bytes).ok()?;
         let text = &encoded.text;
-        let (section, name) = key.split_once('.').filter(|_| self == Self::MySql)?;
-        if self.parse(text).ok()?.contains_key(key) {
+        let scalars = self.parse(text).ok()?;
+        if scalars.contains_key(key) || scalars.contains_key(&format!("{key}[0]")) {
             return None;
         }
-        let header = format!("[{section}]");
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        let at = lines.iter().position(|line| line.trim() == header).unwrap_or_else(|| {
-            lines.push(header);
-            lines.len() - 1
-        });
-        lines.insert(at + 1, format!("{name} = x"));
+        match self {
+            Self::MySql => {
+                let (section, name) = key.split_once('.')?;
+                let header = format!("[{section}]");
+                let at = lines.iter().position(|line| line.trim() == header).unwrap_or_else(|| {
+                    lines.push(header);
+                    lines.len() - 1
+                });
+                lines.insert(at + 1, format!("{name} = x"));
+            }
+            Self::Redis => lines.push(format!("{key} x")),
+            _ => return None,
+        }
         let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
         encoded.bytes_of(&(lines.join(end) + end)).ok()
+    }
+
+    /// The file without the line that sets a key, in a format with one setting per line.
+    fn without_key(self, bytes: &[u8], key: &str) -> Result<Vec<u8>, String> {
+        let encoded = Encoded::of(bytes)?;
+        let text = &encoded.text;
+        let scalars = self.parse(text)?;
+        let Some(scalar) = scalars.get(key).filter(|scalar| scalar.value.is_some()) else { return Ok(bytes.to_vec()) };
+        let start = text[..scalar.at.start].rfind('\n').map_or(0, |at| at + 1);
+        let end = text[scalar.at.end..].find('\n').map_or(text.len(), |at| scalar.at.end + at + 1);
+        let after = format!("{}{}", &text[..start], &text[end..]);
+        let values = |scalars: Scalars| -> BTreeMap<String, String> {
+            scalars.into_iter().filter_map(|(key, scalar)| Some((key, scalar.value?))).collect()
+        };
+        let mut expected = values(scalars);
+        expected.remove(key);
+        if values(self.parse(&after)?) != expected {
+            return Err(format!("cannot remove {key}: it is set more than once; edit the file manually"));
+        }
+        encoded.bytes_of(&after)
     }
 
     /// The file with another value of one key: the new text is read again, and nothing else in it may differ.
@@ -311,6 +338,30 @@ impl ConfigFile {
         let after = Contents { bytes, stamp };
         self.known = Some(after.clone());
         Ok((Changed { before: before.bytes, after, set }, refused))
+    }
+
+    /// The value that the file sets for a key, in any spelling of the key.
+    pub(crate) async fn value(&mut self, key: &str) -> Result<Option<String>, String> {
+        let bytes = self.contents().await?.bytes;
+        let spelled = self.format.spelled(&bytes, key);
+        let entries = self.format.entries(&bytes).map_err(|e| self.told(e))?;
+        Ok(entries
+            .into_iter()
+            .find(|entry| entry.key == spelled.as_deref().unwrap_or(key))
+            .and_then(|entry| entry.value))
+    }
+
+    /// Removes the line that sets a key, if there is one.
+    pub(crate) async fn remove(&mut self, key: &str) -> Result<(), String> {
+        let before = self.contents().await?;
+        let spelled = self.format.spelled(&before.bytes, key);
+        let bytes =
+            self.format.without_key(&before.bytes, spelled.as_deref().unwrap_or(key)).map_err(|e| self.told(e))?;
+        if bytes != before.bytes {
+            let stamp = self.file.replace(&before, bytes.clone()).await?;
+            self.known = Some(Contents { bytes, stamp });
+        }
+        Ok(())
     }
 
     /// Takes these keys of a change back, if nobody has changed the file since.

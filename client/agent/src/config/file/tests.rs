@@ -230,3 +230,20 @@ fn what_does_not_fit_is_rejected() {
     assert!(matches!(set(Format::Toml, "port = = 1", "port", "1"), Err(ConfigOutcome::Failed(_))));
     assert!(Format::of_file(Path::new("a.xml")).is_err());
 }
+
+#[test]
+fn an_added_key_is_removed_without_a_trace() {
+    for (format, text, key) in [
+        (Format::MySql, "[client]\r\nback_log = 1\r\n[mysqld]\r\nport = 1 # kept\r\n", "mysqld.back_log"),
+        (Format::MySql, "[mysqld]\n#back_log = 50\nport = 1\n", "mysqld.back_log"),
+        (Format::Redis, "# kept\nsave 1 2\nsave 3 4\n", "databases"),
+    ] {
+        let begun = format.with_key(text.as_bytes(), key).unwrap_or(text.into());
+        let added = format.replaced(&begun, key, "32").unwrap();
+        assert_ne!(added, text.as_bytes());
+        assert_eq!(String::from_utf8(format.without_key(&added, key).unwrap()).unwrap(), text);
+    }
+    assert_eq!(Format::Redis.with_key(b"save 1 2\nsave 3 4\n", "save"), None);
+    let twice = Format::MySql.without_key(b"[mysqld]\nport = 1\nport = 2\n", "mysqld.port").unwrap_err();
+    assert!(twice.contains("more than once"), "{twice}");
+}

@@ -26,11 +26,12 @@ use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
 use unum_proto::model::TableSnapshot;
-use unum_sdk::config::ConfigRequest;
+use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
 use self::queries::Query;
 use self::session::{Flavor, Session, is_forbidden, is_refusal, rows, told};
 use self::slow::SlowQueries;
+use super::config::{Updated, set_by_update};
 use super::redact::{self, Dialect};
 use super::rows::Rows;
 use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
@@ -115,9 +116,13 @@ impl Source for Mysql {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        set_by_update(self, requests).await
+    }
+
+    async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
         match self.open().await {
-            Ok(mut session) => settings::set(&mut session, requests).await,
-            Err(why) => Settled::failed(&why, requests.len()),
+            Ok(mut session) => settings::update(&mut session, updates, self.spec.config_file.is_some()).await,
+            Err(why) => vec![ConfigOutcome::Failed(why).into(); updates.len()],
         }
     }
 }

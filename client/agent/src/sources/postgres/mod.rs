@@ -28,9 +28,10 @@ use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
 use unum_proto::model::{Row, TableSnapshot};
 use unum_proto::schemas;
-use unum_sdk::config::ConfigRequest;
+use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
 use self::session::{MakeTls, Session, limited, rows, told};
+use super::config::{Updated, set_by_update};
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, text};
 use super::source::{Missing, Reading, Settled, Source, Wanted, cut};
@@ -128,14 +129,18 @@ impl Source for Postgres {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+        set_by_update(self, requests).await
+    }
+
+    async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
         match self.open(None).await {
             Ok(session) => {
-                let settled = settings::set(&session, requests).await;
+                let settled = settings::update(self, &session, updates).await;
                 // A session that is open may have the old ones.
                 *self.session.lock().await = None;
                 settled
             }
-            Err(why) => Settled::failed(&why, requests.len()),
+            Err(why) => vec![ConfigOutcome::Failed(why).into(); updates.len()],
         }
     }
 }

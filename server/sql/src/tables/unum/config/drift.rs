@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::State;
-use unum_catalog::config::{ConfigRow, Desired, Setting, TargetState, config_rows};
+use unum_catalog::config::{ConfigRow, Database, Desired, Setting, TargetState, config_rows};
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, NodeKey, Row};
 use unum_proto::typed_rows;
 
+use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
@@ -42,8 +43,12 @@ fn rows(view: &View) -> Vec<Row> {
     let state: &State = &view.state;
     let is_shown = |node: &&NodeKey| view.shows_settings_of(&TABLE, node);
     let nodes = state.config.since.keys().filter(is_shown);
-    let published: Published<'_> = nodes.filter_map(|node| Some((node, config_rows(state, node)?))).collect();
+    let mut published: Published<'_> = nodes.filter_map(|node| Some((node, config_rows(state, node)?))).collect();
     let mut rows = from_desired(view, &published);
+    for (node, keys) in &mut published {
+        let (database, hostname) = (Database::of(state, node), keys.get("hostname").and_then(|row| row.value));
+        keys.retain(|key, row| !row.secret && is_comparable(database, hostname, key, row.value));
+    }
     rows.extend(from_peers(&published));
     rows
 }
@@ -90,42 +95,19 @@ fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Opti
     (!applied || target.reported_at.is_none_or(|reported| pushed > reported)).then(|| target.state.as_str())
 }
 
-/// Identities and replication positions, which are meant to differ between the nodes of a type.
-const PER_NODE: [&str; 19] = [
-    "advertise-client-urls",
-    "advertise-peer-urls",
-    "cluster-announce-ip",
-    "gtid_binlog_pos",
-    "gtid_binlog_state",
-    "gtid_current_pos",
-    "gtid_executed",
-    "gtid_owned",
-    "gtid_purged",
-    "gtid_slave_pos",
-    "hostname",
-    "primary_slot_name",
-    "replica-announce-ip",
-    "report_host",
-    "server_id",
-    "server_uid",
-    "server_uuid",
-    "wsrep_node_address",
-    "wsrep_node_name",
-];
-
 /// What most nodes of a type have is what is expected of the others.
 fn from_peers(published: &Published<'_>) -> Vec<Row> {
     // By type and key: how many nodes have each value.
     let mut values: BTreeMap<(&str, &str), BTreeMap<&str, usize>> = BTreeMap::new();
     for (node, keys) in published {
-        for (key, row) in keys.iter().filter(|(key, row)| !row.secret && !PER_NODE.contains(key)) {
+        for (key, row) in keys {
             let of_key = values.entry((node.node_type.as_str(), key)).or_default();
             *of_key.entry(row.value.unwrap_or_default()).or_default() += 1;
         }
     }
     let mut rows = Vec::new();
     for (node, keys) in published {
-        for (key, own) in keys.iter().filter(|(_, row)| !row.secret) {
+        for (key, own) in keys {
             let Some(of_key) = values.get(&(node.node_type.as_str(), *key)) else { continue };
             let most = of_key.values().copied().max().unwrap_or_default();
             let mut most_frequent = of_key.iter().filter(|(_, count)| **count == most).map(|(value, _)| *value);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::config::config_rows;
+use unum_catalog::config::{Database, config_rows};
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey, Row};
 use unum_proto::typed_rows;
 
+use super::per_node::is_per_node;
 use super::shown;
 use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
@@ -55,6 +56,9 @@ fn rows(view: &View) -> Vec<Row> {
         let past = config.spans.get(node);
         let mut keys: BTreeSet<&str> = now.keys().copied().collect();
         keys.extend(past.into_iter().flatten().map(|((key, _), _)| key.as_str()));
+        if Database::of(&view.state, node).is_some() {
+            keys.retain(|key| !is_per_node(key));
+        }
         for key in keys {
             let secret = is_secret(key) || now.get(key).is_some_and(|row| row.secret);
             let (mut from, mut from_us, mut by) = (since.revision, since.at_us, None);

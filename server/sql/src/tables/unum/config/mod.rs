@@ -4,6 +4,7 @@ pub mod change_nodes;
 pub mod changes;
 pub mod drift;
 pub mod history;
+mod per_node;
 
 use unum_proto::model::secrets::is_secret_value;
 use unum_proto::model::{ConfigValue, MASK};

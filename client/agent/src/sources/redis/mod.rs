@@ -2,7 +2,12 @@
 //!
 //! Minimum privileges: `INFO`, `CLIENT LIST`, `SLOWLOG GET` and `CONFIG GET`
 //! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`). `SET CONFIG` also needs
-//! `+config|set +config|rewrite`.
+//! `+config|set +config|rewrite`, and latency events need `+latency|latest`.
+
+mod settings;
+mod status;
+
+use std::time::{Duration, Instant};
 
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{
@@ -12,18 +17,22 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
-use unum_proto::model::config::{parse_boolean, parse_size};
-use unum_proto::model::{ConfigOutcome, ConfigType, TableSnapshot, Value};
+use unum_proto::model::{ConfigOutcome, TableSnapshot, Value};
 use unum_proto::schemas;
-use unum_sdk::config::{ConfigEntry, ConfigRequest};
+use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
+pub(crate) use self::settings::is_read_at_startup_only;
+use super::config::{Updated, set_by_update};
 use super::rows::Rows;
-use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted, made_otherwise};
+use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::{SourceSpec, Tls};
 use super::status::{Counters, started_at_us};
 
 /// An idle primary pings its replicas every 10 s by default, so a shorter silence is no lag.
 const PING_PERIOD_S: i64 = 11;
+
+/// How long latency events are not requested after a refusal, because each one is recorded in `ACL LOG`.
+const LATENCY_RETRY: Duration = Duration::from_secs(600);
 
 /// A server, and how it is read.
 #[derive(Debug)]
@@ -32,6 +41,8 @@ pub(super) struct Redis {
     spec: SourceSpec,
     counters: Mutex<Counters>,
     connection: Mutex<Option<MultiplexedConnection>>,
+    /// When latency events were last refused, and what to report about it.
+    latency_refusal: Mutex<Option<(Instant, Option<Missing>)>>,
 }
 
 impl Redis {
@@ -42,7 +53,13 @@ impl Redis {
         // CLIENT SETINFO is not among the documented privileges, and would fill the ACL log.
         let settings = info.redis_settings().clone().set_skip_set_lib_name();
         let info = info.set_redis_settings(settings);
-        Ok(Self { info, spec: spec.clone(), counters: Mutex::default(), connection: Mutex::new(None) })
+        Ok(Self {
+            info,
+            spec: spec.clone(),
+            counters: Mutex::default(),
+            connection: Mutex::new(None),
+            latency_refusal: Mutex::new(None),
+        })
     }
 
     /// With the password and the certificates as they are now: they may change.
@@ -74,6 +91,37 @@ impl Redis {
             Some("NOPERM") => format!("ACL SETUSER {user} +info +client|list +slowlog|get +config|get"),
             _ => String::new(),
         }
+    }
+
+    /// The reply to `LATENCY LATEST`. It is empty if the server's latency monitor is off or cannot be read.
+    async fn latency_events(
+        &self,
+        connection: &mut MultiplexedConnection,
+        missing: &mut Vec<Missing>,
+    ) -> Result<Vec<Vec<Reply>>, RedisError> {
+        let mut refusal = self.latency_refusal.lock().await;
+        if refusal.as_ref().is_none_or(|(at, _)| at.elapsed() >= LATENCY_RETRY) {
+            *refusal = None;
+            let report = match settings::get(connection, "latency-monitor-threshold").await {
+                Ok(threshold) if matches!(threshold.as_str(), "" | "0") => return Ok(Vec::new()),
+                Ok(_) => match cmd("LATENCY").arg("LATEST").query_async(connection).await {
+                    Err(error) if is_refusal(&error) => {
+                        let user = self.info.redis_settings().username().unwrap_or("default");
+                        let remedy =
+                            (error.code() == Some("NOPERM")).then(|| format!("ACL SETUSER {user} +latency|latest"));
+                        let why = format!("latency events are unavailable: {}", told(&error));
+                        Some(Missing::new("status", why, remedy.unwrap_or_default()))
+                    }
+                    events => return events,
+                },
+                // The `config` table reports this.
+                Err(error) if is_refusal(&error) => None,
+                Err(error) => return Err(error),
+            };
+            *refusal = Some((Instant::now(), report));
+        }
+        missing.extend(refusal.as_ref().and_then(|(_, report)| report.clone()));
+        Ok(Vec::new())
     }
 }
 
@@ -128,7 +176,10 @@ impl Source for Redis {
         let mut reading = Reading { version: info.version(), ..Reading::default() };
         for table in wanted.names() {
             let found = match *table {
-                "status" => Ok(Some(self.counters.lock().await.table(info.pairs()))),
+                "status" => match self.latency_events(&mut connection, &mut reading.missing).await {
+                    Ok(events) => Ok(Some(self.counters.lock().await.table(status::pairs(&info, &events)))),
+                    Err(error) => Err(error),
+                },
                 "replication" => Ok(Some(info.replication())),
                 "statements_summary" => Ok(Some(info.commands())),
                 "processlist" => {
@@ -144,20 +195,10 @@ impl Source for Redis {
                     let log = cmd("SLOWLOG").arg("GET").arg(most).query_async::<Vec<Vec<Reply>>>(&mut connection).await;
                     log.map(|log| Some(slow(log, &info, self.spec.redact)))
                 }
-                _ => {
-                    let pairs =
-                        cmd("CONFIG").arg("GET").arg("*").query_async::<Vec<(String, Reply)>>(&mut connection).await;
-                    pairs.map(|pairs| {
-                        // Some forks return arrays for a few settings.
-                        let scalars = pairs.into_iter().filter_map(|(key, value)| match value {
-                            Reply::BulkString(bytes) => Some((key, String::from_utf8_lossy(&bytes).into_owned())),
-                            Reply::SimpleString(text) => Some((key, text)),
-                            _ => None,
-                        });
-                        reading.config = Some(scalars.map(entry).collect());
-                        None
-                    })
-                }
+                _ => settings::read(&mut connection, &info).await.map(|entries| {
+                    reading.config = Some(entries);
+                    None
+                }),
             };
             match found {
                 Ok(table) => reading.tables.extend(table),
@@ -179,68 +220,15 @@ impl Source for Redis {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        let mut connection = match self.open().await {
-            Ok(connection) => connection,
-            Err(why) => return Settled::failed(&why, requests.len()),
-        };
-        let mut outcomes = Vec::with_capacity(requests.len());
-        for ConfigRequest { key, value, .. } in requests {
-            outcomes.push(match set(&mut connection, key, value).await {
-                Ok(outcome) => outcome,
-                Err(error) if is_refusal(&error) => ConfigOutcome::Rejected(told(&error)),
-                Err(error) => ConfigOutcome::Failed(told(&error)),
-            });
-        }
-        // Without a file of its own, or without the right, the server has them until it ends.
-        let is_kept =
-            outcomes.contains(&ConfigOutcome::Applied) && text(&mut connection, &["CONFIG", "REWRITE"]).await.is_ok();
-        let settled = |outcome| match outcome {
-            ConfigOutcome::Applied if !is_kept => Settled { outcome, lasting: Lasting::Lost },
-            outcome => outcome.into(),
-        };
-        outcomes.into_iter().map(settled).collect()
+        set_by_update(self, requests).await
     }
-}
 
-async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> Result<ConfigOutcome, RedisError> {
-    let before = config(connection, key).await?;
-    // It knows 64mb, and no 64MiB; and what is no number is no size.
-    let is_number = before.parse::<i128>().is_ok();
-    let bytes = parse_size(value)
-        .filter(|_| is_number && value.ends_with(|c: char| c.is_ascii_alphabetic()))
-        .map(|bytes| bytes.to_string());
-    let switch = parse_boolean(value)
-        .filter(|_| matches!(before.as_str(), "yes" | "no"))
-        .map(|on| if on { "yes" } else { "no" });
-    text(connection, &["CONFIG", "SET", key, bytes.as_deref().or(switch).unwrap_or(value)]).await?;
-    let now = config(connection, key).await?;
-    let is_same =
-        now == value || (is_number && ConfigType::Size.same(&now, value)) || ConfigType::Boolean.same(&now, value);
-    Ok(match is_same {
-        true => ConfigOutcome::Applied,
-        false => {
-            let is_back = text(connection, &["CONFIG", "SET", key, &before]).await.is_ok();
-            ConfigOutcome::Rejected(made_otherwise(&now, is_back))
+    async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
+        match self.open().await {
+            Ok(mut connection) => settings::update(&mut connection, updates).await,
+            Err(why) => vec![ConfigOutcome::Failed(why).into(); updates.len()],
         }
-    })
-}
-
-/// What a setting is now.
-async fn config(connection: &mut MultiplexedConnection, key: &str) -> Result<String, RedisError> {
-    let now: Vec<(String, String)> = cmd("CONFIG").arg("GET").arg(key).query_async(connection).await?;
-    Ok(now.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value).unwrap_or_default())
-}
-
-fn entry((key, value): (String, String)) -> ConfigEntry {
-    let data_type = match value.as_str() {
-        "yes" | "no" => ConfigType::Boolean,
-        value if value.parse::<i128>().is_ok() => ConfigType::Integer,
-        _ => ConfigType::Text,
-    };
-    // 64mb is a number to it, too, and is what people write.
-    let is_size =
-        data_type == ConfigType::Integer && (key.contains("memory") || key.contains("bytes") || key.ends_with("-size"));
-    ConfigEntry::new(key, value, if is_size { ConfigType::Size } else { data_type })
+    }
 }
 
 /// What `INFO` says: names and values.
@@ -264,18 +252,6 @@ impl<'a> Info<'a> {
     /// Valkey says its own beside that of the Redis that it is like.
     fn version(&self) -> Option<String> {
         self.get("valkey_version").or_else(|| self.get("redis_version")).map(str::to_owned)
-    }
-
-    /// All but the command statistics. A value such as `db0:keys=3,expires=0` also yields `db0.keys` and `db0.expires`.
-    fn pairs(&self) -> impl Iterator<Item = (String, String)> + '_ {
-        self.0.iter().filter(|(name, _)| !name.starts_with("cmdstat_")).flat_map(|(name, value)| {
-            let fields = value
-                .split(',')
-                .filter_map(|field| field.split_once('='))
-                .filter(|(_, value)| *name != "module" && value.parse::<f64>().is_ok());
-            let fields = fields.map(move |(field, value)| (format!("{name}.{field}"), value.to_owned()));
-            std::iter::once(((*name).to_owned(), (*value).to_owned())).chain(fields)
-        })
     }
 
     fn replication(&self) -> TableSnapshot {

@@ -1,0 +1,207 @@
+//! `SET CONFIG` for a node's databases.
+//!
+//! Each key is set by the source that owns it. It is reported as applied only after its new value is in the catalog.
+
+mod file;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use unum_host::Program;
+use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, config_table};
+
+use self::file::DatabaseFile;
+use super::feed::{Feeder, News};
+use super::push_loop::Node;
+use super::source::{Numbered, Shared, read};
+use crate::config::SettableKeys;
+use crate::sources::{Kind, Lasting, Updated, Wanted};
+
+/// How long one source may take to set the keys of a change, and the extra time for every four keys.
+const SET_LIMIT: Duration = Duration::from_secs(30);
+const SET_LIMIT_PER_4_KEYS: Duration = Duration::from_secs(1);
+
+/// Whose settings they are, and who sets them.
+#[derive(Debug)]
+pub struct Settings {
+    pub sources: Vec<Numbered>,
+    pub shared: Shared,
+    pub feeder: Feeder,
+    /// The only ones that may be set.
+    pub keys: SettableKeys,
+    /// Whether the node is a cluster, and has what its sources say of that.
+    pub is_cluster: bool,
+}
+
+/// Sets the settings of one node.
+#[derive(Debug)]
+struct Setter {
+    of: Settings,
+    /// Files that keep what a source loses with a restart, by the source's number.
+    files: BTreeMap<usize, Mutex<DatabaseFile>>,
+    /// What sources lose with a restart, by their numbers.
+    lost: Mutex<BTreeMap<usize, BTreeSet<String>>>,
+    /// By key, the last applied request whose value the source spells differently, and that spelling.
+    respelled: Mutex<BTreeMap<String, (ConfigRequest, String)>>,
+}
+
+/// The node's settings by key, each with the number of its source.
+type Known = BTreeMap<String, (usize, ConfigEntry)>;
+
+/// What SQL wants of the node is set by its sources, as long as the name is this agent's.
+pub fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
+    let file = |source: &Numbered| {
+        Some(DatabaseFile::of(&source.spec, program)?.map(|file| (source.number, Mutex::new(file))))
+    };
+    let files = of.sources.iter().filter_map(file).collect::<Result<_, _>>()?;
+    let setter = Arc::new(Setter { of, files, lost: Mutex::default(), respelled: Mutex::default() });
+    let apply = move |updates: Vec<ConfigUpdate>| {
+        let setter = Arc::clone(&setter);
+        async move { setter.set(&updates).await }
+    };
+    node.set_with(move |publisher| publisher.on_config_updates(apply));
+    Ok(())
+}
+
+impl Setter {
+    /// Sets the keys of one change and returns their outcomes in order. The outcomes contain no secrets.
+    async fn set(&self, updates: &[ConfigUpdate]) -> Vec<(ConfigOutcome, ReportDetails)> {
+        let mut known = self.of.shared.config().await;
+        // After a start or an outage, a source may not have listed its settings yet.
+        let mut silent = None;
+        if updates.iter().any(|update| !known.contains_key(&update.request.key)) {
+            for source in self.of.sources.iter().filter(|source| source.wanted.has("config")) {
+                silent = silent.or(self.publish(source).await.err().map(|why| format!("{}: {why}", source.name)));
+            }
+            known = self.of.shared.config().await;
+        }
+        let mut results: BTreeMap<String, Updated> = BTreeMap::new();
+        let mut by_source: BTreeMap<usize, Vec<ConfigUpdate>> = BTreeMap::new();
+        for update in updates {
+            match self.source_for(&update.request, known.get(&update.request.key), silent.as_deref()).await {
+                Ok(source) => by_source.entry(source).or_default().push(update.clone()),
+                Err(outcome) => drop(results.insert(update.request.key.clone(), outcome.into())),
+            }
+        }
+        for (number, wanted) in by_source {
+            let Some(source) = self.of.sources.iter().find(|source| source.number == number) else { continue };
+            let set = self.set_at(source, &wanted, &known).await;
+            results.extend(wanted.into_iter().map(|update| update.request.key).zip(set));
+            if let Err(why) = self.publish(source).await {
+                tracing::warn!(node = %source.node, source = source.name, why, "cannot read back the changed settings; they will be published after the next collection");
+            }
+        }
+        let mut respelled = self.respelled.lock().await;
+        let entry = |request: &ConfigRequest| known.get(&request.key).map(|(_, entry)| entry);
+        let has_secret = |request: &ConfigRequest| {
+            is_secret(&request.key)
+                || is_secret_value(&request.value)
+                || entry(request).is_some_and(ConfigEntry::is_secret)
+        };
+        let requests = || updates.iter().map(|update| &update.request);
+        let secrets = requests().filter(|request| has_secret(request)).map(|request| request.value.as_str());
+        let secrets: Vec<&str> = secrets.collect();
+        let report = |request: &ConfigRequest| {
+            let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into()).into();
+            let Updated { settled, mut details } = results.remove(&request.key).unwrap_or_else(nothing);
+            details
+                .canonical
+                .take_if(|canonical| has_secret(request) || is_secret_value(canonical) || *canonical == request.value);
+            if let (ConfigOutcome::Applied, Some(canonical), Some(entry)) =
+                (&settled.outcome, &details.canonical, entry(request))
+                && !entry.data_type.same(canonical, &request.value)
+            {
+                respelled.insert(request.key.clone(), (request.clone(), canonical.clone()));
+            }
+            (settled.outcome.map_why(|why| redacted(&why, secrets.iter().copied())), details)
+        };
+        requests().map(report).collect()
+    }
+
+    /// The number of the source that sets a key, or the outcome if the request goes no further.
+    async fn source_for(
+        &self,
+        request: &ConfigRequest,
+        known: Option<&(usize, ConfigEntry)>,
+        silent: Option<&str>,
+    ) -> Result<usize, ConfigOutcome> {
+        let ConfigRequest { change, key, value, .. } = request;
+        if let Some(refusal) = self.of.keys.refusal(key) {
+            return Err(refusal);
+        }
+        let Some((number, ConfigEntry { data_type, .. })) = known else {
+            return Err(match silent {
+                Some(why) => ConfigOutcome::Failed(why.to_owned()),
+                None => ConfigOutcome::Rejected(format!("no source of the node has the setting {key}")),
+            });
+        };
+        // A cluster that had stored the canonical value would have sent that one. This one would send it forever.
+        if let Some((earlier, canonical)) = self.respelled.lock().await.remove(key)
+            && (earlier.change, &earlier.value) == (*change, value)
+        {
+            return Err(ConfigOutcome::Rejected(format!(
+                "the value was applied, but the server shows it as {canonical}, so this cluster cannot enforce it; use \
+                 that spelling, or finalize the upgrade to feature level 2"
+            )));
+        }
+        // A database server is the judge of its own values.
+        let is_database = self.of.sources.iter().any(|source| {
+            source.number == *number && matches!(source.spec.kind, Kind::Mysql | Kind::Postgres | Kind::Redis)
+        });
+        match data_type.check(value) {
+            Err(remedy) if !is_database => {
+                Err(ConfigOutcome::Rejected(format!("{key} is of type {data_type}; {remedy}")))
+            }
+            _ => Ok(*number),
+        }
+    }
+
+    async fn set_at(&self, source: &Numbered, updates: &[ConfigUpdate], known: &Known) -> Vec<Updated> {
+        let limit = SET_LIMIT + SET_LIMIT_PER_4_KEYS * (updates.len() / 4) as u32;
+        let update = async {
+            tokio::time::timeout(limit, source.source.update(updates)).await.unwrap_or_else(|_| {
+                let why = format!("no answer within {}", humantime::format_duration(limit));
+                vec![ConfigOutcome::Failed(why).into(); updates.len()]
+            })
+        };
+        let results = match self.files.get(&source.number) {
+            Some(file) => file.lock().await.update(updates, known, update).await,
+            None => update.await,
+        };
+        let mut lost = self.lost.lock().await;
+        let lost = lost.entry(source.number).or_default();
+        for (ConfigUpdate { request, .. }, Updated { settled, .. }) in updates.iter().zip(&results) {
+            match (settled.lasting, &settled.outcome) {
+                (Lasting::Lost, _) => drop(lost.insert(request.key.clone())),
+                (_, ConfigOutcome::Applied) => drop(lost.remove(&request.key)),
+                _ => {}
+            }
+        }
+        let keys = lost.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let note = format!(
+            "changes to {keys} will be lost when the database restarts; set config_file for this source, or edit the \
+         database's configuration file"
+        );
+        self.of.shared.note(source.number, (!lost.is_empty()).then_some(note)).await;
+        results
+    }
+
+    /// Who reads that a key is applied reads its new value, too.
+    async fn publish(&self, source: &Numbered) -> Result<(), String> {
+        let wanted = Wanted::of(source.spec.kind, Some(&["config".to_owned()]))?;
+        let reading = read(source, &wanted).await?;
+        let config = if self.of.is_cluster { reading.cluster.and_then(|of| of.config) } else { reading.config };
+        if let Some(entries) = config {
+            self.of.shared.set_config(source.number, entries).await;
+            let merged = self.of.shared.config().await.into_values().map(|(_, entry)| entry);
+            self.of
+                .feeder
+                .push(News { tables: vec![config_table(merged).map_err(|e| e.to_string())?], ..News::default() })
+                .await;
+        }
+        Ok(())
+    }
+}

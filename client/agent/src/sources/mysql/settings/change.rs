@@ -1,0 +1,144 @@
+//! Changing MySQL system variables. The server interprets each value, and the result is read back from it.
+
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use unum_proto::model::ConfigOutcome;
+use unum_proto::model::config::{parse_boolean, parse_size};
+use unum_sdk::config::{ConfigRequest, ConfigUpdate};
+
+use super::{is_valid_name, startup, variables};
+use crate::sources::config::{Updated, is_adjusted};
+use crate::sources::mysql::session::{Flavor, Server, Session, is_refusal, rows, told};
+use crate::sources::rows::text;
+use crate::sources::source::{Lasting, made_otherwise};
+
+/// The error codes for a read-only variable, a missing privilege, and a wrong value or type.
+const READ_ONLY: u16 = 1238;
+const NOT_PERMITTED: [u16; 2] = [1227, 1045];
+const WRONG_VALUE: [u16; 2] = [1231, 1232];
+
+/// Shutdown, timeouts, deadlock and interruption. A retry may succeed.
+const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1317, 1969, 3024];
+
+/// Parts of the names of durations. For these, `5m` must not become 5 MiB.
+const DURATIONS: [&str; 9] = ["time", "interval", "sec", "delay", "days", "period", "wait", "sleep", "heartbeat"];
+
+/// Sets variables one by one. `has_file` tells whether the caller can write read-only ones to the option file.
+pub(in crate::sources::mysql) async fn update(
+    session: &mut Session,
+    updates: &[ConfigUpdate],
+    has_file: bool,
+) -> Vec<Updated> {
+    let Session { conn, server, .. } = session;
+    let mut results = Vec::with_capacity(updates.len());
+    for update in updates {
+        results.push(set(conn, server, update, has_file).await.unwrap_or_else(|error| refused(&error, server).into()));
+    }
+    results
+}
+
+async fn set(
+    conn: &mut Conn,
+    server: &Server,
+    update: &ConfigUpdate,
+    has_file: bool,
+) -> Result<Updated, mysql_async::Error> {
+    let ConfigRequest { key, value, .. } = &update.request;
+    let before = if is_valid_name(key) { variables(conn, server, Some(key)).await?.pop() } else { None };
+    let Some(before) = before else { return Ok(Updated::rejected(format!("unknown variable {key}"))) };
+    let old = text(&before, "value").unwrap_or_default();
+    let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
+    let value = without_unit(key, value, &old);
+    let literal = match set_global(conn, &name, &value).await {
+        Err(error) if code(&error) == Some(READ_ONLY) && has_file && !update.removes_override => {
+            return Ok(startup::prepare(server, key, &value, &before, &told(&error)).await);
+        }
+        Err(error) if code(&error) == Some(READ_ONLY) => return Ok(Updated::only_in_file(&told(&error), value)),
+        literal => literal?,
+    };
+    let actual = variables(conn, server, Some(key)).await?.pop().and_then(|row| text(&row, "value"));
+    if let Some(actual) = actual.as_deref().filter(|actual| is_adjusted(&value, actual)) {
+        let is_back = set_global(conn, &name, &old).await.is_ok();
+        return Ok(Updated::rejected(made_otherwise(actual, is_back)));
+    }
+    let lasting = if server.flavor == Flavor::Mariadb { Lasting::Lost } else { Lasting::Kept };
+    let mut updated = Updated::new(ConfigOutcome::Applied, lasting, actual);
+    if server.flavor == Flavor::Mysql && update.removes_override {
+        conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await?;
+    } else if server.flavor == Flavor::Mysql {
+        // If this cannot be read, a rollback keeps the override.
+        let persisted = format!("SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = '{key}'");
+        let is_new = rows(conn, &persisted).await.is_ok_and(|rows| rows.is_empty());
+        match conn.query_drop(format!("SET PERSIST {name} = {literal}")).await {
+            Ok(()) => updated.details.added_override = is_new,
+            Err(error) if is_refusal(&error) => updated.settled.lasting = Lasting::Lost,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(updated)
+}
+
+/// Expands a suffix such as `M`, which option files accept for integers but `SET` does not.
+fn without_unit(key: &str, value: &str, current: &str) -> String {
+    let is_duration = key.split('_').any(|word| DURATIONS.iter().any(|part| word.contains(part)));
+    let has_unit =
+        current.parse::<i128>().is_ok() && value.ends_with(|c: char| c.is_ascii_alphabetic()) && !is_duration;
+    parse_size(value).filter(|_| has_unit).map_or_else(|| value.to_owned(), |bytes| bytes.to_string())
+}
+
+/// Runs `SET GLOBAL` and returns the literal that the server accepted. MySQL does not publish the types of variables,
+/// so this tries each literal that the value can stand for.
+async fn set_global(conn: &mut Conn, name: &str, value: &str) -> Result<String, mysql_async::Error> {
+    let quoted = format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''"));
+    let is_number = value.parse::<f64>().is_ok_and(f64::is_finite);
+    let first = if is_number { value.to_owned() } else { quoted.clone() };
+    let error = match conn.query_drop(format!("SET GLOBAL {name} = {first}")).await {
+        Err(error) if code(&error).is_some_and(|code| WRONG_VALUE.contains(&code)) => error,
+        result => return result.map(|()| first),
+    };
+    let switch = parse_boolean(value).map(|on| if on { "'ON'" } else { "'OFF'" }.to_owned());
+    for literal in
+        [is_number.then_some(quoted), switch, value.is_empty().then(|| "NULL".to_owned())].into_iter().flatten()
+    {
+        match conn.query_drop(format!("SET GLOBAL {name} = {literal}")).await {
+            Err(other) if is_refusal(&other) => {}
+            result => return result.map(|()| literal),
+        }
+    }
+    Err(error)
+}
+
+fn code(error: &mysql_async::Error) -> Option<u16> {
+    match error {
+        mysql_async::Error::Server(error) => Some(error.code),
+        _ => None,
+    }
+}
+
+fn refused(error: &mysql_async::Error, server: &Server) -> ConfigOutcome {
+    let why = told(error);
+    match code(error) {
+        Some(code) if NOT_PERMITTED.contains(&code) => ConfigOutcome::Rejected(format!(
+            "{why}; GRANT {} ON *.* TO {};",
+            privileges(&why, server.flavor),
+            server.user
+        )),
+        Some(code) if !TRANSIENT.contains(&code) => ConfigOutcome::Rejected(why),
+        _ => ConfigOutcome::Failed(why),
+    }
+}
+
+/// The privileges that an error names, avoiding `SUPER` where there is another. The message is like "you need (at least
+/// one of) the SUPER, CONNECTION ADMIN privilege(s)".
+fn privileges(why: &str, flavor: Flavor) -> String {
+    let list = why.split_once(") the ").map_or("", |(_, list)| list);
+    let names = list.split(|c: char| !c.is_ascii_uppercase() && c != '_' && c != ' ').map(str::trim);
+    let names: Vec<&str> = names.filter(|name| !name.is_empty() && *name != "SUPER").collect();
+    match (flavor, names.last()) {
+        // MariaDB lists alternatives. MySQL's only alternative is SUPER.
+        (Flavor::Mariadb, Some(name)) => (*name).to_owned(),
+        (_, Some(_)) => names.join(", "),
+        (Flavor::Mysql | Flavor::Tidb, None) if list.is_empty() => "SYSTEM_VARIABLES_ADMIN".to_owned(),
+        (_, None) => "SUPER".to_owned(),
+    }
+}

@@ -1,0 +1,115 @@
+//! Reading MySQL system variables. `change` sets them, and `startup` validates those that need a restart.
+
+mod change;
+mod startup;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use mysql_async::Conn;
+use unum_proto::model::{ConfigType, Value};
+use unum_sdk::config::ConfigEntry;
+
+pub(super) use self::change::update;
+use super::session::{Flavor, Server, rows};
+use crate::sources::rows::{Named, text};
+
+/// The variables that `SET GLOBAL` refuses in MySQL 8.0, 8.4 or 9.6. MySQL has no table that lists them.
+static READ_ONLY: LazyLock<BTreeSet<&str>> = LazyLock::new(|| include_str!("read_only.txt").lines().collect());
+
+/// `SHOW VARIABLES` truncates values to this many bytes.
+const SHOWN_BYTES_MAX: usize = 1024;
+
+/// All global variables.
+pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigEntry>, mysql_async::Error> {
+    let found = variables(conn, server, None).await?;
+    let booleans = if server.flavor == Flavor::Mysql { booleans(conn, &found).await? } else { Vec::new() };
+    // Only TiDB's defaults and scopes come from this table: its values are those of the agent's session.
+    let tidb = "SELECT LOWER(VARIABLE_NAME) AS name, DEFAULT_VALUE AS standard, \
+        IF(VARIABLE_SCOPE LIKE '%GLOBAL%', 'NO', 'YES') AS fixed FROM information_schema.VARIABLES_INFO";
+    let tidb = if server.flavor == Flavor::Tidb { rows(conn, tidb).await? } else { Vec::new() };
+    let tidb: BTreeMap<_, _> = tidb.into_iter().filter_map(|row| Some((text(&row, "name")?, row))).collect();
+    let entry = |row: Named| {
+        let (name, value) = (text(&row, "variable_name")?, text(&row, "value"));
+        let data_type = match text(&row, "type").unwrap_or_default().as_str() {
+            "BOOLEAN" => ConfigType::Boolean,
+            "ENUM" => choices(&text(&row, "choices").unwrap_or_default()),
+            "DOUBLE" => ConfigType::Number,
+            kind if kind.contains("INT") => ConfigType::Integer,
+            "" if booleans.contains(&name) => ConfigType::Boolean,
+            "" => guessed(value.as_deref().unwrap_or_default()),
+            _ => ConfigType::Text,
+        };
+        let metadata = tidb.get(&name).unwrap_or(&row);
+        let dynamic = match server.flavor {
+            Flavor::Mysql => !READ_ONLY.contains(name.as_str()),
+            _ => text(metadata, "fixed").as_deref() != Some("YES"),
+        };
+        let (default, description) = (text(metadata, "standard"), text(metadata, "comment").unwrap_or_default());
+        Some(ConfigEntry { value, default, dynamic, description, ..ConfigEntry::new(name, "", data_type) })
+    };
+    Ok(found.into_iter().filter_map(entry).collect())
+}
+
+/// The `variable_name` and `value` of all global variables or of one, and MariaDB's metadata. `only` must be a valid name.
+async fn variables(conn: &mut Conn, server: &Server, only: Option<&str>) -> Result<Vec<Named>, mysql_async::Error> {
+    let filter = |word: &str| only.map(|name| format!(" {word} VARIABLE_NAME = '{name}'")).unwrap_or_default();
+    if server.flavor == Flavor::Mariadb {
+        let sql = format!(
+            "SELECT LOWER(VARIABLE_NAME) AS variable_name, GLOBAL_VALUE AS value, DEFAULT_VALUE AS standard, VARIABLE_TYPE AS type, \
+             ENUM_VALUE_LIST AS choices, READ_ONLY AS fixed, VARIABLE_COMMENT AS comment, NUMERIC_MIN_VALUE AS least, \
+             NUMERIC_MAX_VALUE AS most, NUMERIC_BLOCK_SIZE AS step, COMMAND_LINE_ARGUMENT AS argument \
+             FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY'{} ORDER BY 1",
+            filter("AND")
+        );
+        return rows(conn, &sql).await;
+    }
+    let mut found = rows(conn, &format!("SHOW GLOBAL VARIABLES{}", filter("WHERE"))).await?;
+    for row in &mut found {
+        if text(row, "value").is_some_and(|value| value.len() >= SHOWN_BYTES_MAX - 3)
+            && let Some(name) = text(row, "variable_name").filter(|name| is_valid_name(name))
+        {
+            // The first column of a name takes precedence.
+            let complete = rows(conn, &format!("SELECT @@GLOBAL.{name} AS value")).await?;
+            row.splice(0..0, complete.into_iter().flatten());
+        }
+    }
+    Ok(found)
+}
+
+/// MySQL shows both booleans and enumerations as ON or OFF, but selects only booleans as numbers.
+async fn booleans(conn: &mut Conn, variables: &[Named]) -> Result<Vec<String>, mysql_async::Error> {
+    let switches = variables.iter().filter(|row| matches!(text(row, "value").as_deref(), Some("ON" | "OFF")));
+    let names = switches.filter_map(|row| text(row, "variable_name")).filter(|name| is_valid_name(name));
+    let items: String = names.map(|name| format!(", @@GLOBAL.{name} AS `{name}`")).collect();
+    let values = rows(conn, &format!("SELECT NULL{items}")).await?.into_iter().flatten();
+    Ok(values
+        .filter(|(_, value)| matches!(value, Value::Text(text) if text == "0" || text == "1"))
+        .map(|(name, _)| name)
+        .collect())
+}
+
+fn is_valid_name(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.'))
+}
+
+fn choices(list: &str) -> ConfigType {
+    let names: Vec<String> =
+        list.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
+    let is_switch =
+        |name: &String| matches!(name.to_ascii_uppercase().as_str(), "ON" | "OFF" | "TRUE" | "FALSE" | "0" | "1");
+    match names.is_empty() {
+        true => ConfigType::Text,
+        false if names.iter().all(is_switch) => ConfigType::Boolean,
+        false => ConfigType::Enum(names),
+    }
+}
+
+fn guessed(value: &str) -> ConfigType {
+    match value {
+        // ON and OFF may be two of several words.
+        value if value.parse::<i128>().is_ok() => ConfigType::Integer,
+        value if value.contains('.') && value.parse::<f64>().is_ok() => ConfigType::Number,
+        _ => ConfigType::Text,
+    }
+}

@@ -1,0 +1,73 @@
+//! Reading PostgreSQL settings. `change` sets them, and `values` parses their units and lists.
+
+mod change;
+mod values;
+
+use tokio_postgres::Client;
+use unum_proto::model::ConfigType;
+use unum_sdk::config::ConfigEntry;
+
+pub(super) use self::change::update;
+use super::session::rows;
+use crate::sources::rows::{Named, text};
+
+const SETTINGS: &str = "SELECT name, current_setting(name) AS value, unit, vartype, context, source, min_val, short_desc, \
+    array_to_string(enumvals, ',') AS choices FROM pg_settings ORDER BY name";
+
+/// Values of `pg_settings.source` that apply to the agent's session only. They hide the server's value.
+const SESSION_SOURCES: [&str; 6] = ["user", "database", "database user", "global", "client", "session"];
+
+/// Properties of the current transaction, which no configuration file can set.
+const PER_TRANSACTION: [&str; 3] = ["transaction_deferrable", "transaction_isolation", "transaction_read_only"];
+
+/// All settings, as `SHOW` has them.
+pub(super) async fn read(client: &Client) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
+    Ok(rows(client, SETTINGS).await?.iter().filter_map(entry).collect())
+}
+
+fn entry(row: &Named) -> Option<ConfigEntry> {
+    let name = text(row, "name")?;
+    let mut description = text(row, "short_desc").unwrap_or_default();
+    let overridden = text(row, "source").filter(|source| SESSION_SOURCES.contains(&source.as_str()));
+    if let Some(source) = &overridden {
+        description += &format!(" (The server's value is hidden by a {source} override for the agent's session.)");
+    }
+    let is_fixed = matches!(text(row, "context").as_deref(), Some("postmaster" | "internal"));
+    Some(ConfigEntry {
+        value: text(row, "value").filter(|_| overridden.is_none()).map(|value| published(row, value)),
+        dynamic: !is_fixed && !PER_TRANSACTION.contains(&name.as_str()),
+        description,
+        ..ConfigEntry::new(name, "", data_type(row))
+    })
+}
+
+fn data_type(row: &Named) -> ConfigType {
+    // -1 is a keyword, not a size or a duration.
+    let has_special = text(row, "min_val").as_deref() == Some("-1");
+    match (text(row, "vartype").as_deref(), text(row, "unit").as_deref()) {
+        (Some("bool"), _) => ConfigType::Boolean,
+        (Some("enum"), _) => {
+            ConfigType::Enum(text(row, "choices").unwrap_or_default().split(',').map(str::to_owned).collect())
+        }
+        (Some("integer" | "real"), Some(_)) if has_special => ConfigType::Text,
+        (Some("integer" | "real"), Some("ms" | "s" | "min")) => ConfigType::Duration,
+        (Some("integer" | "real"), Some(_)) => ConfigType::Size,
+        (Some("integer"), None) => ConfigType::Integer,
+        (Some("real"), None) => ConfigType::Number,
+        _ => ConfigType::Text,
+    }
+}
+
+/// The form of a value from `SHOW` in the `config` table.
+fn published(row: &Named, shown: String) -> String {
+    if data_type(row) == ConfigType::Duration { own_duration(&shown) } else { shown }
+}
+
+/// A minute is `min` to PostgreSQL, and `m` here.
+fn own_duration(value: &str) -> String {
+    match value.strip_suffix("min") {
+        Some(minutes) => format!("{minutes}m"),
+        None if value == "0" => "0s".to_owned(),
+        None => value.to_owned(),
+    }
+}

@@ -1,0 +1,78 @@
+//! Rules for nodes whose settings belong to a database server.
+//!
+//! Each server has its own units and aliases, so only the server can tell what a value means. The catalog rejects only
+//! values that cannot be valid, and the node reports the canonical form of the others (see `details`).
+//!
+//! `apply` uses these rules from feature level 2 on. They are part of the data format.
+
+use unum_proto::model::config::parse_boolean;
+use unum_proto::model::{ConfigType, FeatureLevel, NodeKey, TableName, Value};
+
+use super::rows::{config_row, config_rows};
+use crate::State;
+
+/// Enumeration values that PostgreSQL accepts but omits from `pg_settings.enumvals`.
+const POSTGRES_ALIASES: [&str; 6] = ["archive", "debug", "fatal", "hot_standby", "info", "panic"];
+
+/// A kind of source whose server interprets setting values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Database {
+    /// MySQL, MariaDB or TiDB.
+    Mysql,
+    /// PostgreSQL.
+    Postgres,
+    /// Redis or Valkey.
+    Redis,
+}
+
+impl Database {
+    /// The first database in the node's `sources` table.
+    pub fn of(state: &State, node: &NodeKey) -> Option<Self> {
+        let table = state.tables.get(&"sources".parse::<TableName>().ok()?)?;
+        let kind = table.schema.position("kind")?;
+        table.snapshots.get(node)?.rows.iter().find_map(|row| match row.get(kind)? {
+            Value::Text(kind) if kind == "mysql" => Some(Self::Mysql),
+            Value::Text(kind) if kind == "postgres" => Some(Self::Postgres),
+            Value::Text(kind) if kind == "redis" => Some(Self::Redis),
+            _ => None,
+        })
+    }
+
+    /// [`Database::of`], if the feature level allows `apply` to depend on it.
+    pub(super) fn in_apply(state: &State, node: &NodeKey) -> Option<Self> {
+        Self::of(state, node).filter(|_| state.level() >= FeatureLevel::V2)
+    }
+
+    /// Whether the server may accept a value that fails [`ConfigType::check`].
+    pub(super) fn may_accept(self, data_type: &ConfigType, value: &str) -> bool {
+        let value = value.trim().to_ascii_lowercase();
+        match (self, data_type) {
+            // Redis does not declare types. The agent infers them from the current values.
+            (Self::Redis, _) | (_, ConfigType::Text) => true,
+            (_, ConfigType::Integer | ConfigType::Number | ConfigType::Duration | ConfigType::Size) => {
+                value.trim_start_matches(['+', '-', '.']).starts_with(|c: char| c.is_ascii_digit())
+            }
+            (Self::Mysql, ConfigType::Boolean) => false,
+            (Self::Mysql, ConfigType::Enum(_)) => parse_boolean(&value).is_some() || value.parse::<u8>().is_ok(),
+            (Self::Postgres, ConfigType::Boolean) => {
+                !value.is_empty() && ["true", "false", "yes", "no", "off"].iter().any(|word| word.starts_with(&value))
+            }
+            (Self::Postgres, ConfigType::Enum(_)) => {
+                parse_boolean(&value).is_some() || POSTGRES_ALIASES.contains(&value.as_str())
+            }
+        }
+    }
+}
+
+impl State {
+    /// The published name of a node's setting. Database settings match regardless of case, and `-` matches `_`.
+    pub fn config_key<'a>(&'a self, node: &NodeKey, key: &'a str) -> Option<&'a str> {
+        if config_row(self, node, key).is_some() {
+            return Some(key);
+        }
+        Database::of(self, node)?;
+        let fold = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
+        config_rows(self, node)?.into_keys().find(|own| own.bytes().map(fold).eq(key.bytes().map(fold)))
+    }
+}
