@@ -70,8 +70,14 @@ async fn mariadb_10() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mariadb, true, MYSQL).await? else { return Ok(()) };
     subject.spellings().await?;
     subject.mysql_values().await?;
-    subject.rejects("innodb_ft_min_token_size = 99", "use an integer from 0 to 16").await?;
+    subject.rejects("innodb_ft_min_token_size = 99", "use an integer from 1 to 16").await?;
     subject.sets("ft_stopword_file = ''", "needs restart", "not validated").await?;
+    // The server would not start with these in its option file.
+    let unpersisted = "time_zone = '+02:00', foreign_key_checks = 0";
+    subject.sets(unpersisted, "applied", "").await?;
+    subject.monitor.expect("SELECT message LIKE '%time_zone will be lost%' AS warns FROM cluster_sources", "1").await;
+    subject.monitor.client.query("RESET CONFIG 'n' time_zone").await?;
+    subject.monitor.client.query("RESET CONFIG 'n' foreign_key_checks").await?;
     subject.restarts("innodb_flush_method = 'FSYNC', innodb_sort_buffer_size = '2M'").await?;
     subject.server.ask("SET GLOBAL gtid_slave_pos = '7-7-7'")?;
     subject.positions_have_no_history("gtid_slave_pos", "7-7-7").await?;
@@ -302,7 +308,7 @@ impl Subject {
     fn counter(&self) -> &'static str {
         match self.kind {
             Kind::Postgres => "geqo_threshold",
-            Kind::Redis => "slowlog-max-len",
+            Kind::Redis => "acllog-max-len",
             _ => "max_connect_errors",
         }
     }
@@ -503,7 +509,10 @@ impl Subject {
             let is_right = match (&result.settled.outcome, entry.dynamic) {
                 (ConfigOutcome::Applied, true) => {
                     applied.push(entry);
-                    result.details.canonical.is_none() || result.details.canonical == entry.value
+                    // PostgreSQL shows a list that was set to nothing as `""`.
+                    result.details.canonical.as_ref().is_none_or(|canonical| {
+                        *canonical == value(entry) || (canonical == "\"\"" && value(entry).is_empty())
+                    })
                 }
                 (ConfigOutcome::Rejected(_), dynamic) if result.settled.lasting == Lasting::OnlyInFile => !dynamic,
                 // The test starts PostgreSQL with `-F`.
@@ -523,6 +532,10 @@ impl Subject {
         }
         assert!(applied.len() > 100, "{:?}", self.monitor.failures);
 
+        // An unoptimized build takes long to edit hundreds of lines of the option file.
+        let path = self.monitor.cluster.dir().join("agent.toml");
+        std::fs::write(&path, std::fs::read_to_string(&path)?.replace("config_file", "# config_file"))?;
+        self.restart_agent("")?;
         self.publish().await?;
         // PostgreSQL's `statement_timeout` has a role override by now.
         let is_free = |entry: &&ConfigEntry| entry.key != self.counter() && entry.key != "statement_timeout";

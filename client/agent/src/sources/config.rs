@@ -15,11 +15,13 @@ pub struct Updated {
     pub settled: Settled,
     /// Further results. The canonical value is also the one to write to the source's configuration file.
     pub details: ReportDetails,
+    /// False if the server would refuse to start with this setting in its configuration file.
+    pub is_startup_option: bool,
 }
 
 impl<T: Into<Settled>> From<T> for Updated {
     fn from(settled: T) -> Self {
-        Self { settled: settled.into(), details: ReportDetails::default() }
+        Self { settled: settled.into(), details: ReportDetails::default(), is_startup_option: true }
     }
 }
 

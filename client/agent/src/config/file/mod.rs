@@ -340,17 +340,6 @@ impl ConfigFile {
         Ok((Changed { before: before.bytes, after, set }, refused))
     }
 
-    /// The value that the file sets for a key, in any spelling of the key.
-    pub(crate) async fn value(&mut self, key: &str) -> Result<Option<String>, String> {
-        let bytes = self.contents().await?.bytes;
-        let spelled = self.format.spelled(&bytes, key);
-        let entries = self.format.entries(&bytes).map_err(|e| self.told(e))?;
-        Ok(entries
-            .into_iter()
-            .find(|entry| entry.key == spelled.as_deref().unwrap_or(key))
-            .and_then(|entry| entry.value))
-    }
-
     /// Removes the line that sets a key, if there is one.
     pub(crate) async fn remove(&mut self, key: &str) -> Result<(), String> {
         let before = self.contents().await?;

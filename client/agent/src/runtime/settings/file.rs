@@ -1,5 +1,7 @@
 //! A source's `config_file`, which holds the settings that the database cannot persist itself.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use unum_host::Program;
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
@@ -49,17 +51,32 @@ impl DatabaseFile {
                 }
             }
         }
-        for (update, result) in updates.iter().zip(&mut results) {
-            if result.settled.lasting == Lasting::Kept {
-                continue;
-            }
-            let value = result.details.canonical.as_ref().unwrap_or(&update.request.value);
-            let is_running =
-                known.get(&update.request.key).is_some_and(|(_, entry)| entry.value.as_ref() == Some(value));
-            let written = self.write(update, value).await;
-            match (written, result.settled.lasting) {
+        let mut open: Vec<_> = updates.iter().zip(&mut results).collect();
+        open.retain(|(_, result)| result.settled.lasting != Lasting::Kept && result.is_startup_option);
+        let value = |update: &ConfigUpdate, result: &Updated| {
+            result.details.canonical.clone().unwrap_or_else(|| update.request.value.clone())
+        };
+        let values: Vec<_> = open
+            .iter()
+            .filter(|(update, _)| !update.removes_override)
+            .map(|(update, result)| (self.key(update), value(update, result)))
+            .collect();
+        let written = self.write(&values).await;
+        for (update, result) in open {
+            let key = self.key(update);
+            let is_added = match &written {
+                _ if update.removes_override => {
+                    self.file.remove(&key).await.map(|()| false).map_err(ConfigOutcome::Failed)
+                }
+                Ok((existing, refused)) => {
+                    refused.get(&key).cloned().map_or(Ok(!existing.contains(&folded(&key))), Err)
+                }
+                Err(outcome) => Err(outcome.clone()),
+            };
+            let running = known.get(&update.request.key).and_then(|(_, entry)| entry.value.as_ref());
+            match (is_added, result.settled.lasting) {
                 (Ok(is_added), lasting) => {
-                    let is_applied = lasting == Lasting::Lost || is_running;
+                    let is_applied = lasting == Lasting::Lost || running == Some(&value(update, result));
                     result.settled =
                         if is_applied { ConfigOutcome::Applied } else { ConfigOutcome::NeedsRestart }.into();
                     result.details.added_override = is_added;
@@ -67,7 +84,7 @@ impl DatabaseFile {
                 }
                 (Err(outcome), Lasting::OnlyInFile) => *result = outcome.into(),
                 // The value is in effect, and `cluster_sources` reports that a restart loses it.
-                (Err(_), _) => tracing::warn!(key = update.request.key, "cannot write the setting to config_file"),
+                (Err(_), _) => tracing::warn!(key, "cannot write the setting to config_file"),
             }
         }
         results
@@ -80,16 +97,29 @@ impl DatabaseFile {
         entries.filter_map(|entry| Some((entry.key, entry.value?))).collect()
     }
 
-    /// Writes or removes a setting. Returns whether this added it to the file.
-    async fn write(&mut self, update: &ConfigUpdate, value: &str) -> Result<bool, ConfigOutcome> {
-        let key = match self.kind {
+    /// A setting's key in the file.
+    fn key(&self, update: &ConfigUpdate) -> String {
+        match self.kind {
             Kind::Mysql => format!("mysqld.{}", update.request.key),
             _ => update.request.key.clone(),
-        };
-        if update.removes_override {
-            return self.file.remove(&key).await.map(|()| false).map_err(ConfigOutcome::Failed);
         }
-        let is_new = self.file.value(&key).await.map_err(ConfigOutcome::Failed)?.is_none();
-        self.file.set(&key, value).await.map(|_| is_new)
     }
+
+    /// Writes values in one step. Returns the [`folded`] keys that the file set before, and the refusals by key.
+    async fn write(
+        &mut self,
+        values: &[(String, String)],
+    ) -> Result<(BTreeSet<String>, BTreeMap<String, ConfigOutcome>), ConfigOutcome> {
+        if values.is_empty() {
+            return Ok(Default::default());
+        }
+        let entries = self.file.read().await.map_err(ConfigOutcome::Failed)?;
+        let existing = entries.iter().filter(|entry| entry.value.is_some()).map(|entry| folded(&entry.key)).collect();
+        Ok((existing, self.file.set_all(values).await?.1))
+    }
+}
+
+/// MySQL's option files treat `-` and `_` alike.
+fn folded(key: &str) -> String {
+    key.replace('-', "_")
 }

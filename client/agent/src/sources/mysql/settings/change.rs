@@ -2,8 +2,8 @@
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use unum_proto::model::ConfigOutcome;
 use unum_proto::model::config::{parse_boolean, parse_size};
+use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::{is_valid_name, startup, variables};
@@ -12,10 +12,10 @@ use crate::sources::mysql::session::{Flavor, Server, Session, is_refusal, rows, 
 use crate::sources::rows::text;
 use crate::sources::source::{Lasting, made_otherwise};
 
-/// The error codes for a read-only variable, a missing privilege, and a wrong value or type.
+/// The error codes for a read-only variable, a missing privilege, and a wrong value, type or storage engine.
 const READ_ONLY: u16 = 1238;
 const NOT_PERMITTED: [u16; 2] = [1227, 1045];
-const WRONG_VALUE: [u16; 2] = [1231, 1232];
+const WRONG_VALUE: [u16; 3] = [1231, 1232, 1286];
 
 /// Shutdown, timeouts, deadlock and interruption. A retry may succeed.
 const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1317, 1969, 3024];
@@ -49,20 +49,30 @@ async fn set(
     let old = text(&before, "value").unwrap_or_default();
     let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
     let value = without_unit(key, value, &old);
+    let is_startup_option = startup::is_option(server.flavor, key, &before);
+    // MariaDB has defaults outside the settable range, such as `innodb_lru_flush_size = 0`. Setting them changes them.
+    if text(&before, "fixed").as_deref() == Some("NO")
+        && old.parse::<i128>().is_ok()
+        && ConfigType::Integer.same(&old, &value)
+    {
+        return Ok(Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, Lasting::Lost, Some(old)) });
+    }
     let literal = match set_global(conn, &name, &value).await {
+        // MariaDB uses the same code for session variables, which need not be startup options.
+        Err(error) if told(&error).contains("SESSION") && text(&before, "argument").is_none() => return Err(error),
         Err(error) if code(&error) == Some(READ_ONLY) && has_file && !update.removes_override => {
             return Ok(startup::prepare(server, key, &value, &before, &told(&error)).await);
         }
         Err(error) if code(&error) == Some(READ_ONLY) => return Ok(Updated::only_in_file(&told(&error), value)),
         literal => literal?,
     };
-    let actual = variables(conn, server, Some(key)).await?.pop().and_then(|row| text(&row, "value"));
+    let actual = current(conn, server, key).await?;
     if let Some(actual) = actual.as_deref().filter(|actual| is_adjusted(&value, actual)) {
-        let is_back = set_global(conn, &name, &old).await.is_ok();
+        let is_back = set_global(conn, &name, &old).await.is_ok() && current(conn, server, key).await? == Some(old);
         return Ok(Updated::rejected(made_otherwise(actual, is_back)));
     }
     let lasting = if server.flavor == Flavor::Mariadb { Lasting::Lost } else { Lasting::Kept };
-    let mut updated = Updated::new(ConfigOutcome::Applied, lasting, actual);
+    let mut updated = Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, lasting, actual) };
     if server.flavor == Flavor::Mysql && update.removes_override {
         conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await?;
     } else if server.flavor == Flavor::Mysql {
@@ -76,6 +86,10 @@ async fn set(
         }
     }
     Ok(updated)
+}
+
+async fn current(conn: &mut Conn, server: &Server, key: &str) -> Result<Option<String>, mysql_async::Error> {
+    Ok(variables(conn, server, Some(key)).await?.pop().and_then(|row| text(&row, "value")))
 }
 
 /// Expands a suffix such as `M`, which option files accept for integers but `SET` does not.

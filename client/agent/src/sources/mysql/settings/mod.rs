@@ -17,6 +17,9 @@ use crate::sources::rows::{Named, text};
 /// The variables that `SET GLOBAL` refuses in MySQL 8.0, 8.4 or 9.6. MySQL has no table that lists them.
 static READ_ONLY: LazyLock<BTreeSet<&str>> = LazyLock::new(|| include_str!("read_only.txt").lines().collect());
 
+/// Variables that MariaDB lists as global and writable, but that `SET GLOBAL` refuses.
+const MARIADB_SESSION_ONLY: [&str; 2] = ["sql_log_bin", "tcp_nodelay"];
+
 /// `SHOW VARIABLES` truncates values to this many bytes.
 const SHOWN_BYTES_MAX: usize = 1024;
 
@@ -43,6 +46,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigE
         let metadata = tidb.get(&name).unwrap_or(&row);
         let dynamic = match server.flavor {
             Flavor::Mysql => !READ_ONLY.contains(name.as_str()),
+            Flavor::Mariadb if MARIADB_SESSION_ONLY.contains(&name.as_str()) => false,
             _ => text(metadata, "fixed").as_deref() != Some("YES"),
         };
         let (default, description) = (text(metadata, "standard"), text(metadata, "comment").unwrap_or_default());

@@ -12,12 +12,38 @@ use crate::sources::rows::{Named, text};
 
 /// The program comes from the agent's `PATH`. A path that the server reports must not be executed.
 const VALIDATE: &str = r#"mysqld --version | grep -qF "Ver $UNUM_VERSION" || exit 127
-mysqld --no-defaults --validate-config "$UNUM_OPTION" 2>&1"#;
+mysqld --no-defaults --validate-config --log-error-verbosity=2 "$UNUM_OPTION" 2>&1"#;
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTPUT_BYTES_MAX: usize = 16 * 1024;
 
 /// A value that only an option without validation accepts.
 const PROBE: &str = "unum_invalid_value";
+
+/// Dynamic MariaDB variables that are startup options, although their `COMMAND_LINE_ARGUMENT` is NULL.
+const MARIADB_OPTIONS: [&str; 11] = [
+    "autocommit",
+    "character_set_filesystem",
+    "character_set_server",
+    "collation_server",
+    "default_storage_engine",
+    "default_tmp_storage_engine",
+    "enforce_storage_engine",
+    "gtid_pos_auto_engines",
+    "lc_messages",
+    "lc_time_names",
+    "slave_parallel_mode",
+];
+
+/// Whether the option file accepts a dynamic variable under its own name. `time_zone`, for example, is an error there.
+pub(super) fn is_option(flavor: Flavor, key: &str, variable: &Named) -> bool {
+    match flavor {
+        Flavor::Mariadb => {
+            text(variable, "argument").is_some() || MARIADB_OPTIONS.contains(&key) || key.starts_with("replicate_")
+        }
+        // The file gets only the few variables that `SET PERSIST` refuses.
+        _ => !matches!(key, "gtid_purged" | "keyring_operations"),
+    }
+}
 
 enum Verdict {
     /// With the value as the server will show it, except for case.

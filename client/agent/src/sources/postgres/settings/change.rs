@@ -23,16 +23,8 @@ const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 /// `pg_settings` prints real numbers with six significant digits.
 const REAL_PRECISION: f64 = 1e-5;
 
-/// Lists whose elements are quoted separately. The server does not publish which they are; `pg_dump` has the same list.
-const LISTS: [&str; 7] = [
-    "local_preload_libraries",
-    "oauth_validator_libraries",
-    "search_path",
-    "session_preload_libraries",
-    "shared_preload_libraries",
-    "temp_tablespaces",
-    "unix_socket_directories",
-];
+/// Lists whose elements are quoted separately, besides those of libraries. The server does not publish which they are.
+const LISTS: [&str; 3] = ["search_path", "temp_tablespaces", "unix_socket_directories"];
 
 /// Sets the settings one by one.
 pub(in crate::sources::postgres) async fn update(
@@ -68,7 +60,8 @@ impl Parameter {
     }
 
     fn is_list(&self) -> bool {
-        LISTS.contains(&self.get("name").as_str())
+        let name = self.get("name");
+        name.ends_with("_libraries") || LISTS.contains(&name.as_str())
     }
 
     /// Whether `postgresql.auto.conf` may have an entry. A pending value does not show its file.
@@ -125,6 +118,8 @@ impl Parameter {
             (Some((sent, actual)), "real") => (sent - actual).abs() > sent.abs() * REAL_PRECISION,
             (Some((sent, actual)), _) => sent.round() != actual,
             (None, "bool" | "enum") => is_adjusted(native, &self.get("value")),
+            // A list that is missing from `LISTS` has become a single name.
+            (None, _) if !self.is_list() => native.contains(',') && self.get("value") == format!("\"{native}\""),
             (None, _) => self.needs_reset(native) && !self.get("value").is_empty(),
         }
     }
