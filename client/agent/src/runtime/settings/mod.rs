@@ -106,7 +106,7 @@ impl Setter {
         let secrets: Vec<&str> = secrets.collect();
         let report = |request: &ConfigRequest| {
             let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into()).into();
-            let Updated { settled, mut details } = results.remove(&request.key).unwrap_or_else(nothing);
+            let Updated { settled, mut details, .. } = results.remove(&request.key).unwrap_or_else(nothing);
             details
                 .canonical
                 .take_if(|canonical| has_secret(request) || is_secret_value(canonical) || *canonical == request.value);
