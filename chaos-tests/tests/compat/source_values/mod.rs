@@ -5,6 +5,7 @@ mod mysql_workload;
 mod postgres;
 mod postgres_workload;
 mod redis;
+mod settings;
 
 use std::time::{Duration, Instant};
 
