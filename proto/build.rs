@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "unum/v1/access.proto",
     "unum/v1/admin.proto",
     "unum/v1/config.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 9] = [
     "unum/v1/ingest.proto",
     "unum/v1/query.proto",
     "unum/v1/replica.proto",
+    "unum/v1/sessions.proto",
     "unum/v1/upgrade.proto",
 ];
 

@@ -8,6 +8,8 @@ mod flight;
 mod http;
 mod languages;
 mod mysql;
+mod snapshot_transactions;
 mod source_values;
 mod sources;
 mod tidb;
+mod views;

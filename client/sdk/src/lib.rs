@@ -3,6 +3,7 @@
 //! - [`Client`] runs queries and administrative requests, with failover between endpoints within its timeout.
 //! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.
 //! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
+//! - [`kill`] handles `KILL … ON NODE` requests.
 //! - [`Newcomer`], [`keep_renewed`] and [`keep_up`] obtain, renew and reload certificates.
 //! - [`backup`] reads and writes backup files.
 //!
@@ -17,6 +18,7 @@ pub mod compression;
 pub mod config;
 mod error;
 mod error_code;
+pub mod kill;
 mod publisher;
 #[doc(hidden)]
 pub mod result;

@@ -16,6 +16,7 @@ mod identity;
 mod ids;
 mod instance;
 mod invalid;
+pub mod kill;
 pub mod limits;
 mod name;
 mod placement;

@@ -1,6 +1,6 @@
 //! Catalog changes made by SQL statements, each applied exactly once per change key (an idempotency key).
 //!
-//! To add a kind of change, add a [`CatalogChange`] variant and implement it in `apply`. Proposing, reporting and
+//! [`CatalogChange`] is frozen; new kinds of change belong in `Change` in `catalog.proto`. Proposing, reporting and
 //! deduplication are shared: the key of each applied change is stored as a record. Node configuration changes are
 //! asynchronous and have their own lifecycle; see [`crate::config`].
 
@@ -10,6 +10,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ColumnName, DataType, NodeKey, ReplicaId, TableName, Who};
 use unum_proto::pki::sealed_secret::SealingKey;
+use unum_proto::stored::change::Kind;
 
 use crate::Hashed;
 use crate::apply::{PushAgain, Transition};
@@ -223,6 +224,20 @@ impl Transition<'_> {
         if has_key {
             self.remember_change(change_key);
         }
+        Ok(Changed::Made)
+    }
+
+    /// Like [`Transition::change`], for the changes of feature level 2 and later.
+    pub(super) fn stored_change(&mut self, change_key: String, change: Kind) -> Result<Changed, String> {
+        if self.state.change_keys.revision_of(&change_key).is_some() {
+            return Ok(Changed::Before);
+        }
+        match change {
+            Kind::CreateView(create) => self.create_view(create)?,
+            Kind::DropViews(drop) => self.drop_views(&drop)?,
+            Kind::Kill(target) => self.request_kill(target),
+        }
+        self.remember_change(change_key);
         Ok(Changed::Made)
     }
 

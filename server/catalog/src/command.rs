@@ -10,6 +10,7 @@ use unum_proto::model::{
     limits,
 };
 use unum_proto::stored;
+use unum_proto::stored::change::Kind as ChangeKind;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::change::{CatalogChange, Changed};
@@ -180,8 +181,26 @@ pub enum Command {
     Audited {
         /// Who requested what.
         entry: stored::AuditEntry,
-        /// A command of level 1.
+        /// Any other command.
         command: Box<Command>,
+    },
+    /// A statement's change of feature level 2 or later.
+    #[serde(skip)]
+    StoredChange {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// Distinguishes a retry from another change.
+        change_key: String,
+        /// The change.
+        change: ChangeKind,
+    },
+    /// A kill request is claimed, completed or withdrawn.
+    #[serde(skip)]
+    StepKill {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The request and its next state.
+        step: stored::KillStep,
     },
 }
 
@@ -201,6 +220,8 @@ impl Command {
             | Self::Reap { at_us, .. }
             | Self::Abandon { at_us, .. }
             | Self::SetLevel { at_us, .. }
+            | Self::StoredChange { at_us, .. }
+            | Self::StepKill { at_us, .. }
             | Self::Release { at_us, .. } => *at_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
         }
@@ -302,6 +323,8 @@ impl Command {
             | Self::Reap { at_us: at, .. }
             | Self::Abandon { at_us: at, .. }
             | Self::SetLevel { at_us: at, .. }
+            | Self::StoredChange { at_us: at, .. }
+            | Self::StepKill { at_us: at, .. }
             | Self::Release { at_us: at, .. } => *at = now_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
         }
@@ -316,7 +339,15 @@ impl Command {
     pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
         match self {
             Self::By { command, .. } => command.check_level(current),
-            Self::Audited { .. } => current.require(FeatureLevel::V2, "the atomic audit log"),
+            Self::Audited { command, .. } => {
+                command.check_level(current).and(current.require(FeatureLevel::V2, "the atomic audit log"))
+            }
+            Self::StoredChange { change: ChangeKind::CreateView(_) | ChangeKind::DropViews(_), .. } => {
+                current.require(FeatureLevel::V2, crate::views::FEATURE)
+            }
+            Self::StoredChange { change: ChangeKind::Kill(_), .. } | Self::StepKill { .. } => {
+                current.require(FeatureLevel::V2, crate::kills::FEATURE)
+            }
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
@@ -342,6 +373,7 @@ impl Command {
         let change_key = match self {
             Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),
             Self::Change { change_key, .. }
+            | Self::StoredChange { change_key, .. }
             | Self::ProposeConfig { proposal: ConfigProposal { change_key, .. }, .. } => change_key,
             _ => return Ok(()),
         };
@@ -400,20 +432,20 @@ impl Command {
                     (_, false) => (VERSION_UNCHANGED, postcard::to_stdvec(&(packed, placements, unchanged))),
                 }
             }
-            Self::By { user, roles, command } => (VERSION_BY, postcard::to_stdvec(&(Some((user, roles)), command))),
+            Self::By { user, roles, command } => match command.to_protobuf()? {
+                Some((version, message)) => (
+                    version,
+                    Ok(stored::Command { by: Some(user_to_protobuf(user, roles)), ..message }.encode_to_vec()),
+                ),
+                None => (VERSION_BY, postcard::to_stdvec(&(Some((user, roles)), command))),
+            },
             Self::Change { change, .. } if change.is_about_access() => {
                 (VERSION_BY, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
             }
-            Self::SetLevel { at_us, level } => {
-                let kind = Some(stored::command::Kind::SetLevel(level.get()));
-                (version_of(*level), Ok(stored::Command { at_us: *at_us, kind }.encode_to_vec()))
-            }
-            Self::Audited { entry, command } => {
-                let audited = stored::Audited { entry: Some(entry.clone()), command: command.encode()? };
-                let kind = Some(stored::command::Kind::Audited(audited));
-                (VERSION_PROTOBUF, Ok(stored::Command { at_us: command.at_us(), kind }.encode_to_vec()))
-            }
-            other => (VERSION, postcard::to_stdvec(other)),
+            other => match other.to_protobuf()? {
+                Some((version, message)) => (version, Ok(message.encode_to_vec())),
+                None => (VERSION, postcard::to_stdvec(other)),
+            },
         };
         let body = body.expect("model types always encode");
         if body.len() > PLAIN_BYTES_MAX {
@@ -427,6 +459,50 @@ impl Command {
         bytes.extend([version, compression]);
         bytes.extend(body);
         Ok(bytes)
+    }
+
+    /// The version byte and the message of a command of feature level 2 or later.
+    fn to_protobuf(&self) -> Result<Option<(u8, stored::Command)>, TooLarge> {
+        use stored::command::Kind;
+        let (version, kind) = match self {
+            Self::SetLevel { level, .. } => (version_of(*level), Kind::SetLevel(level.get())),
+            Self::Audited { entry, command } => {
+                let audited = stored::Audited { entry: Some(entry.clone()), command: command.encode()? };
+                (VERSION_PROTOBUF, Kind::Audited(audited))
+            }
+            Self::StoredChange { change_key, change, .. } => {
+                let change = stored::Change { change_key: change_key.clone(), kind: Some(change.clone()) };
+                (VERSION_PROTOBUF, Kind::Change(change))
+            }
+            Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
+            _ => return Ok(None),
+        };
+        Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
+    }
+
+    fn from_protobuf(message: stored::Command, level: FeatureLevel, is_nested: bool) -> Result<Self, DecodeError> {
+        use stored::command::Kind;
+        let stored::Command { at_us, kind, by } = message;
+        Ok(match (kind, by) {
+            (Some(Kind::SetLevel(number)), None) if number == level.get() && !is_nested => {
+                Self::SetLevel { at_us, level }
+            }
+            // The checks bound the recursion, and keep an inner version byte from stopping the replica.
+            (Some(Kind::Audited(stored::Audited { entry: Some(entry), command })), None)
+                if !is_nested && Self::level_of(&command) <= level =>
+            {
+                Self::Audited { entry, command: Box::new(Self::decode_at(&command, true)?) }
+            }
+            (Some(Kind::Change(stored::Change { change_key, kind: Some(change) })), by) => {
+                let command = Self::StoredChange { at_us, change_key, change };
+                match by.map(user_from_protobuf).transpose().map_err(|e| DecodeError::Malformed(e.to_string()))? {
+                    Some((user, roles)) => Self::By { user, roles, command: Box::new(command) },
+                    None => command,
+                }
+            }
+            (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
+            _ => return Err(DecodeError::Malformed(format!("not a command of feature level {level}"))),
+        })
     }
 
     fn of_unpacked((received_at_us, pushes): (i64, Vec<(Push, u64)>)) -> Self {
@@ -453,6 +529,11 @@ impl Command {
 
     /// Reads what [`Command::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_at(bytes, false)
+    }
+
+    /// `is_nested` is true inside [`Command::Audited`].
+    fn decode_at(bytes: &[u8], is_nested: bool) -> Result<Self, DecodeError> {
         let malformed = |why: &dyn std::fmt::Display| DecodeError::Malformed(why.to_string());
         let [version, compression, body @ ..] = bytes else {
             return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
@@ -500,24 +581,28 @@ impl Command {
                 Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
             }
             VERSION_PROTOBUF..=VERSION_MAX => {
-                let stored::Command { at_us, kind } = Message::decode(body).map_err(|e| malformed(&e))?;
-                let level = Self::level_of(bytes);
-                match kind {
-                    Some(stored::command::Kind::SetLevel(number)) if number == level.get() => {
-                        Self::SetLevel { at_us, level }
-                    }
-                    // The level check also bounds the recursion.
-                    Some(stored::command::Kind::Audited(stored::Audited { entry: Some(entry), command }))
-                        if Self::level_of(&command) == FeatureLevel::V1 =>
-                    {
-                        Self::Audited { entry, command: Box::new(Self::decode(&command)?) }
-                    }
-                    _ => return Err(malformed(&format!("not a command of feature level {level}"))),
-                }
+                let message = Message::decode(body).map_err(|e| malformed(&e))?;
+                Self::from_protobuf(message, Self::level_of(bytes), is_nested)?
             }
             unknown => return Err(DecodeError::UnknownVersion(unknown)),
         })
     }
+}
+
+fn user_to_protobuf(user: &UserName, roles: &ActiveRoles) -> stored::User {
+    let (restricts_roles, roles) = match roles {
+        ActiveRoles::All => (false, Vec::new()),
+        ActiveRoles::Only(roles) => (true, roles.iter().map(ToString::to_string).collect()),
+    };
+    stored::User { name: user.to_string(), restricts_roles, roles }
+}
+
+fn user_from_protobuf(user: stored::User) -> Result<(UserName, ActiveRoles), Invalid> {
+    let roles = match user.restricts_roles {
+        true => ActiveRoles::Only(user.roles.iter().map(|role| role.parse()).collect::<Result<_, _>>()?),
+        false => ActiveRoles::All,
+    };
+    Ok((user.name.parse()?, roles))
 }
 
 #[cfg(test)]
@@ -548,6 +633,21 @@ mod tests {
         assert_eq!(hex(command.encode().unwrap()), "01000612016b00017401");
         assert_eq!(hex(Outcome::Changed(Ok(Changed::Before)).encode()), "01050001");
         assert_eq!(hex(Outcome::Changed(Err("x".into())).encode()), "0105010178");
+    }
+
+    #[test]
+    fn a_stored_change_keeps_its_user_and_audit_entry() {
+        let change = ChangeKind::DropViews(stored::DropViews { names: vec!["v".into()], if_exists: true });
+        let change = Command::StoredChange { at_us: 9, change_key: "k".into(), change };
+        let roles = ActiveRoles::Only(["r".parse().unwrap()].into());
+        let by = Command::By { user: "u".parse().unwrap(), roles, command: Box::new(change) };
+        // By the protobuf encoding rules, from the tags in catalog.proto.
+        let frozen = b"\x07\x00\x08\x09\x22\x0a\x0a\x01k\x1a\x05\x0a\x01v\x10\x01\x32\x08\x0a\x01u\x10\x01\x1a\x01r";
+        assert_eq!(by.encode().unwrap(), frozen);
+        let audited = |command| Command::Audited { entry: stored::AuditEntry::default(), command: Box::new(command) };
+        let once = audited(by);
+        assert_eq!(Command::decode(&once.encode().unwrap()).unwrap(), once);
+        assert!(matches!(Command::decode(&audited(once).encode().unwrap()), Err(DecodeError::Malformed(_))));
     }
 
     #[test]

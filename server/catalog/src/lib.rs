@@ -10,6 +10,7 @@
 //! - [`change`] has the idempotent catalog changes that statements make.
 //! - [`config`] has node configuration changes and their progress.
 //! - [`rbac`] has users, roles and privileges.
+//! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
 //! - [`columnar`] has lazily built Arrow views of tables.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::records`].
@@ -25,6 +26,7 @@ mod compression;
 pub mod config;
 pub mod format_1;
 mod invariants;
+pub mod kills;
 #[cfg(test)]
 mod model_tests;
 mod proposal;
@@ -40,6 +42,7 @@ mod state;
 mod state_hash;
 mod unused;
 mod usage;
+pub mod views;
 
 pub use addresses::Addresses;
 pub use apply::Applied;

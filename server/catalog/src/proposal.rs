@@ -3,7 +3,7 @@
 use unum_proto::model::{
     ChangeId, ConfigReport, FeatureLevel, NodeKey, Principal, PushOutcome, Registered, Registration,
 };
-use unum_proto::stored::AuditEntry;
+use unum_proto::stored::{self, AuditEntry};
 
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
@@ -113,6 +113,16 @@ impl Proposal<Result<Changed, String>> {
         Self { command: Command::Change { at_us, change_key, change }, read: read_changed }
     }
 
+    /// See [`Command::StoredChange`]; an error says why nothing was changed.
+    pub fn stored_change(at_us: i64, change_key: String, change: stored::change::Kind) -> Self {
+        Self { command: Command::StoredChange { at_us, change_key, change }, read: read_changed }
+    }
+
+    /// See [`Command::StepKill`]; [`Changed::Nothing`] if the step was not accepted.
+    pub fn step_kill(at_us: i64, step: stored::KillStep) -> Self {
+        Self { command: Command::StepKill { at_us, step }, read: read_changed }
+    }
+
     /// See [`Command::SetLevel`].
     pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
         Self { command: Command::SetLevel { at_us, level }, read: read_changed }
@@ -164,6 +174,15 @@ impl<O> Proposal<O> {
     pub fn audited(self, entry: Option<AuditEntry>) -> Self {
         let Some(entry) = entry else { return self };
         Self { command: Command::Audited { entry, command: Box::new(self.command) }, ..self }
+    }
+
+    /// Whether the command only requests an action, so that its audit entry cannot record the outcome.
+    pub fn is_intent(&self) -> bool {
+        let mut command = &self.command;
+        while let Command::By { command: inner, .. } | Command::Audited { command: inner, .. } = command {
+            command = inner;
+        }
+        matches!(command, Command::StoredChange { change: stored::change::Kind::Kill(_), .. })
     }
 
     /// What the log entry carries.

@@ -7,7 +7,7 @@
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{NodeDescription, NodeKey, TableName, UserName, Who};
-use unum_proto::stored::{Level, Refusals};
+use unum_proto::stored::{Kill, Level, Refusals, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
@@ -34,6 +34,8 @@ const REVOKED: u8 = b'x';
 const TOKEN: u8 = b'e';
 const LEVEL: u8 = b'l';
 const REFUSALS: u8 = b'q';
+const VIEW: u8 = b'v';
+const KILL: u8 = b'z';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
@@ -70,6 +72,10 @@ pub enum RecordKey {
     Level,
     /// The tables that `apply` left out of a node's last push.
     Refusals(NodeKey),
+    /// A view.
+    View(TableName),
+    /// The kill request that was created at a revision.
+    Kill(u64),
 }
 
 /// A record, as it is read.
@@ -103,6 +109,10 @@ pub enum Record {
     Level(Level),
     /// See [`RecordKey::Refusals`].
     Refusals(Refusals),
+    /// See [`RecordKey::View`].
+    View(View),
+    /// See [`RecordKey::Kill`].
+    Kill(Kill),
 }
 
 /// A record of a state.
@@ -136,6 +146,10 @@ pub enum RecordRef<'a> {
     Level(&'a Level),
     /// See [`RecordKey::Refusals`].
     Refusals(&'a Refusals),
+    /// See [`RecordKey::View`].
+    View(&'a View),
+    /// See [`RecordKey::Kill`].
+    Kill(&'a Kill),
 }
 
 /// Why bytes are not a record.
@@ -254,6 +268,20 @@ impl Hashed<Refusals> {
     }
 }
 
+impl Hashed<View> {
+    /// A view.
+    pub fn view(name: &TableName, value: View) -> Self {
+        Self::message(VIEW, name, value)
+    }
+}
+
+impl Hashed<Kill> {
+    /// A kill request.
+    pub fn kill(id: u64, value: Kill) -> Self {
+        Self::message(KILL, id, value)
+    }
+}
+
 impl RecordKey {
     /// Its bytes. Names hold none of `/` and no character under 0x20, so they split without ambiguity and sort by their names.
     pub fn bytes(&self) -> Vec<u8> {
@@ -274,6 +302,8 @@ impl RecordKey {
             Self::Token(hash) => key(TOKEN, &hash.0),
             Self::Level => key(LEVEL, &[]),
             Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
+            Self::View(name) => key(VIEW, name.as_str().as_bytes()),
+            Self::Kill(id) => key(KILL, &id.to_be_bytes()),
         }
     }
 }
@@ -295,6 +325,8 @@ impl RecordRef<'_> {
             (_, Self::Token(grant)) => encode(grant),
             (_, Self::Level(level)) => encode_message(*level),
             (_, Self::Refusals(refusals)) => encode_message(*refusals),
+            (_, Self::View(view)) => encode_message(*view),
+            (_, Self::Kill(kill)) => encode_message(*kill),
             // The key is in the record, too: it cannot be read back from its bytes.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
@@ -376,6 +408,15 @@ impl Record {
             REFUSALS => {
                 let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
                 (RecordKey::Refusals(node), Self::Refusals(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            VIEW => {
+                let name = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
+                let name = name.ok_or_else(|| corrupt("invalid view name"))?;
+                (RecordKey::View(name), Self::View(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            KILL => {
+                let id = u64::from_be_bytes(name.try_into().map_err(|_| corrupt("its key has no revision"))?);
+                (RecordKey::Kill(id), Self::Kill(decode_message(bytes).map_err(|why| corrupt(&why))?))
             }
             _ => return Err(corrupt("unknown record kind")),
         })
@@ -491,6 +532,8 @@ impl RecordRef<'_> {
             Self::Token(grant) => Record::Token((*grant).clone()),
             Self::Level(level) => Record::Level(**level),
             Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
+            Self::View(view) => Record::View((*view).clone()),
+            Self::Kill(kill) => Record::Kill((*kill).clone()),
         }
     }
 }

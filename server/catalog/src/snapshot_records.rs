@@ -46,6 +46,8 @@ impl State {
             RecordKey::Token(hash) => RecordRef::Token(self.tokens.get(hash)?.value()),
             RecordKey::Level => RecordRef::Level(self.level.as_ref()?.value()),
             RecordKey::Refusals(node) => RecordRef::Refusals(self.refusals.get(node)?.value()),
+            RecordKey::View(name) => RecordRef::View(self.views.get(name)?.value()),
+            RecordKey::Kill(id) => RecordRef::Kill(self.kills.get(id)?.value()),
         })
     }
 
@@ -89,7 +91,11 @@ impl State {
         let refusals =
             refusals.map(|(node, all)| (RecordKey::Refusals(node.clone()), RecordRef::Refusals(all.value())));
         let of_access = accounts.chain(revoked).chain(tokens);
-        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(level).chain(refusals)
+        let views =
+            self.views.iter().map(|(name, view)| (RecordKey::View(name.clone()), RecordRef::View(view.value())));
+        let kills = self.kills.iter().map(|(id, kill)| (RecordKey::Kill(*id), RecordRef::Kill(kill.value())));
+        let of_level_2 = level.chain(refusals).chain(views).chain(kills);
+        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_level_2)
     }
 
     /// Builds a state again from its records. A table's rows come after its schema and after their node.
@@ -173,6 +179,10 @@ impl State {
                 (RecordKey::Refusals(node), Record::Refusals(refusals)) => {
                     put(&mut state.refusals, node, |node| Hashed::refusals(node, refusals))
                 }
+                (RecordKey::View(name), Record::View(view)) => {
+                    put(&mut state.views, name, |name| Hashed::view(name, view))
+                }
+                (RecordKey::Kill(id), Record::Kill(kill)) => put(&mut state.kills, id, |id| Hashed::kill(*id, kill)),
                 (key, _) => return Err(format!("the record kind does not match its key {key:?}")),
             };
             state.whole += added;

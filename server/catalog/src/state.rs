@@ -8,7 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{FeatureLevel, NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits};
-use unum_proto::stored::{Level, Refusals};
+use unum_proto::stored::{Kill, Level, Refusals, View};
 
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
@@ -54,6 +54,10 @@ pub struct State {
     pub(super) level: Option<Hashed<Level>>,
     /// From level 2 on, the tables that `apply` left out of each node's last push.
     pub(super) refusals: OrdMap<NodeKey, Arc<Hashed<Refusals>>>,
+    /// From level 2 on, the views by name.
+    pub(super) views: OrdMap<TableName, Arc<Hashed<View>>>,
+    /// From level 2 on, the latest kill requests by the revision that created them.
+    pub(super) kills: OrdMap<u64, Arc<Hashed<Kill>>>,
 }
 
 /// What the catalog thinks of a node. Replicated, never computed by a reader.

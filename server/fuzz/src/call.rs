@@ -15,7 +15,7 @@ use crate::pieces::{joined, pieces};
 use crate::served::{self, CLUSTER};
 
 /// The methods, by the number that an input begins with.
-const METHODS: [&str; 29] = [
+const METHODS: [&str; 31] = [
     "Query/Execute",
     "Ingest/Publish",
     "Ingest/Register",
@@ -45,6 +45,8 @@ const METHODS: [&str; 29] = [
     "Access/Renew",
     "Founding/Found",
     "Replica/Received",
+    "Sessions/WatchKills",
+    "Sessions/ReportKill",
 ];
 
 /// How long the first answer is waited for: some calls wait for what never comes.
@@ -164,6 +166,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         call("Ingest/Release", vec![wire::ReleaseRequest { node: node(), epoch: 1 }.encode_to_vec()]),
         call("Config/Watch", vec![wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32] }.encode_to_vec()]),
         call("Config/Report", vec![wire::ConfigReportRequest { node: node(), reports: vec![report] }.encode_to_vec()]),
+        call("Sessions/WatchKills", vec![wire::WatchKillsRequest { node: node() }.encode_to_vec()]),
+        call(
+            "Sessions/ReportKill",
+            vec![wire::KillReport { node: node(), id: 1, progress: 1, ..Default::default() }.encode_to_vec()],
+        ),
         call("Access/LogIn", vec![wire::LogInRequest { user: "a".into(), password: "b".into() }.encode_to_vec()]),
         call(
             "Access/CreateToken",

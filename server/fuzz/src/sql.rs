@@ -11,7 +11,8 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{NodeKey, Row, SqlSession, Value};
 use unum_sql::running::{Running, scope};
 use unum_sql::{
-    Action, AlarmRow, Engine, Error, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
+    Action, AlarmRow, Command, Engine, Error, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows,
+    SYSTEM_TABLES, View,
 };
 
 use crate::everything;
@@ -76,7 +77,7 @@ impl Fixture {
     async fn answer(&self, sql: &str, ended: CancellationToken) -> Result<(), Error> {
         let session = SqlSession::default();
         let request = Request { sql, parameters: &[], session: &session, own: OWN, user: "", query_id: 7.into() };
-        let Action::Read(read) = self.engine.prepare(&request)?.action else { return Ok(()) };
+        let action = self.engine.prepare(&request)?.action;
         let view = Arc::new(View {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
@@ -89,6 +90,13 @@ impl Fixture {
             reader: Reader::new(Rights::EVERYTHING),
         });
         let memory = QueryMemory::new(LIMITS.memory_bytes, ended.clone());
+        let read = match action {
+            Action::Read(read) => read,
+            Action::Command(Command::View(change)) => {
+                return self.engine.check_view_change(&change, view, &memory).await.map(drop);
+            }
+            Action::Command(_) => return Ok(()),
+        };
         let Rows::Stream(mut rows) = self.engine.execute(&read, view, &memory).await?.rows else { return Ok(()) };
         while let Some(next) = ended.run_until_cancelled(rows.next()).await {
             if next?.is_none() {
@@ -111,6 +119,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "SET CONFIG tikv `limit` = 3 DRY RUN",
         "EXPLAIN SELECT DISTINCT text FROM cluster_load UNION SELECT 'z'",
         "SELECT * FROM information_schema.columns WHERE table_name = 'cluster_load'",
+        "CREATE OR REPLACE ALGORITHM = MERGE VIEW v (a, `B`) AS SELECT text, 'it''s' FROM cluster_load ORDER BY 1",
+        "DROP VIEW IF EXISTS v, unum.w",
+        "KILL TIDB QUERY 75 ON NODE 'tikv/a' CHANGE KEY 'k'",
     ];
     statements.iter().map(|sql| sql.as_bytes().to_vec()).collect()
 }

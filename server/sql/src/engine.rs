@@ -11,13 +11,14 @@ use datafusion::physical_plan::ExecutionPlan;
 use unum_common::tunable::Tunable;
 use unum_proto::model::limits::SQL_BYTES_MAX;
 use unum_proto::model::{QueryId, SqlSession, Value};
+use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::QueryMemory;
 use crate::plan::text_cache::TextCache;
-use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache};
+use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{KeptRead, Prepared, Read};
-use crate::statement::{Select, Statement};
+use crate::statement::{Select, Statement, ViewChange};
 use crate::syntax::modes::has_no_escapes;
 use crate::syntax::names::current_schema;
 use crate::syntax::{Digest, Tokens};
@@ -199,6 +200,21 @@ impl Engine {
         }
     }
 
+    /// Validates `CREATE VIEW` or `DROP VIEW`. Returns the change to commit, and the statement's warnings.
+    pub async fn check_view_change(
+        &self,
+        change: &ViewChange,
+        view: Arc<View>,
+        memory: &Arc<QueryMemory>,
+    ) -> Result<(Kind, Vec<String>), Error> {
+        Ok(match change {
+            ViewChange::Create(new) => {
+                (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).await?), Vec::new())
+            }
+            ViewChange::Drop(drop) => (Kind::DropViews(drop.clone()), view_changes::check_drop(drop, &view)?),
+        })
+    }
+
     /// A statement whose plan is out of date.
     fn again(&self, tokens: &Tokens, view: &View) -> Result<Box<Select>, Error> {
         let own = view.own.to_string();
@@ -215,6 +231,13 @@ impl Engine {
         select: &Select,
         memory: &Arc<QueryMemory>,
     ) -> Result<Execution, Error> {
+        let mut select = select;
+        if let Some((name, of_view)) = &select.if_view
+            && let Some(definition) = view.state.view(name)
+        {
+            view.may_see_view(definition)?;
+            select = of_view;
+        }
         let session = self.planner.session(Arc::clone(&view), memory)?;
         let (plan, kept) = self.planner.plan(&view, &session, select).await?;
         let runnable = match kept {

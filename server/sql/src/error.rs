@@ -57,6 +57,22 @@ pub enum Mistake {
     TimeZone,
     /// A variable is SET that is only read.
     ReadOnly,
+    /// A table or view already has the name of a new view.
+    TableExists,
+    /// `DROP VIEW` names something that does not exist.
+    UnknownView,
+    /// A view statement names a table.
+    NotAView,
+    /// A view reads a table or column that no longer exists.
+    InvalidView,
+    /// A view would read itself.
+    ViewCycle,
+    /// A view contains a variable.
+    ViewVariable,
+    /// A view's column list and its SELECT differ in length.
+    ViewColumnCount,
+    /// Two columns of a view have the same name.
+    DuplicateColumn,
 }
 
 /// What a statement names.
@@ -72,6 +88,8 @@ pub enum Named {
     Function,
     /// A variable of the server.
     Variable,
+    /// A session of a monitored database.
+    Session,
 }
 
 impl std::fmt::Display for Named {
@@ -82,6 +100,7 @@ impl std::fmt::Display for Named {
             Self::Column => "column",
             Self::Function => "function",
             Self::Variable => "variable",
+            Self::Session => "session",
         })
     }
 }

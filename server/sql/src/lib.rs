@@ -42,7 +42,9 @@ pub use mysql::{running, warnings};
 pub use optimizer::workarounds::disable_workaround;
 pub use plan::origins::{Origin, Origins};
 pub use prepared::{Action, Prepared, Read};
-pub use statement::{Command, StatementText, configure, heads, with_values, would_change};
+pub use statement::{
+    Command, KillSession, NewView, StatementText, ViewChange, configure, heads, transaction, with_values, would_change,
+};
 pub use suggest::nearest;
 pub use syntax::Digest;
 pub use syntax::modes::{has_no_escapes, plain};
@@ -54,5 +56,6 @@ pub use tables::reader::Reader;
 pub use tables::registry::SYSTEM_TABLES;
 pub use tables::view::{AlarmRow, Coverage, Live, ReplicaRow, View};
 pub use variables::{
-    AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, WAIT_S, WAIT_TIMEOUT, active_roles, version,
+    AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S, WAIT_TIMEOUT,
+    active_roles, version,
 };

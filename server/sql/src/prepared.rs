@@ -63,7 +63,9 @@ impl Prepared {
     pub fn changes(&self) -> bool {
         match &self.action {
             Action::Command(Command::Configure(configure)) => !configure.options.dry_run,
-            Action::Command(command) => !matches!(command, Command::SetSession(_) | Command::Nothing { .. }),
+            Action::Command(command) => {
+                !matches!(command, Command::SetSession(_) | Command::Nothing { .. } | Command::BeginSnapshot(_))
+            }
             Action::Read(_) => false,
         }
     }
@@ -89,6 +91,9 @@ impl Prepared {
                 Command::SetSession(_)
                 | Command::Nothing { .. }
                 | Command::Kill { .. }
+                | Command::KillSession(_)
+                | Command::View(_)
+                | Command::BeginSnapshot(_)
                 | Command::Change { .. }
                 | Command::Administer(_) => (Action::Command(command), Arc::new(tokens.digest()), typed()),
             },

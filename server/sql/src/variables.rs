@@ -125,6 +125,8 @@ pub const AUTOCOMMIT: &str = "autocommit";
 pub const READ_ONLY: &str = "transaction_read_only";
 /// Whether a client has begun a transaction, as it thinks.
 pub const IN_TRANSACTION: &str = "in_transaction";
+/// The revision that the session's snapshot transaction reads, or 0.
+pub const SNAPSHOT_REVISION: &str = "snapshot_revision";
 /// Rows that a SELECT of the session has at most.
 pub const SQL_SELECT_LIMIT: &str = "sql_select_limit";
 /// How long its connection may be silent, in seconds.
@@ -252,6 +254,7 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "session_track_schema", first: First::Number(0), takes: Takes::Flag },
     Variable { name: "session_track_system_variables", first: First::Text(""), takes: Takes::Anything },
     Variable { name: "slow_query_log", first: First::Number(1), takes: Takes::Nothing },
+    Variable { name: SNAPSHOT_REVISION, first: First::Number(0), takes: Takes::Nothing },
     Variable { name: "socket", first: First::Null, takes: Takes::Nothing },
     Variable { name: "sort_buffer_size", first: First::Number(262_144), takes: Takes::Number },
     Variable { name: "sql_auto_is_null", first: First::Number(0), takes: Takes::Flag },

@@ -55,6 +55,9 @@ pub enum Error {
          configuration changes)"
     )]
     ChangeEnded(String),
+    /// A database session may have been killed. Retrying the statement would not tell.
+    #[error("{0}; the outcome is unknown: check cluster_processlist")]
+    KillUnknown(String),
     /// A change that is refused as things stand. An earlier attempt at it may have been made.
     #[error("{0}")]
     ChangeRefused(String),
@@ -113,6 +116,7 @@ impl Error {
             | Self::TooMany(_)
             | Self::ChangeUnknown(_)
             | Self::ChangeEnded(_)
+            | Self::KillUnknown(_)
             | Self::ChangeRefused(_)
             | Self::NoQuery(_)
             | Self::KillFailed { .. } => self,

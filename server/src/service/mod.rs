@@ -5,7 +5,7 @@
 //! - [`ingest`]: push batching, quotas, rate limits and publisher registration.
 //! - [`builtin_tables`]: schemas of the tables that Unum itself publishes.
 //! - [`mutation`]: statements that change replicated state.
-//! - [`node_config`]: delivery of configuration changes to nodes.
+//! - [`node_config`]: delivery of configuration changes and kill requests to nodes.
 //! - [`auth`]: authentication and certificate enrollment.
 //! - [`audit`]: the audit log.
 //! - [`cluster`]: bootstrap, membership changes, backup and upgrades.

@@ -11,8 +11,8 @@ use unum_catalog::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
 use unum_client::Table;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{
-    CONFIG_COLUMNS, CONFIG_TABLE, DataType, NodeDescription, NodeKey, Principal, Push, Row, SqlSession, TableSnapshot,
-    Value, Who,
+    CONFIG_COLUMNS, CONFIG_TABLE, DataType, FeatureLevel, NodeDescription, NodeKey, Principal, Push, Row, SqlSession,
+    TableSnapshot, Value, Who,
 };
 use unum_server::service::builtin_tables::conformed;
 use unum_sql::{
@@ -31,6 +31,10 @@ struct OneReplica;
 impl Live for OneReplica {
     fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
         unum_server::service::builtin_tables::comment(table, column)
+    }
+
+    fn is_built_in(&self, table: &str) -> bool {
+        unum_server::service::builtin_tables::exists(table)
     }
 
     fn replicas(&self) -> Vec<ReplicaRow> {
@@ -240,6 +244,24 @@ impl Fixture {
             Action::Command(SqlCommand::Kill { id, .. }) => {
                 let what = format!("no running query has ID {id}; see SELECT id FROM cluster_processlist");
                 return Err(Error::Invalid(what));
+            }
+            Action::Command(SqlCommand::KillSession(kill)) => {
+                return Err(Error::Invalid(format!("{kill:?} requires a cluster")));
+            }
+            Action::Command(SqlCommand::BeginSnapshot(session)) => {
+                self.session = *session;
+                return Ok(None);
+            }
+            Action::Command(SqlCommand::View(change)) => {
+                let memory = &QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new());
+                let (change, warnings) = self.engine.check_view_change(&change, self.view(), memory).await?;
+                let (mut state, at) = (State::clone(&self.state), self.state.revision + 2);
+                state.apply(at - 1, Command::SetLevel { at_us: 0, level: FeatureLevel::V2 });
+                let change = Command::StoredChange { at_us: 0, change_key: at.to_string(), change };
+                let Outcome::Changed(changed) = state.apply(at, change).outcome else { panic!("{sql}") };
+                changed.map_err(Error::Invalid)?;
+                (self.state, self.session.warnings) = (Arc::new(state), warnings);
+                return Ok(None);
             }
             Action::Command(SqlCommand::Change { change, .. }) => {
                 return Err(Error::Invalid(format!("{change:?} wants a group; chaos-tests have one")));

@@ -9,4 +9,5 @@ mod harness;
 mod slt;
 mod statements;
 mod tables_doc;
+mod views;
 mod workarounds;

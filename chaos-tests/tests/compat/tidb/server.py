@@ -50,6 +50,9 @@ class Tidb(Session):
             return FIXED[sql.upper()]
         if sql.upper().startswith("SET "):
             return [], []
+        if sql.startswith("KILL TIDB "):
+            print(sql, file=sys.stderr, flush=True)
+            return [], []
         asked = re.search(r"information_schema\.COLUMNS.*TABLE_NAME = '(\w+)'", sql)
         if asked:
             return [(name,) for name in COLUMNS.get(asked.group(1), {})], ["name"]

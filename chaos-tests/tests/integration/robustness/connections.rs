@@ -255,6 +255,8 @@ async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::R
         "/unum.v1.Admin/Change",
         "/unum.v1.Config/Watch",
         "/unum.v1.Config/Report",
+        "/unum.v1.Sessions/WatchKills",
+        "/unum.v1.Sessions/ReportKill",
     ] {
         // A field whose length is behind the end, a wire type that there is not, text that is no UTF-8.
         for garbage in [&[0x0a, 0xff][..], &[0x0f], &[0x0a, 2, 0xff, 0xfe], &[0xff; 64]] {

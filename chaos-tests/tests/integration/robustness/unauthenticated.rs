@@ -31,6 +31,8 @@ const OF_AGENTS: &[&str] = &[
     "Ingest/Publish",
     "Ingest/Register",
     "Ingest/Release",
+    "Sessions/ReportKill",
+    "Sessions/WatchKills",
 ];
 
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -12,8 +12,9 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_sdk::NodeKey;
 
 use super::source::Numbered;
+use super::source_entry::SourceEntry;
 use crate::sources;
-use crate::sources::{SourceSpec, Wanted};
+use crate::sources::Wanted;
 
 /// Bytes of the file.
 pub const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -58,7 +59,7 @@ pub struct NodeSpec {
     #[serde(default)]
     pub command_lines: bool,
     #[serde(default, rename = "source")]
-    pub sources: Vec<SourceSpec>,
+    pub sources: Vec<SourceEntry>,
 }
 
 pub fn interval() -> Duration {
@@ -128,12 +129,18 @@ impl NodeSpec {
         let mut filled: BTreeMap<String, String> =
             own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
         let mut numbered = Vec::new();
-        for (number, spec) in self.sources.iter().enumerate() {
-            let alike = self.sources.iter().filter(|other| other.kind == spec.kind).count();
-            let before = self.sources[..number].iter().filter(|other| other.kind == spec.kind).count();
+        for (number, entry) in self.sources.iter().enumerate() {
+            let spec = &entry.spec;
+            let alike = self.sources.iter().filter(|other| other.spec.kind == spec.kind).count();
+            let before = self.sources[..number].iter().filter(|other| other.spec.kind == spec.kind).count();
             let name = if alike > 1 { format!("{}_{}", spec.kind, before + 1) } else { spec.kind.to_string() };
             let told = |why: String| format!("source {name} of node {key}: {why}");
             let wanted = Wanted::of(spec.kind, spec.tables.as_deref()).map_err(told)?;
+            if entry.allow_kill && !entry.has_sessions() {
+                return Err(told(
+                    "allow_kill requires a mysql, postgres or redis source that publishes the processlist table".into(),
+                ));
+            }
             // Settings of several sources are one table; any other is one source's.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
@@ -187,6 +194,25 @@ mod tests {
         }
         for form in ["file", "env", "credential"] {
             parse(&source(&format!("password = {{ {form} = 'x' }}"))).unwrap();
+        }
+    }
+
+    #[test]
+    fn allow_kill_is_off_by_default_and_needs_sessions() {
+        let parse = |keys: &str| {
+            let file = File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n[[node.source]]\n{keys}\n").as_bytes());
+            file.map(|file| file.nodes[0].sources[0].allow_kill)
+        };
+        assert_eq!(parse("kind = 'mysql'"), Ok(false));
+        assert_eq!(parse("allow_kill = true\nkind = 'redis'"), Ok(true));
+        for (keys, expected) in [
+            ("kind = 'mysql'\nallow_kill = 'yes'", "line 6: invalid type"),
+            ("kind = 'mysql'\nallow_kill = true\nallow_kil = true", "line 7: unknown field `allow_kil`"),
+            ("kind = 'tikv'\nallow_kill = true", "allow_kill requires"),
+            ("kind = 'mysql'\nallow_kill = true\ntables = ['status']", "allow_kill requires"),
+        ] {
+            let why = parse(keys).unwrap_err();
+            assert!(why.contains(expected), "{why}");
         }
     }
 

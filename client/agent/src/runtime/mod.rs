@@ -2,7 +2,7 @@
 //!
 //! `supervisor` runs the nodes declared in `agent.toml` (`manifest`). Each node holds a `lease` on its name and has a
 //! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config` and `settings`
-//! apply `SET CONFIG` changes.
+//! apply `SET CONFIG` changes, and `kill` handles `KILL … ON NODE`.
 
 pub mod check;
 mod cluster;
@@ -10,6 +10,7 @@ pub mod command_table;
 pub mod config;
 mod feed;
 pub mod host;
+mod kill;
 pub mod lease;
 mod manifest;
 mod node_info;
@@ -17,4 +18,5 @@ mod outages;
 pub mod push_loop;
 mod settings;
 mod source;
+mod source_entry;
 pub mod supervisor;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use unum_host::collect::host_ip;
@@ -34,10 +35,14 @@ pub struct Node {
     refused: Refused,
     subscribe: Option<Subscribe>,
     subscription: Option<Subscription>,
+    /// Tasks that start once the agent holds the lease.
+    deferred: Vec<Deferred>,
 }
 
 /// Begins to set what SQL wants of a node.
 type Subscribe = Box<dyn FnOnce(&Publisher) -> Subscription + Send>;
+
+type Deferred = Box<dyn FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send>;
 
 impl Node {
     /// A node without feeds. With `follows_route`, its IP address follows the host's default route.
@@ -50,13 +55,30 @@ impl Node {
         let (feeder, deliveries) = feeds(&again);
         let (name, refused) = (Name::default(), Refused::default());
         let (subscribe, subscription) = (None, None);
-        let feeds = Vec::new();
-        Self { publisher, follows_route, feeder, again, deliveries, feeds, name, refused, subscribe, subscription }
+        let (feeds, deferred) = (Vec::new(), Vec::new());
+        Self {
+            publisher,
+            follows_route,
+            feeder,
+            again,
+            deliveries,
+            feeds,
+            name,
+            refused,
+            subscribe,
+            subscription,
+            deferred,
+        }
     }
 
     /// What sets the node's configuration, as soon as the name is this agent's: whoever waits for a name answers nothing for it.
     pub fn set_with(&mut self, subscribe: impl FnOnce(&Publisher) -> Subscription + Send + 'static) {
         self.subscribe = Some(Box::new(subscribe));
+    }
+
+    /// Runs a task from the moment the agent holds the node's lease until the node stops.
+    pub(super) fn when_registered(&mut self, task: impl FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send + 'static) {
+        self.deferred.push(Box::new(task));
     }
 
     /// The handle through which feeds submit tables.
@@ -97,6 +119,9 @@ impl Node {
             let is_ours = self.name.is_ours(&mut self.publisher).await?;
             if let Some(subscribe) = self.subscribe.take_if(|_| is_ours) {
                 self.subscription = Some(subscribe(&self.publisher));
+            }
+            while is_ours && let Some(task) = self.deferred.pop() {
+                self.feed(task(&self.publisher));
             }
             let pushed = is_ours && self.push(news).await?;
             // A feed that has ended does not want to know.

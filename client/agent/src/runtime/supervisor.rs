@@ -21,7 +21,7 @@ use super::manifest::{FILE_BYTES_MAX, File, NodeSpec, interval};
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
 use super::source::{self, Numbered, Shared};
-use super::{host, node_info};
+use super::{host, kill, node_info};
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
 use crate::sources::ProcessWatch;
@@ -216,6 +216,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Again) 
             Settings { sources: sources.to_vec(), shared, feeder, keys: common.config_keys.clone(), is_cluster: false };
         settings::start(&mut node, of, &common.program).map_err(Error::Refused)?;
     }
+    kill::start(&mut node, spec, &common.program).map_err(Error::Refused)?;
     let (others, clusters) = mpsc::channel(1);
     for source in sources {
         node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));

@@ -14,6 +14,7 @@ mod config;
 mod digest;
 mod file;
 mod http;
+pub(crate) mod kill;
 mod metrics;
 mod mysql;
 mod pd;

@@ -4,6 +4,8 @@
 //! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`). `SET CONFIG` also needs
 //! `+config|set +config|rewrite`.
 
+mod kill;
+
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{
     Client, ClientTlsConfig, ConnectionInfo, IntoConnectionInfo, RedisError, TlsCertificates, Value as Reply, cmd,

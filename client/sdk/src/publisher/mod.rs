@@ -22,6 +22,7 @@ use unum_proto::model::{Instance, NodeDescription, Push, PushOutcome, TableRefus
 
 use self::unchanged::{Lean, Pushed};
 use crate::config::{ConfigOutcome, ConfigRequest, Subscription};
+use crate::kill::{KillOutcome, KillServer, SessionKill};
 use crate::retry::{Attempt, Repeat, Time};
 use crate::session::Session;
 use crate::transport::{self, Endpoint, Endpoints, PublishStream};
@@ -144,6 +145,18 @@ impl Publisher {
         Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
     {
         Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, apply)
+    }
+
+    /// Handles `KILL … ON NODE` statements for this node until the returned future is dropped.
+    ///
+    /// `kill` is called at most once per statement, across all processes. It must verify that the session is still the
+    /// one in the request, and must not start killing it after the deadline that it receives.
+    pub fn serve_kills<F, Fut>(&self, kill: F) -> impl Future<Output = ()> + Send + use<F, Fut>
+    where
+        F: Fn(SessionKill, Instant) -> Fut + Send + Sync,
+        Fut: Future<Output = KillOutcome> + Send,
+    {
+        KillServer { endpoints: self.endpoints.clone(), node: self.node.key.clone(), timeout: self.timeout }.run(kill)
     }
 
     /// Sets the tables that this publisher cannot provide, with the reasons. Each later [`Publisher::push`] reports

@@ -28,8 +28,9 @@ pub(crate) struct Endpoint {
     pub(crate) lookups: Lookups,
 }
 
-/// Leaves each publisher a third stream for registration and reports, and 64 streams for queries.
-const PUBLISHERS_PER_CONNECTION: usize = 64;
+/// Gives each publisher four streams (pushes, configuration, kill requests, and registration or reports), and leaves 64
+/// for queries.
+const PUBLISHERS_PER_CONNECTION: usize = 48;
 
 /// One connection to each endpoint.
 #[derive(Debug, Clone, Default)]

@@ -10,6 +10,7 @@ mod channel;
 mod config;
 mod dialer;
 mod endpoints;
+mod kill;
 mod login;
 mod lookups;
 mod publish;
@@ -23,6 +24,7 @@ pub(crate) use admin::{backup, change, finalize_upgrade, init, member_endpoints,
 pub(crate) use config::{ConfigWatch, report_config};
 pub(crate) use dialer::Dialer;
 pub(crate) use endpoints::{Endpoint, Endpoints};
+pub(crate) use kill::{KillWatch, report_kill};
 pub(crate) use login::LogIn;
 pub(crate) use publish::{PublishStream, register, release};
 pub(crate) use query::execute;

@@ -5,6 +5,7 @@
 mod admin;
 mod config;
 mod instance;
+mod kill;
 pub(super) mod parts;
 mod query;
 

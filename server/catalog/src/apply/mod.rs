@@ -13,6 +13,7 @@
 //! - `sweep`: garbage-collects unused tables and columns.
 //! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
 //! - `crate::config`: applies node configuration changes.
+//! - `crate::views` and `crate::kills`: apply view definitions and the steps of kill requests.
 
 mod alter_table;
 mod audit;
@@ -38,7 +39,7 @@ use crate::{Command, DecodeError, Hashed, Node, Outcome, State, Table};
 pub struct Applied {
     /// What the proposer is told.
     pub outcome: Outcome,
-    /// Whether something else may be wanted of some node's configuration.
+    /// Whether some node's desired configuration or a kill request may have changed.
     pub wanted_changed: bool,
 }
 
@@ -110,6 +111,10 @@ impl State {
                 Outcome::ConfigReported { new: transition.report_config(&node, reports) }
             }
             Command::SetLevel { level, .. } => Outcome::Changed(Ok(transition.set_level(level))),
+            Command::StoredChange { change_key, change, .. } => {
+                Outcome::Changed(transition.stored_change(change_key, change))
+            }
+            Command::StepKill { step, .. } => Outcome::Changed(Ok(transition.step_kill(step))),
             Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
         };
         if let Some(entry) = entry {
@@ -122,7 +127,9 @@ impl State {
     /// Whether a command was applied before, as its change key tells.
     fn was_made(&self, command: &Command) -> bool {
         match command {
-            Command::Change { change_key, .. } => self.change_keys.revision_of(change_key).is_some(),
+            Command::Change { change_key, .. } | Command::StoredChange { change_key, .. } => {
+                self.change_keys.revision_of(change_key).is_some()
+            }
             Command::ProposeConfig { proposal, .. } => self.config.by_change_key.contains_key(&proposal.change_key),
             Command::By { command, .. } => self.was_made(command),
             _ => false,

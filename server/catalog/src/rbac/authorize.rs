@@ -4,6 +4,7 @@
 //! proposer runs the same check on a draft state, so the rules are defined in one place.
 
 use unum_proto::model::{ChangeId, NodeKey, UserName};
+use unum_proto::stored::change::Kind;
 
 use super::account::BUILT_IN;
 use super::change::AccountChange;
@@ -11,7 +12,7 @@ use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
 use crate::config::{ConfigWish, Setting};
-use crate::{Command, State};
+use crate::{Command, State, kills, views};
 
 impl State {
     /// Whether that user may have the command applied now.
@@ -36,6 +37,8 @@ impl State {
             Command::Change { .. } | Command::RemoveNode { .. } | Command::Reap { .. } => {
                 rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
             }
+            Command::StoredChange { change: Kind::CreateView(_) | Kind::DropViews(_), .. } => views::permit(&rights),
+            Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::ProposeConfig { proposal, .. } => match &proposal.wish {
                 ConfigWish::Set { assignments, .. } => {
                     configure(&rights, assignments.iter().flat_map(|assignment| &assignment.nodes))
@@ -52,6 +55,7 @@ impl State {
             | Command::Sweep { .. }
             | Command::Abandon { .. }
             | Command::SetLevel { .. }
+            | Command::StepKill { .. }
             | Command::Audited { .. }
             | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
         }

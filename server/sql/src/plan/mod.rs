@@ -19,6 +19,8 @@ pub mod parameterize;
 pub mod plan;
 pub mod planner;
 pub mod text_cache;
+pub mod view_changes;
+mod views;
 
 pub use cache::{Found, PlanCache};
 pub use plan::Plan;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
-use datafusion::catalog::{CatalogProvider, CatalogProviderList, MemoryCatalogProviderList, TableProvider};
+use datafusion::catalog::TableProvider;
 use datafusion::common::TableReference;
 use datafusion::execution::context::SQLOptions;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
@@ -20,7 +20,8 @@ use datafusion::sql::parser::Statement as DfStatement;
 use sqlparser::ast::{ObjectName, Statement as Ast};
 
 use super::plan::{Plan, batch_rows, is_reusable, is_timeless};
-use super::{apply, errors, origins, parameterize};
+use super::views::Expansion;
+use super::{apply, errors, origins, parameterize, views};
 use crate::analyzer::{alias_conflicts, join_using};
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
@@ -114,16 +115,14 @@ impl Planner {
         select: &'a Select,
     ) -> Result<(Arc<Plan>, Option<&'a KeptUnder>), Error> {
         let of = |ast: &Ast| DfStatement::Statement(Box::new(ast.clone()));
-        let references = session.resolve_table_references(&of(&select.statement))?;
         let schema = current_schema(&view.session);
-        check_reads(view, schema, &references)?;
-        let mut statement = select.statement.clone();
-        let columns = |name: &ObjectName| columns_of(view, schema, name);
-        join_using::resolve(&mut statement, &columns)?;
-        alias_conflicts::rename(&mut statement, &columns);
+        let mut expansion = Expansion::default();
+        expansion.add(view, session, schema, &select.statement).await?;
+        let mut statement = analyzed(select, view, session)?;
         group_keys::mark(&mut statement);
         let logical = session.statement_to_plan(of(&statement)).await.and_then(group_keys::unmark);
         let origins = logical.as_ref().map(origins::of).unwrap_or_default();
+        let columns = logical.as_ref().ok().map(|logical| Arc::clone(logical.schema()));
         let explained = |error| errors::explain(error, &select.statement, session);
         let zone = variables::time_zone(&view.session);
         let mut lowering = lowering(session, zone);
@@ -134,12 +133,11 @@ impl Planner {
             .with_allow_dml(false)
             .with_allow_statements(false)
             .verify_plan(&logical)?;
-        let tables: Vec<_> = references.iter().filter_map(|r| resolve(r, schema).ok()).collect();
-        let tables: Vec<_> = tables.into_iter().map(|(schema, table)| (schema.to_owned(), table.to_owned())).collect();
+        let tables: Vec<_> = expansion.tables.into_iter().collect();
         let plan = |(physical, batch_rows): (Arc<dyn ExecutionPlan>, usize), parameters| {
             Arc::new(Plan {
                 batch_rows,
-                schema: named(&physical.schema(), &select.column_names),
+                schema: named(&views::with_spelling(&physical.schema(), columns.as_deref()), &select.column_names),
                 origins: Arc::clone(&origins),
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),
@@ -150,7 +148,7 @@ impl Planner {
                 parameters,
             })
         };
-        let kept_under = select.kept_under.as_ref();
+        let kept_under = select.kept_under.as_ref().filter(|_| !expansion.uses_session);
         let kept_under = if is_timeless(&logical)? && !lowering.asked_for_now { kept_under } else { None };
         if let Some(kept_under) = kept_under
             && !apply::has_any(&logical)
@@ -178,19 +176,27 @@ impl Planner {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
         let schema = current_schema(&view.session).to_owned();
-        let catalogs = MemoryCatalogProviderList::new();
-        let catalog: Arc<dyn CatalogProvider> = Arc::new(ViewCatalog(view));
-        catalogs.register_catalog(CATALOG.to_owned(), catalog);
         let config = self.template.config().clone().with_default_catalog_and_schema(CATALOG, schema);
         let mut session = SessionStateBuilder::new_from_existing(self.template.clone())
             .with_config(config)
             .with_runtime_env(runtime)
-            .with_catalog_list(Arc::new(catalogs))
+            .with_catalog_list(ViewCatalog::list(view))
             .build();
         let options = Arc::clone(session.config().options());
         session.execution_props_mut().mark_start_execution(options);
         Ok(session)
     }
+}
+
+/// A statement or view definition after the rewrites that need to know its tables' columns.
+pub(super) fn analyzed(select: &Select, view: &View, session: &SessionState) -> Result<Ast, Error> {
+    // A view has its own default schema.
+    let schema = session.config().options().catalog.default_schema.as_str();
+    let mut statement = select.statement.clone();
+    let columns = |name: &ObjectName| columns_of(view, schema, name);
+    join_using::resolve(&mut statement, &columns)?;
+    alias_conflicts::rename(&mut statement, &columns);
+    Ok(statement)
 }
 
 /// Operators for an optimized plan, and how many rows they may have at a time.
@@ -285,7 +291,7 @@ async fn open_plan(
 }
 
 /// The columns as the author of the statement typed them, or as their table shows them.
-fn named(schema: &Schema, column_names: &ColumnNames) -> SchemaRef {
+pub(super) fn named(schema: &Schema, column_names: &ColumnNames) -> SchemaRef {
     let count = schema.fields().len();
     let field = |(position, field): (usize, &Arc<Field>)| {
         let shown = || field.metadata().get(SHOWN_AS).map(String::as_str);
@@ -296,7 +302,7 @@ fn named(schema: &Schema, column_names: &ColumnNames) -> SchemaRef {
 }
 
 /// Schema and table of a reference, or an error for a catalog that does not exist.
-fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
+pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
     match reference.catalog() {
         Some(catalog) if catalog != CATALOG => {
             Err(Error::Invalid(format!("unknown catalog {catalog} in {reference}; the only catalog is {CATALOG}")))
@@ -305,15 +311,15 @@ fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a st
     }
 }
 
-fn check_reads(view: &View, schema: &str, references: &[TableReference]) -> Result<(), Error> {
+pub(super) fn check_reads(view: &View, schema: &str, references: &[TableReference]) -> Result<(), Error> {
     for reference in references {
         let (schema, table) = resolve(reference, schema)?;
         view.may_read(schema, table)?;
-        let Some(names) = view.table_names(schema) else {
-            let near = suggest::nearest(schema, LISTED_SCHEMAS);
-            return Err(suggest::unknown(Named::Schema, schema, near, "SHOW DATABASES"));
-        };
         if !view.has_table(schema, table) {
+            let Some(names) = view.table_names(schema) else {
+                let near = suggest::nearest(schema, LISTED_SCHEMAS);
+                return Err(suggest::unknown(Named::Schema, schema, near, "SHOW DATABASES"));
+            };
             if schema == DEFAULT_SCHEMA && pushed::is_documented(cluster_table(table).unwrap_or(table)) {
                 let why = format!("unknown table {schema}.{table}; it will be created when its first row is pushed");
                 return Err(Error::Unknown(Named::Table, why));

@@ -44,8 +44,14 @@ pub(super) enum Grammar {
     Account(AccountGrammar),
     /// The variables of the session.
     Set,
-    /// How a transaction is to be, if there were any.
+    /// `START TRANSACTION`.
     Transaction,
+    /// `KILL`.
+    Kill,
+    /// `CREATE VIEW`, with any of the options that may precede `VIEW`.
+    CreateView,
+    /// `DROP VIEW`.
+    DropView,
     /// Which roles the session makes use of.
     Role,
     /// What changes the group.
@@ -98,7 +104,7 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW TABLE STATUS"], "SHOW TABLE STATUS [FROM s]", "Shows the row count and size of each table in a schema.", &show::TABLE_STATUS),
     show(&["SHOW COLUMNS", "SHOW FIELDS"], "SHOW [FULL] COLUMNS FROM t", "Lists the columns of a table.", &show::COLUMNS),
     show(&["SHOW FULL COLUMNS", "SHOW FULL FIELDS"], "", "", &show::FULL_COLUMNS),
-    show(&["SHOW CREATE TABLE", "SHOW CREATE VIEW"], "SHOW CREATE TABLE t", "Shows a table definition as a `CREATE TABLE` statement.", &show::CREATE_TABLE),
+    show(&["SHOW CREATE TABLE", "SHOW CREATE VIEW"], "SHOW CREATE TABLE t, SHOW CREATE VIEW v", "Shows the definition of a table or view as a `CREATE` statement.", &show::CREATE_TABLE),
     show(&["SHOW VARIABLES", "SHOW SESSION VARIABLES", "SHOW GLOBAL VARIABLES"], "SHOW VARIABLES", "Lists session variables.", &show::VARIABLES),
     show(&["SHOW STATUS", "SHOW SESSION STATUS", "SHOW GLOBAL STATUS"], "SHOW STATUS", "Shows the status counters of the serving replica.", &show::STATUS),
     show(&["SHOW WARNINGS", "SHOW ERRORS"], "SHOW WARNINGS", "Shows the warnings from the previous statement.", &show::WARNINGS),
@@ -120,8 +126,8 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW CONFIG"], "SHOW CONFIG", "Shows the configuration of all nodes in TiDB's format. `LIKE` matches the setting name.", &show::CONFIG),
     sql(&["USE"], "USE s", "Sets the default schema. The Unum client preserves it across failover."),
     Head { words: &["SET"], usage: "SET name = value, SET @name = value, SET NAMES …", about: "Sets session or user variables. The Unum client preserves them across failover. To change server settings, use `SET CONFIG` instead of `SET GLOBAL`.", grammar: Grammar::Set },
-    Head { words: &["START TRANSACTION"], usage: "", about: "", grammar: Grammar::Transaction },
-    sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Returns a warning: transactions are not supported."),
+    Head { words: &["START TRANSACTION"], usage: "START TRANSACTION WITH CONSISTENT SNAPSHOT", about: "On a MySQL connection, reads one revision until the transaction ends. See [Snapshot transactions](#snapshot-transactions).", grammar: Grammar::Transaction },
+    sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Ends a snapshot transaction. Otherwise returns a warning and has no effect."),
     sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),
     configure(&["SET CONFIG"], "SET CONFIG …", "Changes node configuration. See [Fleet configuration](FLEET-CONFIG.md).", Verb::Set),
     configure(&["UPDATE"], "UPDATE cluster_config …", "Changes every setting that matches the `WHERE` condition.", Verb::Update),
@@ -130,6 +136,8 @@ pub static HEADS: &[Head] = &[
     configure(&["ROLLBACK CHANGE"], "ROLLBACK CHANGE id", "Restores the values that a change replaced.", Verb::Rollback),
     change(&["DROP TABLE"], "DROP TABLE [IF EXISTS] cluster_t [CHANGE KEY 'text']", "Drops a pushed table for all nodes. A later push creates it again.", drop_table::parse),
     change(&["ALTER TABLE"], "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type [CHANGE KEY 'text']", "Drops a pushed column, or changes its type if every value converts without loss.", alter_table::parse),
+    Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
+    Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
     change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. Restart its agent to add the node again.", drop_node::node),
     change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },
@@ -145,7 +153,8 @@ pub static HEADS: &[Head] = &[
     Head { words: &["SET ROLE"], usage: "SET ROLE ALL \\| NONE \\| r", about: "Selects the active roles of the session. All granted roles are active by default.", grammar: Grammar::Role },
     show(&["SHOW GRANTS"], "SHOW GRANTS [FOR u]", "Lists the privileges and roles granted to a user or role.", &show::GRANTS),
     show(&["SHOW PRIVILEGES"], "SHOW PRIVILEGES", "Lists the privileges that can be granted.", &show::PRIVILEGES),
-    sql(&["KILL", "KILL QUERY"], "KILL QUERY id, KILL id", "Cancels a query on any replica. Find the ID in `cluster_processlist` or `SHOW PROCESSLIST`."),
+    Head { words: &["KILL", "KILL QUERY"], usage: "KILL [TIDB] [QUERY \\| CONNECTION] id", about: "Cancels a Unum query on any replica. Find the ID in `cluster_processlist` or `SHOW PROCESSLIST`.", grammar: Grammar::Kill },
+    Head { words: &["KILL CONNECTION"], usage: "KILL [QUERY \\| CONNECTION] id ON NODE 'type/id' [CHANGE KEY 'text']", about: "Kills a session of a monitored database. See [Killing database sessions](KILL.md).", grammar: Grammar::Kill },
 ];
 
 /// Words of SQL that stand inside of statements, without functions.

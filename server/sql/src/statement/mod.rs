@@ -12,30 +12,35 @@ mod describe;
 mod drop_node;
 mod drop_table;
 pub mod heads;
+mod kill;
 mod reset_config;
 mod revoke_certificates;
 mod select;
 mod set;
 mod show;
 mod text;
+pub mod transaction;
+pub(crate) mod view;
 
 use std::sync::Arc;
 
-use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Expr, KillType, LimitClause, Statement as Ast, Value};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Expr, LimitClause, Statement as Ast, Value};
+use sqlparser::tokenizer::TokenWithSpan;
 use unum_catalog::change::CatalogChange;
 use unum_proto::model::{Change, QueryId, SqlSession};
 
 pub use self::column_names::ColumnNames;
 pub use self::configure::Configure;
 use self::heads::{Grammar, Head};
+pub use self::kill::KillSession;
 pub use self::select::{KeptUnder, ResultKind, Select};
 pub use self::set::{NewSession, with_values};
 pub use self::text::StatementText;
+pub use self::view::{NewView, ViewChange};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::{Fingerprint, Tokens, complexity};
-use crate::variables::{Context, IN_TRANSACTION};
+use crate::variables::Context;
 
 /// What a statement asks for.
 #[derive(Debug)]
@@ -78,6 +83,12 @@ pub enum Command {
     },
     /// The group is to change.
     Administer(Change),
+    /// Kills a session of a monitored database.
+    KillSession(KillSession),
+    /// Creates or drops views.
+    View(ViewChange),
+    /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
+    BeginSnapshot(Box<SqlSession>),
 }
 
 /// Parses one statement of a session. Its plan is kept under its fingerprint, if it asks for nothing but what is written in it.
@@ -132,11 +143,22 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         Some((Head { grammar: Grammar::Transaction, .. }, words)) => {
             let mut statement = Cursor::new(tokens.all().to_vec());
             statement.skip(words);
-            // sqlparser knows no snapshots.
-            let characteristics = ["WITH", "CONSISTENT", "SNAPSHOT", "READ", "ONLY", "WRITE"];
-            while characteristics.iter().any(|word| statement.take(word)) || statement.take_token(&Token::Comma) {}
-            statement.end("end of statement, WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE")?;
-            return Ok(transaction(Some(true), context));
+            return transaction::start(&mut statement, context);
+        }
+        Some((Head { grammar: Grammar::Kill, .. }, _)) => {
+            let mut statement = Cursor::new(tokens.in_lower_case());
+            statement.skip(1);
+            return kill::parse(&mut statement).map(Statement::Command);
+        }
+        Some((Head { grammar: Grammar::CreateView, .. }, _)) => {
+            if let Some(change) = view::create(tokens, context)? {
+                return Ok(Statement::Command(Command::View(change)));
+            }
+        }
+        Some((Head { grammar: Grammar::DropView, .. }, words)) => {
+            let mut statement = Cursor::new(tokens.all().to_vec());
+            statement.skip(words);
+            return Ok(Statement::Command(Command::View(view::drop(&mut statement, context)?)));
         }
         Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.in_lower_case());
@@ -171,19 +193,6 @@ fn change(
     Ok(Statement::Command(Command::Change { change, change_key, force }))
 }
 
-/// What is to be said of transactions.
-const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision";
-
-/// There are none, but clients go by whether one has begun.
-fn transaction(is_begun: Option<bool>, context: &Context<'_>) -> Statement {
-    let session = is_begun.map(|is_begun| {
-        let mut session = context.session().clone();
-        session.variables.insert(IN_TRANSACTION.to_owned(), u8::from(is_begun).to_string());
-        Box::new(session)
-    });
-    Statement::Command(Command::Nothing { why: Some(NO_TRANSACTIONS), session })
-}
-
 /// What sqlparser has read.
 fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Statement, Error> {
     if let Ast::Query(query) = &mut statement
@@ -204,18 +213,16 @@ fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>
             Ast::Query(_) => Select::new(statement, ColumnNames::default(), context).map(boxed),
             other => Err(refused(other)),
         },
-        Ast::StartTransaction { .. } => Ok(transaction(Some(true), context)),
-        Ast::Commit { chain, .. } | Ast::Rollback { chain, savepoint: None } => Ok(transaction(Some(chain), context)),
+        Ast::StartTransaction { .. } => Ok(transaction::other(Some(true), context)),
+        Ast::Commit { chain, .. } | Ast::Rollback { chain, savepoint: None } => {
+            Ok(transaction::other(Some(chain), context))
+        }
         Ast::Rollback { .. }
         | Ast::Savepoint { .. }
         | Ast::ReleaseSavepoint { .. }
         | Ast::LockTables { .. }
-        | Ast::UnlockTables => Ok(transaction(None, context)),
+        | Ast::UnlockTables => Ok(transaction::other(None, context)),
         Ast::Use(target) => Ok(set_session(set::use_schema(&target, context)?)),
-        Ast::Kill { id, modifier } => {
-            let connection = !matches!(modifier, Some(KillType::Query));
-            Ok(Statement::Command(Command::Kill { id: id.into(), connection }))
-        }
         Ast::ShowVariable { .. } => {
             Err(Error::Syntax(format!("{statement} is not supported; SHOW accepts {}", heads::shows())))
         }
@@ -245,6 +252,7 @@ fn refused(statement: &Ast) -> Error {
         | Ast::Copy { .. } => {
             Error::ReadsOnly(format!("{words} is not supported; rows change only when nodes push them"))
         }
+        Ast::AlterView { .. } => Error::ReadsOnly("ALTER VIEW is not supported; use CREATE OR REPLACE VIEW".into()),
         _ if words.to_uppercase().starts_with("SHOW") => {
             Error::Syntax(format!("{words} is not supported; SHOW accepts {}", heads::shows()))
         }

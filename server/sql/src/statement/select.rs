@@ -24,6 +24,8 @@ pub struct Select {
     pub(crate) is_status: bool,
     /// What its plan is kept under, if the text alone says what it is.
     pub(crate) kept_under: Option<KeptUnder>,
+    /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
+    pub(crate) if_view: Option<(String, Box<Select>)>,
 }
 
 /// What a plan is kept under, and what the statements that find it there have in common for people.
@@ -49,7 +51,14 @@ impl Select {
     pub(super) fn new(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Self, Error> {
         rewrite::to_datafusion(&mut statement, context)?;
         make_columns_unique(&mut statement, &column_names);
-        Ok(Self { statement, column_names, kind: ResultKind::NodeRows, is_status: false, kept_under: None })
+        Ok(Self {
+            statement,
+            column_names,
+            kind: ResultKind::NodeRows,
+            is_status: false,
+            kept_under: None,
+            if_view: None,
+        })
     }
 }
 

@@ -82,11 +82,17 @@ fn is_operator(token: &Token) -> bool {
 
 /// Counts the tables that are read, and the columns of each SELECT.
 pub fn check_reads(statement: &Ast) -> Result<(), Error> {
-    match statement.visit(&mut Reads::default()) {
-        ControlFlow::Continue(()) => Ok(()),
+    count_reads(statement, HashMap::new()).map(drop)
+}
+
+/// Like [`check_reads`], given the number of tables that each view reads. Returns the total.
+pub fn count_reads(statement: &Ast, views: HashMap<String, usize>) -> Result<usize, Error> {
+    let mut reads = Reads { counts: vec![0], known: views, ..Reads::default() };
+    match statement.visit(&mut reads) {
+        ControlFlow::Continue(()) => Ok(reads.counts.iter().sum()),
         ControlFlow::Break(TooMany::Tables) => Err(Error::Invalid(format!(
             "the statement reads more than {TABLES_READ_MAX} tables, counting every reference to a common \
-             table expression; split it into several statements"
+             table expression or view; split it into several statements"
         ))),
         ControlFlow::Break(TooMany::Columns) => Err(Error::Invalid(format!(
             "a SELECT has more than {COLUMNS_MAX} columns, counting each * as {COLUMNS_OF_ALL}; select fewer \

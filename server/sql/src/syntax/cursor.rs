@@ -30,6 +30,11 @@ impl Cursor<'_> {
         (0..count).for_each(|_| self.0.advance_token());
     }
 
+    /// Takes all remaining tokens, including white space and comments.
+    pub fn rest(&mut self) -> Vec<Token> {
+        std::iter::from_fn(|| self.0.next_token_no_skip().map(|token| token.token.clone())).collect()
+    }
+
     /// The next token.
     pub fn peek(&self) -> &TokenWithSpan {
         self.0.peek_token_ref()

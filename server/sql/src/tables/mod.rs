@@ -4,6 +4,7 @@
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
 //! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
+//! - Stored views, which `plan::views` expands.
 //!
 //! All of them read from a [`view::View`], which `visibility` filters by the user's privileges. Names are compared in
 //! lowercase; each table defines the case in which its columns are displayed.
@@ -16,6 +17,7 @@ pub mod provider;
 pub mod reader;
 pub mod registry;
 pub mod scan;
+pub(crate) mod stored_views;
 pub mod unum;
 pub mod view;
 mod visibility;

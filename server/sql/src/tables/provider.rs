@@ -1,18 +1,37 @@
 //! Exposes a `View` as a DataFusion catalog.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::catalog::{CatalogProvider, SchemaProvider, TableProvider};
+use datafusion::catalog::{
+    CatalogProvider, CatalogProviderList, MemoryCatalogProviderList, SchemaProvider, TableProvider,
+};
 use datafusion::error::DataFusionError;
+use parking_lot::Mutex;
 
 use super::scan::ViewTable;
 use super::view::View;
-use crate::syntax::names::SCHEMAS;
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, SCHEMAS};
 
 /// A view as DataFusion's catalog.
 #[derive(Debug)]
-pub struct ViewCatalog(pub Arc<View>);
+pub struct ViewCatalog {
+    view: Arc<View>,
+    expanded: Expanded,
+}
+
+/// The plans of the stored views that the statement reads, by name.
+type Expanded = Arc<Mutex<HashMap<String, Arc<dyn TableProvider>>>>;
+
+impl ViewCatalog {
+    /// The catalogs of one statement or view definition.
+    pub fn list(view: Arc<View>) -> Arc<dyn CatalogProviderList> {
+        let catalogs = MemoryCatalogProviderList::new();
+        catalogs.register_catalog(CATALOG.to_owned(), Arc::new(Self { view, expanded: Expanded::default() }));
+        Arc::new(catalogs)
+    }
+}
 
 impl CatalogProvider for ViewCatalog {
     fn schema_names(&self) -> Vec<String> {
@@ -21,7 +40,7 @@ impl CatalogProvider for ViewCatalog {
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
         let schema = SCHEMAS.into_iter().find(|schema| *schema == name)?;
-        Some(Arc::new(ViewSchema { view: Arc::clone(&self.0), schema }))
+        Some(Arc::new(ViewSchema { view: Arc::clone(&self.view), schema, expanded: Arc::clone(&self.expanded) }))
     }
 }
 
@@ -29,6 +48,7 @@ impl CatalogProvider for ViewCatalog {
 struct ViewSchema {
     view: Arc<View>,
     schema: &'static str,
+    expanded: Expanded,
 }
 
 #[async_trait]
@@ -38,7 +58,18 @@ impl SchemaProvider for ViewSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
+        if let Some(plan) = self.expanded.lock().get(name).filter(|_| self.schema == DEFAULT_SCHEMA) {
+            return Ok(Some(Arc::clone(plan)));
+        }
         Ok(ViewTable::of(&self.view, self.schema, name).map(|table| Arc::new(table) as _))
+    }
+
+    fn register_table(
+        &self,
+        name: String,
+        plan: Arc<dyn TableProvider>,
+    ) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
+        Ok(self.expanded.lock().insert(name, plan))
     }
 
     fn table_exist(&self, name: &str) -> bool {

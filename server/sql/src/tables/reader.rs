@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use unum_catalog::Table;
 use unum_catalog::rbac::Rights;
+use unum_proto::stored::TableReference;
 
 /// Who reads.
 #[derive(Debug)]
@@ -11,12 +12,14 @@ pub struct Reader {
     rights: Rights,
     /// The settings of the nodes that he configures, where that is not all of them.
     configured: OnceLock<Table>,
+    /// While a stored view is planned: its tables, with the columns that they had when it was created.
+    pub(super) frozen: Vec<TableReference>,
 }
 
 impl Reader {
     /// Somebody with these rights.
     pub fn new(rights: Rights) -> Self {
-        Self { rights, configured: OnceLock::new() }
+        Self { rights, configured: OnceLock::new(), frozen: Vec::new() }
     }
 
     pub(super) fn rights(&self) -> &Rights {

@@ -60,10 +60,10 @@ impl ViewTable {
     /// A table of a view, if there is one of this name.
     pub fn of(view: &View, schema: &'static str, table: &str) -> Option<Self> {
         let source = view.source(schema, table)?;
-        let positions = view.positions(&source);
+        let positions = view.planned_positions(schema, table, &source);
         let columns = planned(&seen_of(source.columns(), positions.as_deref()));
         let rows = match source {
-            Source::System(_) | Source::Local(_) => None,
+            Source::System(_) | Source::Local(_) | Source::View(_) => None,
             Source::Cluster(table) => Some(chunks::rows(&view.state, table)),
         };
         Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows })
@@ -223,6 +223,7 @@ impl TableScan {
             Source::System(table) => table.batch(view),
             Source::Local(table) => columnar::local_batch(table, &view.own),
             Source::Cluster(table) => return self.read_cluster(&view.state, table),
+            Source::View(_) => return internal_err!("view {} was not expanded", self.name.table),
         };
         Ok(vec![self.batch(self.read.iter().map(|position| Arc::clone(all.column(*position))), all.num_rows())?])
     }

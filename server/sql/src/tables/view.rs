@@ -7,12 +7,14 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
 use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{NodeStatus, State, Table, columnar};
+use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, Row, SqlSession, TableName, ValueRef};
+use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::reader::Reader;
+use super::stored_views;
 use crate::Limits;
 use crate::syntax::names::{DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, SCHEMAS, cluster_table};
 use crate::variables::Context;
@@ -61,6 +63,10 @@ pub fn type_name(arrow: &ArrowType) -> String {
         ArrowType::Utf8 => DataType::Text,
         ArrowType::Binary => DataType::Bytes,
         ArrowType::Timestamp(..) => DataType::Timestamp,
+        ArrowType::Date32 => return "DATE".to_owned(),
+        ArrowType::Decimal128(precision, scale) | ArrowType::Decimal256(precision, scale) => {
+            return format!("DECIMAL({precision},{scale})");
+        }
         other => return other.to_string().to_uppercase(),
     };
     model.to_string()
@@ -170,6 +176,10 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn built_in_comment(&self, _table: &str, _column: &str) -> Option<&'static str> {
         None
     }
+    /// Whether Unum defines a pushed table of this name, even if no node has pushed it yet.
+    fn is_built_in(&self, _table: &str) -> bool {
+        false
+    }
     /// What is wrong with them.
     fn alarms(&self) -> Vec<AlarmRow>;
     /// What it runs: rows of `processlist`.
@@ -194,6 +204,7 @@ pub(crate) enum Source<'a> {
     System(&'static SystemTable),
     Local(&'a Table),
     Cluster(&'a Table),
+    View(&'a Hashed<stored::View>),
 }
 
 impl Source<'_> {
@@ -203,6 +214,7 @@ impl Source<'_> {
             Source::System(table) => table.schema(),
             Source::Local(table) => columnar::local_schema(table),
             Source::Cluster(table) => columnar::cluster_schema(table),
+            Source::View(definition) => stored_views::columns(definition),
         }
     }
 }
@@ -233,10 +245,18 @@ impl Listed<'_> {
         seen_of(self.source.columns(), self.positions.as_deref())
     }
 
+    /// Its definition, if it is a stored view.
+    pub(crate) fn definition(&self) -> Option<&stored::View> {
+        match self.source {
+            Source::View(definition) => Some(definition),
+            _ => None,
+        }
+    }
+
     /// Its rows, where they are known without reading it.
     pub(crate) fn rows(&self, own: &NodeKey) -> Option<u64> {
         match self.source {
-            Source::System(_) => None,
+            Source::System(_) | Source::View(_) => None,
             Source::Local(table) => Some(table.rows_of(own).map_or(0, |rows| rows.count() as u64)),
             Source::Cluster(table) => Some(table.rows() as u64),
         }
@@ -245,7 +265,7 @@ impl Listed<'_> {
     /// The description of one of its columns.
     pub(crate) fn comment_of<'a>(&self, view: &View, field: &'a Field) -> &'a str {
         let built_in = match self.source {
-            Source::System(_) => None,
+            Source::System(_) | Source::View(_) => None,
             Source::Local(table) | Source::Cluster(table) => {
                 let is_pushed = table.schema.position(field.name()).is_some();
                 view.live.built_in_comment(table.schema.name.as_str(), field.name()).filter(|_| is_pushed)
@@ -259,14 +279,14 @@ impl Listed<'_> {
         match self.source {
             // Those of columns that the reader does not see would tell of them.
             Source::Cluster(table) if self.positions.is_none() => Some(table.bytes()),
-            Source::System(_) | Source::Local(_) | Source::Cluster(_) => None,
+            Source::System(_) | Source::Local(_) | Source::Cluster(_) | Source::View(_) => None,
         }
     }
 
     /// When the leader took in the newest of its rows: those that were pushed again as they were are older.
     pub(crate) fn received_at_us(&self, own: &NodeKey) -> Option<i64> {
         match self.source {
-            Source::System(_) => None,
+            Source::System(_) | Source::View(_) => None,
             Source::Local(table) => table.snapshots.get(own).map(|snapshot| snapshot.received_at_us),
             Source::Cluster(table) => table.snapshots.values().map(|snapshot| snapshot.received_at_us).max(),
         }
@@ -300,7 +320,9 @@ impl View {
                 self.listed(cluster, "Rows from all nodes", Source::Cluster(table)),
             ]
         });
-        system.chain(pushed).collect()
+        let pushed = pushed.filter(|table| self.state.view(&table.name).is_none());
+        let views = self.stored_views().map(|(name, view)| self.listed(name.to_owned(), "VIEW", Source::View(view)));
+        system.chain(pushed).chain(views).collect()
     }
 
     fn listed<'a>(&'a self, name: String, comment: &str, source: Source<'a>) -> Listed<'a> {
@@ -330,6 +352,10 @@ impl View {
         if schema != DEFAULT_SCHEMA {
             return None;
         }
+        // A later push under the name of a view cannot replace it. Its rows are in `cluster_T`.
+        if let Some(definition) = self.state.view(name) {
+            return Some(Source::View(definition));
+        }
         let pushed = |name: &str| self.table_or_columns(&name.parse::<TableName>().ok()?);
         match cluster_table(name) {
             Some(pushed_as) => pushed(pushed_as).map(Source::Cluster),
@@ -343,6 +369,7 @@ impl View {
         let source = self.source(schema, name)?;
         Some(match &source {
             Source::System(_) => None,
+            Source::View(definition) => Some(definition.part().hash),
             // Whoever sees less of it has another table.
             Source::Local(table) | Source::Cluster(table) => {
                 let (of_all, seen) = (table.schema.part().hash, self.positions(&source));
@@ -381,7 +408,7 @@ impl View {
                         nodes.extend(pushed.iter().flat_map(|table| table.snapshots.keys()));
                     }
                 },
-                None => {}
+                Some(Source::View(_)) | None => {}
             }
         }
         nodes

@@ -94,6 +94,8 @@ impl View {
         let own = self.system_tables.iter().find(|table| table.schema == schema && table.name == name);
         let granted_as = match own {
             Some(table) => table.granted_as(),
+            // The tables that it reads are checked when it is expanded.
+            None if self.stored_view(schema, name).is_some() => None,
             None if schema == DEFAULT_SCHEMA => Some(cluster_table(name).unwrap_or(name)),
             None => None,
         };

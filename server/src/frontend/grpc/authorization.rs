@@ -30,7 +30,7 @@ const ALL: &[Kind] = &[Kind::Replica, Kind::Node, Kind::User];
 const USERS: &[Kind] = &[Kind::User];
 
 /// The methods that clients are served, and whose they are. Whoever speaks for a node does so for its own only, which services look at.
-const METHODS: [(&str, &[Kind]); 32] = [
+const METHODS: [(&str, &[Kind]); 34] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -47,6 +47,8 @@ const METHODS: [(&str, &[Kind]); 32] = [
     ("/unum.v1.Ingest/Release", ALL),
     ("/unum.v1.Query/Execute", USERS),
     ("/unum.v1.Query/LookUp", USERS),
+    ("/unum.v1.Sessions/ReportKill", ALL),
+    ("/unum.v1.Sessions/WatchKills", ALL),
     ("/unum.v1.Upgrade/Finalize", USERS),
     ("/unum.v1.Upgrade/Status", USERS),
     ("/arrow.flight.protocol.FlightService/DoAction", USERS),

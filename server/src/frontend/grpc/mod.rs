@@ -18,6 +18,7 @@ mod replica;
 pub(super) mod replies;
 mod request;
 mod server;
+mod sessions;
 pub(super) mod status;
 mod upgrade;
 mod uploads;

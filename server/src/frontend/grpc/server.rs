@@ -15,6 +15,7 @@ use unum_proto::wire::founding_server::FoundingServer;
 use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::replica_server::ReplicaServer;
+use unum_proto::wire::sessions_server::SessionsServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
 use unum_raft::Group;
 use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
@@ -29,6 +30,7 @@ use super::ingest::IngestApi;
 use super::limits::{Asks, connections, limited};
 use super::query::QueryApi;
 use super::replica::ReplicaApi;
+use super::sessions::SessionsApi;
 use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
 use super::{authorization, status, zero_copy};
@@ -44,7 +46,7 @@ use crate::service::cluster::backup::BackupService;
 use crate::service::cluster::upgrade::UpgradeService;
 use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
-use crate::service::node_config::ConfigService;
+use crate::service::node_config::{ConfigService, KillService};
 use crate::service::query::QueryService;
 
 /// Bytes of a request of somebody who has not shown who he is: a name, a password, a key.
@@ -120,6 +122,8 @@ pub async fn serve(
     let accepted = connections(listener, Asks::Clients, group.replica(), MemberAddresses::default(), revocations);
     let group_cluster = group.cluster_id();
     let founding = FoundingApi { asks: Asks::Clients, group: Founded::Already(group_cluster) };
+    let sessions = SessionsServer::new(SessionsApi { service: KillService::new(group.clone()), stop: stop.clone() })
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let publishers = PublisherService::new(group, ingest.limits());
     let (health, health_service) = tonic_health::server::health_reporter();
     // The server as a whole has no name.
@@ -159,6 +163,7 @@ pub async fn serve(
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))
         .add_service(cluster.only(config))
+        .add_service(cluster.only(sessions))
         .add_service(cluster.only(admin))
         .add_service(
             cluster.only(UpgradeServer::new(UpgradeApi(upgrades)).max_decoding_message_size(MESSAGE_BYTES_MAX)),

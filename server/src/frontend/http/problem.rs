@@ -96,6 +96,7 @@ impl From<query::Error> for Problem {
         let status = match &error {
             query::Error::Sql(unum_sql::Error::Denied(_) | unum_sql::Error::ReadsOnly(_)) => StatusCode::FORBIDDEN,
             query::Error::Sql(unum_sql::Error::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+            query::Error::Sql(unum_sql::Error::Unknown(unum_sql::Named::Session, _)) => StatusCode::NOT_FOUND,
             query::Error::Sql(_) => StatusCode::BAD_REQUEST,
             query::Error::NoQuery(_) => StatusCode::NOT_FOUND,
             query::Error::Killed(_)
@@ -107,9 +108,10 @@ impl From<query::Error> for Problem {
             | query::Error::OverMemory(_)
             | query::Error::Stopping { .. }
             | query::Error::KillFailed { .. } => StatusCode::SERVICE_UNAVAILABLE,
-            query::Error::Deadline(_) | query::Error::Interrupted(_) | query::Error::ChangeUnknown(_) => {
-                StatusCode::GATEWAY_TIMEOUT
-            }
+            query::Error::Deadline(_)
+            | query::Error::Interrupted(_)
+            | query::Error::ChangeUnknown(_)
+            | query::Error::KillUnknown(_) => StatusCode::GATEWAY_TIMEOUT,
         };
         Self::new(status, error.into())
     }

@@ -144,6 +144,7 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
         query::Error::Stopping { .. } => (1053, CONNECTION),
         query::Error::Barrier(_)
         | query::Error::ChangeUnknown(_)
+        | query::Error::KillUnknown(_)
         | query::Error::ChangeRefused(_)
         | query::Error::KillFailed { .. } => (1105, GENERAL),
     }
@@ -159,6 +160,14 @@ fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
         unum_sql::Error::Wrong(Mistake::Value, _) => (1231, SYNTAX),
         unum_sql::Error::Wrong(Mistake::TimeZone, _) => (1298, GENERAL),
         unum_sql::Error::Wrong(Mistake::ReadOnly, _) => (1238, GENERAL),
+        unum_sql::Error::Wrong(Mistake::TableExists, _) => (1050, b"42S01"),
+        unum_sql::Error::Wrong(Mistake::UnknownView, _) => (1051, b"42S02"),
+        unum_sql::Error::Wrong(Mistake::NotAView, _) => (1347, GENERAL),
+        unum_sql::Error::Wrong(Mistake::InvalidView, _) => (1356, GENERAL),
+        unum_sql::Error::Wrong(Mistake::ViewCycle, _) => (1462, GENERAL),
+        unum_sql::Error::Wrong(Mistake::ViewVariable, _) => (1351, GENERAL),
+        unum_sql::Error::Wrong(Mistake::ViewColumnCount, _) => (1353, GENERAL),
+        unum_sql::Error::Wrong(Mistake::DuplicateColumn, _) => (1060, b"42S21"),
         unum_sql::Error::Syntax(_) => (1064, SYNTAX),
         unum_sql::Error::Empty => (1065, SYNTAX),
         unum_sql::Error::Unknown(Named::Schema, _) => (1049, SYNTAX),
@@ -166,6 +175,7 @@ fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
         unum_sql::Error::Unknown(Named::Column, _) => (1054, b"42S22"),
         unum_sql::Error::Unknown(Named::Function, _) => (1305, SYNTAX),
         unum_sql::Error::Unknown(Named::Variable, _) => (1193, GENERAL),
+        unum_sql::Error::Unknown(Named::Session, _) => (1094, GENERAL),
         unum_sql::Error::ReadsOnly(_) => (1290, GENERAL),
         unum_sql::Error::Denied(_) => (1142, SYNTAX),
         unum_sql::Error::TooLarge(_) => (1104, SYNTAX),

@@ -139,6 +139,9 @@ impl<'a> Session<'a> {
         }
         loop {
             self.connection.rests(unum_sql::current_schema(&self.sql));
+            if !unum_sql::transaction::has_snapshot(&self.sql) {
+                self.connection.release_snapshot();
+            }
             self.wire.begin();
             let silent = tokio::time::sleep(self.wait_timeout());
             let packet = tokio::select! {

@@ -67,6 +67,11 @@ static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
     own.into_iter().chain(agents).map(published).collect()
 });
 
+/// Whether Unum defines a table of this name.
+pub fn exists(table: &str) -> bool {
+    TABLES.contains_key(table)
+}
+
 /// The current description of a column of a built-in table.
 pub fn comment(table: &str, column: &str) -> Option<&'static str> {
     TABLES.get(table)?.columns.iter().find(|(name, ..)| *name == column).map(|(.., comment)| *comment)

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use unum_catalog::change::{CatalogChange, Changed};
+use unum_catalog::rbac::{Denied, Rights};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
-use unum_proto::model::Who;
+use unum_proto::model::{FeatureLevel, ReplicaId, Who};
+use unum_proto::stored::change::Kind;
 use unum_raft::Group;
 
 use super::{Attempt, Author, PAUSE, TRIES_MAX};
@@ -22,7 +24,45 @@ pub async fn make(
     force: bool,
 ) -> Result<Arc<State>, Error> {
     check(author.group, change)?;
-    attempts(author, change, &author.change_key(change_key), force).await.map_err(|error| author.tries.told(error))
+    let change_key = author.change_key(change_key);
+    let revoked = match change {
+        CatalogChange::RevokeCertificates { of: Who::Replica(id) } if !force => Some(*id),
+        _ => None,
+    };
+    let proposal = || Proposal::change(clock::now_us(), change_key.clone(), change.clone());
+    attempts(author, proposal, revoked).await.map_err(|error| author.tries.told(error))
+}
+
+/// The starting point of a change of feature level 2.
+#[derive(Debug)]
+pub enum Start {
+    /// An earlier attempt has made the change, and this state contains it.
+    Made(Arc<State>),
+    /// The author is authorized, and the change can be validated against this state.
+    New(Arc<State>),
+}
+
+/// Reads the current state, and checks the feature level and the author's privileges.
+pub async fn start(
+    author: &Author<'_>,
+    change_key: &str,
+    feature: &str,
+    permit: fn(&Rights) -> Result<(), Denied>,
+) -> Result<Start, Error> {
+    let state = author.group.read_barrier(author.deadline).await?;
+    if state.change_keys.revision_of(change_key).is_some() {
+        author.was_made_before(&state);
+        return Ok(Start::Made(state));
+    }
+    author.asker.rights(&state, &author.roles()).and_then(|rights| permit(&rights)).map_err(unum_sql::Error::from)?;
+    state.level().require(FeatureLevel::V2, feature).map_err(|gated| Error::ChangeRefused(gated.to_string()))?;
+    Ok(Start::New(state))
+}
+
+/// Commits a change that [`start`] has allowed, exactly once for its change key. Returns a state that contains it.
+pub async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Arc<State>, Error> {
+    let proposal = || Proposal::stored_change(clock::now_us(), change_key.to_owned(), change.clone());
+    attempts(author, proposal, None).await.map_err(|error| author.tries.told(error))
 }
 
 /// What the group itself says cannot be taken out of the catalog: it would be gone for good, or come back at once.
@@ -55,17 +95,16 @@ pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     }
 }
 
+/// `revoked` is a replica whose revocation must not cost the quorum.
 async fn attempts(
     author: &Author<'_>,
-    change: &CatalogChange,
-    change_key: &str,
-    force: bool,
+    proposal: impl Fn() -> Proposal<Result<Changed, String>>,
+    revoked: Option<ReplicaId>,
 ) -> Result<Arc<State>, Error> {
     let mut last = String::from("no attempt was made");
     for _ in 0..TRIES_MAX {
         let state = author.group.read_barrier(author.deadline).await?;
-        let proposal = Proposal::change(clock::now_us(), change_key.to_owned(), change.clone())
-            .by(&author.asker.who, &author.roles());
+        let proposal = proposal().by(&author.asker.who, &author.roles());
         match state.draft(&proposal).map_err(unum_sql::Error::from)?.1 {
             Ok(Changed::Before) => {
                 author.was_made_before(&state);
@@ -73,8 +112,8 @@ async fn attempts(
             }
             Ok(Changed::Nothing) => return Ok(state),
             Ok(Changed::Made) => {
-                if let (CatalogChange::RevokeCertificates { of: Who::Replica(id) }, false) = (change, force) {
-                    author.group.check_revocation(*id).await.map_err(Error::ChangeRefused)?;
+                if let Some(id) = revoked {
+                    author.group.check_revocation(id).await.map_err(Error::ChangeRefused)?;
                 }
             }
             Err(why) => return Err(Error::ChangeRefused(why)),

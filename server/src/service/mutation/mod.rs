@@ -3,12 +3,14 @@
 //!
 //! - `config`: node configuration.
 //! - `catalog`: all other replicated state.
+//! - `kill`: requests to kill a database session, committed through `catalog`.
 //!
-//! Both validate the change on a draft of an up-to-date state before writing. An attempt with an unknown outcome can be
+//! They validate the change on a draft of an up-to-date state before writing. An attempt with an unknown outcome can be
 //! found by its change key, so they retry a limited number of times within the statement's deadline.
 
 pub mod catalog;
 pub mod config;
+pub mod kill;
 pub mod replica_settings;
 
 use std::sync::OnceLock;
@@ -23,6 +25,7 @@ use unum_common::text::hex;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{FeatureLevel, Principal, Query};
+use unum_proto::stored::AuditEntry;
 use unum_raft::{Group, ProposeError};
 
 use crate::service::audit;
@@ -73,7 +76,7 @@ enum Attempt<T, R> {
 impl Author<'_> {
     /// The statement's own key, or the client's, or else one that no other statement has. It is one of this user and this statement: nobody
     /// makes a change of another one pass for his.
-    fn change_key(&self, typed: Option<&str>) -> String {
+    pub(crate) fn change_key(&self, typed: Option<&str>) -> String {
         match typed.unwrap_or(&self.query.change_key) {
             "" => format!("query {} at {}", self.tries.handle.id, clock::now_us()),
             key => own_key(key, &self.asker.who, self.query),
@@ -94,6 +97,7 @@ impl Author<'_> {
     async fn propose<T, R>(&self, proposal: Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
         let handle = self.tries.handle;
         let entry = audit::atomic_entry(self.group, &self.query.user, handle.address(), &handle.audited());
+        let entry = entry.map(|entry| AuditEntry { is_intent: proposal.is_intent(), ..entry });
         handle.set_audit_committed(entry.is_some());
         let proposal = proposal.audited(entry);
         handle.set_may_have_changed();

@@ -1,5 +1,7 @@
-//! The node-facing side of configuration changes. The statements that create them are in `service::mutation::config`.
+//! The node-facing side of configuration changes and kill requests. Their statements are in `service::mutation`.
 
+pub mod kills;
 pub mod nodes;
 
+pub use kills::KillService;
 pub use nodes::{ConfigService, WatchCursor};

@@ -34,6 +34,8 @@ impl Replica {
     }
 
     /// Takes a slot among the waiting queries, then waits for a state as fresh as the query requires.
+    ///
+    /// In a snapshot transaction, returns the pinned revision with the current users and grants.
     pub(super) async fn wait_for_state(
         &self,
         query: &Query,
@@ -41,7 +43,15 @@ impl Replica {
         limit: &TimeLimit,
     ) -> Result<Arc<State>, Error> {
         self.log.let_wait(handle)?;
-        self.fresh_state(query, handle, limit).await
+        let fresh = self.fresh_state(query, handle, limit).await?;
+        if !unum_sql::transaction::has_snapshot(&query.session) {
+            return Ok(fresh);
+        }
+        // The statements of a connection have its ID.
+        let pinned = self.log.snapshots().get(handle.id).map_err(|expired| Error::refused(expired.to_string()))?;
+        let mut state = State::clone(&pinned);
+        state.accounts.clone_from(&fresh.accounts);
+        Ok(Arc::new(state))
     }
 
     /// Records how a read ended, and audits a denial. Returns the result for the client.

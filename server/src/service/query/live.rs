@@ -42,6 +42,10 @@ impl Live for LiveReplica {
         builtin_tables::comment(table, column)
     }
 
+    fn is_built_in(&self, table: &str) -> bool {
+        builtin_tables::exists(table)
+    }
+
     fn alarms(&self) -> Vec<AlarmRow> {
         let row = |(replica, alarm): (ReplicaId, Alarm)| AlarmRow {
             replica,

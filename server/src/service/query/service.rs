@@ -23,6 +23,9 @@ use crate::service::auth::principal::Asker;
 use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{OpenConnection, QueryLog};
 
+/// How often snapshots are checked against their age limit.
+const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Answers queries on one replica.
 #[derive(Debug)]
 pub struct QueryService {
@@ -49,7 +52,20 @@ impl QueryService {
     /// Looks after the queries, for as long as they are served.
     pub fn oversee(&self) -> impl Future<Output = ()> + Send + 'static {
         let known = (self.replica.log.clone(), self.replica.group.state_reader());
-        watchdog::run(self.threads.clone(), known, Arc::clone(&self.begun))
+        let watchdog = watchdog::run(self.threads.clone(), known, Arc::clone(&self.begun));
+        let snapshots = self.replica.log.snapshots().clone();
+        let expiry = async move {
+            loop {
+                tokio::time::sleep(SNAPSHOT_EXPIRY_INTERVAL).await;
+                snapshots.expire(std::time::Instant::now());
+            }
+        };
+        async {
+            tokio::select! {
+                () = watchdog => {}
+                () = expiry => {}
+            }
+        }
     }
 
     /// Answers as fresh as the query asks: linearizably, everything that was acknowledged anywhere before the call is

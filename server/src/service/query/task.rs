@@ -8,9 +8,9 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
-use unum_catalog::State;
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{Privilege, Rights};
+use unum_catalog::rbac::{Privilege, Rights, Tables};
+use unum_catalog::{State, views};
 use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
@@ -18,7 +18,10 @@ use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, Query, ROOT, 
 use unum_raft::ProposeError;
 use unum_raft::transport::Kill;
 use unum_sql::configure::{Configure, outcome_read};
-use unum_sql::{Action, Command, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
+use unum_sql::{
+    Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, ViewChange,
+    transaction,
+};
 
 use super::lifecycle::{Wants, fail};
 use super::lookup::Known;
@@ -30,8 +33,9 @@ use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
 use crate::service::auth::principal::{Asker, granted};
 use crate::service::cluster::admin;
+use crate::service::mutation::catalog::Start;
 use crate::service::mutation::config::ReadState;
-use crate::service::mutation::{Author, Tries, catalog, config};
+use crate::service::mutation::{Author, Tries, catalog, config, kill};
 use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
 
 /// How long a result is waited for before its head goes ahead: in this time most results are there, and go as one.
@@ -210,7 +214,7 @@ impl QueryTask {
                 self.done(why.into_iter().map(str::to_owned).collect(), session.map(|session| *session)).await
             }
             Action::Command(Command::SetSession(new)) => {
-                let session = match new.evaluated {
+                let mut session = match new.evaluated {
                     None => new.session,
                     Some(evaluated) => {
                         // What reads nothing is known without a majority.
@@ -227,6 +231,7 @@ impl QueryTask {
                         unum_sql::with_values(new.session, &names, &values)?
                     }
                 };
+                transaction::commit_on_autocommit(&self.query.session, &mut session);
                 let roles = unum_sql::active_roles(&session);
                 if roles != unum_sql::active_roles(&self.query.session) {
                     let who = &self.asker.who;
@@ -235,12 +240,21 @@ impl QueryTask {
                 self.done(Vec::new(), Some(session)).await
             }
             Action::Command(Command::Kill { id, connection }) => {
-                let any = self.rights().await?.has(&Privilege::ConnectionAdmin);
+                let rights = self.rights().await?;
+                let any = rights.has(&Privilege::ConnectionAdmin);
                 // Of others' queries he does not even hear whether they run.
                 let only_of = (!any).then_some(self.query.user.as_str());
-                self.replica.kill(Kill { id, connection, only_of }).await?;
-                self.done(Vec::new(), None).await
+                match self.replica.kill(Kill { id, connection, only_of }).await {
+                    Ok(()) => self.done(Vec::new(), None).await,
+                    Err(Error::NoQuery(_)) => {
+                        Err(kill::no_query(&self.replica.group.state_reader().newest(), &rights, id, !connection))
+                    }
+                    Err(error) => Err(error),
+                }
             }
+            Action::Command(Command::KillSession(kill)) => self.kill_session(&kill).await,
+            Action::Command(Command::View(change)) => self.change_views(&change).await,
+            Action::Command(Command::BeginSnapshot(session)) => self.begin_snapshot(*session).await,
             Action::Command(Command::Configure(configure)) => self.configure(&configure).await,
             Action::Command(Command::Change { change, change_key, force }) => {
                 self.change(&change, change_key.as_deref(), force).await
@@ -281,6 +295,18 @@ impl QueryTask {
         if sets_password && self.asker.who == Principal::Anybody {
             warnings.push(PASSWORD_NOT_ENFORCED.to_owned());
         }
+        if let CatalogChange::Account(account) = change {
+            for privilege in account.granted().into_iter().flat_map(|granted| &granted.privileges) {
+                if let Privilege::Select(Tables::Named(name) | Tables::Column(name, _)) = privilege
+                    && changed.view(name.as_str()).is_some()
+                {
+                    warnings.push(format!(
+                        "{privilege} has no effect on view {name}, which runs with the reader's privileges; use the \
+                         tables that the view reads"
+                    ));
+                }
+            }
+        }
         if let CatalogChange::RevokeCertificates { of } = change {
             let is_known = match of {
                 Who::Replica(id) => changed.nodes.contains_key(&NodeKey::of_replica(*id)),
@@ -290,6 +316,46 @@ impl QueryTask {
             warnings.extend((!is_known).then(|| format!("{of} is unknown to this cluster; check the spelling")));
         }
         self.done_at(changed.revision, warnings, None).await
+    }
+
+    async fn change_views(&self, change: &ViewChange) -> Result<(), Error> {
+        let Self { replica, query, asker, handle, .. } = self;
+        handle.set_stage("changing the catalog");
+        let author = self.author();
+        let change_key = author.change_key(None);
+        let (state, warnings) = match catalog::start(&author, &change_key, views::FEATURE, views::permit).await? {
+            Start::Made(state) => (state, Vec::new()),
+            Start::New(state) => {
+                let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
+                let (change, warnings) = replica.engine.check_view_change(change, view, &handle.memory).await?;
+                (catalog::commit(&author, &change_key, &change).await?, warnings)
+            }
+        };
+        self.done_at(state.revision, warnings, None).await
+    }
+
+    async fn kill_session(&self, kill: &KillSession) -> Result<(), Error> {
+        self.handle.set_stage("killing a database session");
+        let author = self.author();
+        let request = kill::request(&author, kill).await?;
+        // Keeps the client from failing over during the wait.
+        self.send(Event::Begun).await?;
+        kill::wait(&author, request).await?;
+        self.done(Vec::new(), None).await
+    }
+
+    async fn begin_snapshot(&self, mut session: SqlSession) -> Result<(), Error> {
+        // Other protocols can move to another replica between statements.
+        let Some(connection) = self.asker.connection else {
+            let warning =
+                format!("{} (snapshot transactions require a MySQL connection)", transaction::NO_TRANSACTIONS);
+            return self.done(vec![warning], Some(session)).await;
+        };
+        let state = self.state_for(false).await?;
+        let revision = state.revision;
+        self.replica.log.pin(connection, state).map_err(|full| unum_sql::Error::TooLarge(full.to_string()))?;
+        session.variables.insert(unum_sql::SNAPSHOT_REVISION.to_owned(), revision.to_string());
+        self.done_at(revision, Vec::new(), Some(session)).await
     }
 
     /// Changes the group.

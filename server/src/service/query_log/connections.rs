@@ -6,11 +6,17 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+use unum_catalog::State;
 use unum_proto::model::{QueryId, ReplicaId};
+
+use super::snapshots::{SnapshotError, Snapshots};
 
 /// The connections that there are. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Connections(Arc<Mutex<Open>>);
+pub(super) struct Connections {
+    open: Arc<Mutex<Open>>,
+    pub(super) snapshots: Snapshots,
+}
 
 #[derive(Debug, Default)]
 struct Open {
@@ -54,7 +60,7 @@ pub struct OpenConnection {
 impl Connections {
     /// Another one.
     pub(super) fn open(&self, replica: ReplicaId) -> OpenConnection {
-        let (end, mut open) = (CancellationToken::new(), self.0.lock());
+        let (end, mut open) = (CancellationToken::new(), self.open.lock());
         let id = loop {
             open.last = open.last.wrapping_add(1);
             let id = QueryId::of_connection(replica, open.last);
@@ -67,19 +73,29 @@ impl Connections {
         OpenConnection { connections: self.clone(), id, end }
     }
 
+    /// Pins a state for a connection, unless it has closed: nothing would release the state then.
+    pub(super) fn pin(&self, id: QueryId, state: Arc<State>) -> Result<(), SnapshotError> {
+        let bytes = state.bytes();
+        self.snapshots.pin(id, state, bytes)?;
+        if !self.open.lock().all.contains_key(&id) {
+            self.snapshots.release(id);
+        }
+        Ok(())
+    }
+
     /// How many there are.
     pub(super) fn count(&self) -> usize {
-        self.0.lock().all.len()
+        self.open.lock().all.len()
     }
 
     /// Those that somebody came in on, by id.
     pub(super) fn guests(&self) -> Vec<(QueryId, Guest)> {
-        self.0.lock().all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
+        self.open.lock().all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
     }
 
     /// Whether there is one of that id, and of that user if one is named. It `ends` if that was meant.
     pub(super) fn kill(&self, id: QueryId, only_of: Option<&str>, ends: bool) -> bool {
-        let open = self.0.lock();
+        let open = self.open.lock();
         let known = open.all.get(&id).filter(|known| only_of.is_none_or(|user| known.is_of(user)));
         if let Some(known) = known.filter(|_| ends) {
             known.end.cancel();
@@ -97,20 +113,25 @@ impl OpenConnection {
     /// From now on it is that user's, who may end it.
     pub fn set_user(&self, user: &str, host: &str) {
         let guest = Guest { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
-        if let Some(known) = self.connections.0.lock().all.get_mut(&self.id) {
+        if let Some(known) = self.connections.open.lock().all.get_mut(&self.id) {
             known.guest = Some(guest);
         }
     }
 
     /// From now on nothing runs on it, until something does; his names without a schema are of that one.
     pub fn rests(&self, schema: &str) {
-        let mut open = self.connections.0.lock();
+        let mut open = self.connections.open.lock();
         if let Some(guest) = open.all.get_mut(&self.id).and_then(|known| known.guest.as_mut()) {
             guest.since = Instant::now();
             if guest.schema != schema {
                 schema.clone_into(&mut guest.schema);
             }
         }
+    }
+
+    /// Releases the snapshot of a transaction that has ended, if there is one.
+    pub fn release_snapshot(&self) {
+        self.connections.snapshots.release(self.id);
     }
 
     /// Whether somebody has ended it.
@@ -126,6 +147,7 @@ impl OpenConnection {
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        self.connections.0.lock().all.remove(&self.id);
+        self.connections.open.lock().all.remove(&self.id);
+        self.release_snapshot();
     }
 }

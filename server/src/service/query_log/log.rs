@@ -23,6 +23,7 @@ use super::end::End;
 use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS, address};
 use super::processlist::Shown;
 use super::slow_query::SlowQueries;
+use super::snapshots::{SnapshotError, Snapshots};
 use super::statements_summary::Summaries;
 use super::{processlist, slow_query, statements_summary};
 
@@ -139,6 +140,16 @@ impl QueryLog {
     /// A connection that has an id of its own.
     pub fn connect(&self) -> OpenConnection {
         self.0.connections.open(self.0.replica)
+    }
+
+    /// Pins a state for a connection's snapshot transaction.
+    pub fn pin(&self, connection: QueryId, state: Arc<State>) -> Result<(), SnapshotError> {
+        self.0.connections.pin(connection, state)
+    }
+
+    /// The pinned states.
+    pub fn snapshots(&self) -> &Snapshots {
+        &self.0.connections.snapshots
     }
 
     /// Ends what runs here, and says whether there was something.

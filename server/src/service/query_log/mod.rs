@@ -10,6 +10,7 @@ mod handle;
 mod log;
 pub mod processlist;
 pub mod slow_query;
+mod snapshots;
 pub mod statements_summary;
 
 pub use self::admission::{HELD_MAX, TooMany};
@@ -17,3 +18,4 @@ pub use self::connections::OpenConnection;
 pub use self::end::{End, EndSignal};
 pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::log::{HistoryMark, Options, QueryLog, Tracked};
+pub use self::snapshots::{SnapshotError, Snapshots};

@@ -10,6 +10,7 @@
 //!
 //! A missing privilege is reported with the grant that fixes it.
 
+mod kill;
 mod queries;
 mod replication;
 mod session;

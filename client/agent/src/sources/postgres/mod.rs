@@ -11,6 +11,7 @@
 //! observed duration.
 
 mod databases;
+mod kill;
 mod queries;
 mod session;
 mod settings;

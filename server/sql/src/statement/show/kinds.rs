@@ -133,6 +133,19 @@ pub static CREATE_TABLE: Show = Show {
     ..METADATA
 };
 
+/// Replaces [`CREATE_TABLE`] if the name is a view's.
+pub(super) static CREATE_VIEW: Show = Show {
+    columns: &[
+        ("View", "table_name"),
+        ("Create View", "create_statement"),
+        ("character_set_client", "'utf8mb4'"),
+        ("collation_connection", "'utf8mb4_bin'"),
+    ],
+    from: "information_schema.create_statements",
+    order: "table_name",
+    ..METADATA
+};
+
 const OF_VARIABLES: Show = Show {
     columns: &[("Variable_name", "variable_name"), ("Value", "variable_value")],
     order: "variable_name",

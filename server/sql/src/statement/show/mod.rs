@@ -20,7 +20,7 @@ use crate::Error;
 use crate::mysql::{expr, rewrite};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::dialect::Dialected;
-use crate::syntax::names::{current_schema, known_schema, last_part, listed_schema, schema_of};
+use crate::syntax::names::{DEFAULT_SCHEMA, current_schema, known_schema, last_part, listed_schema, schema_of};
 use crate::variables::Context;
 
 /// What a SHOW is about, and which of its rows are shown.
@@ -86,7 +86,17 @@ pub(super) fn parse(
         (choice.filter, choice.is_condition) = (Some(condition), true);
     }
     cursor.end("end of statement, LIKE 'pattern' or WHERE condition")?;
-    select(show, choice, context)
+    let if_view = match (show.takes, &choice.table) {
+        (Takes::Table, Some(name)) if schema_of(name, context.session()) == DEFAULT_SCHEMA => {
+            let name = last_part(name)?;
+            // It does not read the view, so that it also works for an invalid one.
+            let of_view =
+                Choice { schema: Some(DEFAULT_SCHEMA.into()), filter: Some(is("view", &name)), ..Choice::default() };
+            Some((name, Box::new(select(&CREATE_VIEW, of_view, context)?)))
+        }
+        _ => None,
+    };
+    Ok(Select { if_view, ..select(show, choice, context)? })
 }
 
 /// The columns of a table, or those whose names are LIKE a pattern.
@@ -150,6 +160,7 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
         kind: show.kind,
         is_status: show.is_status && !is_condition,
         kept_under: None,
+        if_view: None,
     })
 }
 

@@ -365,20 +365,6 @@ pub static USER_PRIVILEGES: SystemTable = absent(
     ],
 );
 
-/// There are none.
-pub static VIEWS: SystemTable = absent(
-    "views",
-    "Views; always empty",
-    &[
-        ("TABLE_CATALOG", Text, AS_MYSQL),
-        ("TABLE_SCHEMA", Text, AS_MYSQL),
-        ("TABLE_NAME", Text, AS_MYSQL),
-        ("VIEW_DEFINITION", Text, AS_MYSQL),
-        ("CHECK_OPTION", Text, AS_MYSQL),
-        ("IS_UPDATABLE", Text, AS_MYSQL),
-        ("DEFINER", Text, AS_MYSQL),
-        ("SECURITY_TYPE", Text, AS_MYSQL),
-        ("CHARACTER_SET_CLIENT", Text, AS_MYSQL),
-        ("COLLATION_CONNECTION", Text, AS_MYSQL),
-    ],
-);
+// Its path in earlier releases.
+#[doc(hidden)]
+pub use super::views::TABLE as VIEWS;

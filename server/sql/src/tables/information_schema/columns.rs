@@ -26,9 +26,14 @@ typed_rows! {
             ArrowType::UInt64 => Some(20),
             ArrowType::Float64 => Some(22),
             ArrowType::Boolean => Some(3),
+            ArrowType::Decimal128(precision, _) | ArrowType::Decimal256(precision, _) => Some((*precision).into()),
             _ => None,
         };
         let whole = field.data_type().is_integer() || field.data_type() == &ArrowType::Boolean;
+        let scale = match field.data_type() {
+            ArrowType::Decimal128(_, scale) | ArrowType::Decimal256(_, scale) => u64::try_from(*scale).ok(),
+            _ => whole.then_some(0),
+        };
         let base_type = if field.data_type() == &ArrowType::Boolean { "tinyint".to_owned() } else { sql_type.to_lowercase() };
     }
     "TABLE_CATALOG": Text, "Always def" => CATALOG;
@@ -38,12 +43,12 @@ typed_rows! {
     "ORDINAL_POSITION": UInt64, "Position in the table, starting at 1" => position as u64 + 1;
     "COLUMN_DEFAULT": Text, "Always NULL" => Null;
     "IS_NULLABLE": Text, "Always YES: the value is NULL for nodes that do not push the column" => "YES";
-    "DATA_TYPE": Text, "Type name in lower case, without UNSIGNED" => base_type.trim_end_matches(" unsigned");
+    "DATA_TYPE": Text, "Type name in lower case, without UNSIGNED" => base_type.split([' ', '(']).next().unwrap_or_default();
     "CHARACTER_MAXIMUM_LENGTH": UInt64, "Nominal maximum length of a TEXT or BLOB column, in bytes" => length;
     "CHARACTER_OCTET_LENGTH": UInt64, "Same as CHARACTER_MAXIMUM_LENGTH" => length;
     "NUMERIC_PRECISION": UInt64, "Precision of a numeric column" => precision;
-    "NUMERIC_SCALE": UInt64, "0 for integer columns" => whole.then_some(0u64);
-    "DATETIME_PRECISION": UInt64, "Fractional seconds precision" => field.data_type().is_temporal().then_some(6u64);
+    "NUMERIC_SCALE": UInt64, "Scale of a DECIMAL column; 0 for integer columns" => scale;
+    "DATETIME_PRECISION": UInt64, "Fractional seconds precision" => matches!(field.data_type(), ArrowType::Timestamp(..)).then_some(6u64);
     "CHARACTER_SET_NAME": Text, "Character set: utf8mb4 for TEXT columns" => text("utf8mb4");
     "COLLATION_NAME": Text, "Collation: utf8mb4_bin for TEXT columns" => text("utf8mb4_bin");
     "COLUMN_TYPE": Text, "Full column type" => column_type(field.data_type());

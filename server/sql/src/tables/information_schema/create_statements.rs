@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Field;
 use unum_proto::model::Row;
-use unum_proto::typed_rows;
+use unum_proto::{stored, typed_rows};
 
+use crate::statement::view::quoted_name;
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Listed, Reads, SystemTable, View, column_type, shown};
 
@@ -15,7 +16,7 @@ typed_rows! {
     fn row(view: &View, table: &Listed<'_>) {}
     "TABLE_SCHEMA": Text, "Schema name" => table.schema;
     "TABLE_NAME": Text, "Table name" => &table.name;
-    "CREATE_STATEMENT": Text, "CREATE TABLE statement" => statement(view, table);
+    "CREATE_STATEMENT": Text, "CREATE TABLE or CREATE VIEW statement" => statement(view, table);
 }
 
 /// Each table as a statement that would make it.
@@ -32,7 +33,21 @@ fn rows(view: &View) -> Vec<Row> {
     view.list().iter().map(|table| row(view, table)).collect()
 }
 
+fn create_view(name: &str, view: &stored::View) -> String {
+    let names: Vec<String> = view.columns.iter().map(|column| quoted_name(&column.name)).collect();
+    let renames = view.columns.iter().any(|column| column.name != column.source);
+    let list = if renames { format!(" ({})", names.join(",")) } else { String::new() };
+    format!(
+        "CREATE ALGORITHM=UNDEFINED DEFINER={}@`%` SQL SECURITY INVOKER VIEW `{name}`{list} AS {}",
+        quoted_name(&view.definer),
+        view.definition
+    )
+}
+
 fn statement(view: &View, table: &Listed<'_>) -> String {
+    if let Some(definition) = table.definition() {
+        return create_view(&table.name, definition);
+    }
     let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let fields = table.arrow_schema();
     let column = |field: &Arc<Field>| {

@@ -33,6 +33,7 @@ pub mod session_status;
 pub mod session_variables;
 pub mod session_warnings;
 pub mod tables;
+pub mod views;
 
 use super::view::SystemTable;
 
@@ -83,5 +84,5 @@ pub const TABLES: &[&SystemTable] = &[
     &absent::TABLE_PRIVILEGES,
     &absent::TRIGGERS,
     &absent::USER_PRIVILEGES,
-    &absent::VIEWS,
+    &views::TABLE,
 ];

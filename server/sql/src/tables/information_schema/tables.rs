@@ -14,15 +14,16 @@ typed_rows! {
         let rows = table.rows(own);
         // What tools take for tables is what people look for.
         let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
+        let is_view = table.definition().is_some();
     }
     "TABLE_CATALOG": Text, "Always def" => CATALOG;
     "TABLE_SCHEMA": Text, "Schema name" => table.schema;
     "TABLE_NAME": Text, "Table name" => &table.name;
-    "TABLE_TYPE": Text, "SYSTEM VIEW in information_schema, BASE TABLE elsewhere" => kind;
-    "ENGINE": Text, "Always Unum" => "Unum";
+    "TABLE_TYPE": Text, "BASE TABLE, VIEW, or SYSTEM VIEW in information_schema" => if is_view { "VIEW" } else { kind };
+    "ENGINE": Text, "Unum; NULL for views" => (!is_view).then(|| "Unum".to_owned());
     "VERSION": Int64, "Always NULL" => Null;
     "ROW_FORMAT": Text, "Always NULL" => Null;
-    "TABLE_ROWS": UInt64, "Row count; NULL for system tables" => rows;
+    "TABLE_ROWS": UInt64, "Row count; NULL for system tables and views" => rows;
     "AVG_ROW_LENGTH": UInt64, "Average row size of a cluster table, in bytes" => average(table.bytes(), rows);
     "DATA_LENGTH": UInt64, "Data size of a cluster table, in bytes" => table.bytes();
     "MAX_DATA_LENGTH": UInt64, "Always NULL" => Null;

@@ -1,0 +1,36 @@
+//! `KILL … ON NODE` for a node's database, if its source has `allow_kill = true`.
+
+use std::sync::Arc;
+
+use tokio_util::task::AbortOnDropHandle;
+use unum_host::Program;
+use unum_sdk::kill::KillOutcome;
+
+use super::manifest::NodeSpec;
+use super::push_loop::Node;
+use crate::sources::kill::{kill, open};
+
+/// Answers kill requests once the agent holds the node's lease. Without the opt-in, it answers with a refusal.
+pub fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {
+    // At most one source of a node publishes `processlist`.
+    let Some(source) = spec.sources.iter().find(|source| source.has_sessions()) else { return Ok(()) };
+    let database = Arc::new(if source.allow_kill { open(&source.spec, program)? } else { None });
+    let handle = move |request, deadline| {
+        let database = Arc::clone(&database);
+        // A separate task, so that a panic in a driver does not end the subscription.
+        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+            match database.as_deref() {
+                Some(database) => kill(database, &request, deadline).await,
+                None => KillOutcome::Failed(
+                    "its agent does not allow it; set allow_kill = true in the [[node.source]] section of agent.toml"
+                        .into(),
+                ),
+            }
+        }));
+        async {
+            task.await.unwrap_or_else(|error| KillOutcome::Unknown(format!("internal error in the agent: {error}")))
+        }
+    };
+    node.when_registered(move |publisher| Box::pin(publisher.serve_kills(handle)));
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! A `[[node.source]]` section of `agent.toml`: a [`SourceSpec`] and the keys that it cannot hold.
+//!
+//! `SourceSpec` is a released, exhaustive type. `#[serde(flatten)]` would accept unknown keys and lose the line numbers
+//! of errors, so the extra keys are filtered out while the section is read.
+
+use std::fmt;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{DeserializeSeed, IntoDeserializer, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use unum_proto::schemas::processlist;
+
+use crate::sources::{SourceSpec, Wanted};
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SourceEntry {
+    pub spec: SourceSpec,
+    /// Whether `KILL … ON NODE` may kill the database's sessions.
+    pub allow_kill: bool,
+}
+
+impl SourceEntry {
+    /// Whether the source publishes `processlist`.
+    pub fn has_sessions(&self) -> bool {
+        Wanted::of(self.spec.kind, self.spec.tables.as_deref()).is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
+    }
+}
+
+impl<'de> Deserialize<'de> for SourceEntry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Section)
+    }
+}
+
+struct Section;
+
+impl<'de> Visitor<'de> for Section {
+    type Value = SourceEntry;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a source")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<SourceEntry, A::Error> {
+        let mut filter = Filter { map, allow_kill: false };
+        let spec = SourceSpec::deserialize(MapAccessDeserializer::new(&mut filter))?;
+        Ok(SourceEntry { spec, allow_kill: filter.allow_kill })
+    }
+}
+
+/// Collects the extra keys, and passes on all others.
+struct Filter<A> {
+    map: A,
+    allow_kill: bool,
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, mut seed: K) -> Result<Option<K::Value>, A::Error> {
+        loop {
+            match self.map.next_key_seed(KeySeed(seed))? {
+                None => return Ok(None),
+                Some(Key::Other(key)) => return Ok(Some(key)),
+                Some(Key::AllowKill(unused)) => (self.allow_kill, seed) = (self.map.next_value()?, unused),
+            }
+        }
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        self.map.next_value_seed(seed)
+    }
+}
+
+struct KeySeed<K>(K);
+
+enum Key<K, V> {
+    AllowKill(K),
+    Other(V),
+}
+
+impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
+    type Value = Key<K, K::Value>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        match String::deserialize(deserializer)?.as_str() {
+            "allow_kill" => Ok(Key::AllowKill(self.0)),
+            key => self.0.deserialize(key.into_deserializer()).map(Key::Other),
+        }
+    }
+}

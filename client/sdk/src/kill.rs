@@ -1,0 +1,97 @@
+//! Handling of `KILL … ON NODE` for the sessions that a node publishes in its `processlist` table.
+//!
+//! See [`Publisher::serve_kills`](crate::Publisher::serve_kills).
+
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
+use unum_proto::model::NodeKey;
+use unum_proto::model::kill::{ACT_WITHIN, KillReport};
+pub use unum_proto::model::kill::{KillOutcome, SessionKill};
+
+use crate::Error;
+use crate::retry::{self, Attempt, Repeat, Time};
+use crate::transport::{self, Endpoint, Endpoints, KillWatch};
+
+/// Requests that one node handles at a time.
+const CONCURRENT_MAX: usize = 4;
+
+/// The pause before a broken stream is reopened.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+
+/// The pause after a replica has rejected the stream, as version 0.1.0 does.
+const REJECTED_PAUSE: Duration = Duration::from_secs(10);
+
+/// How often an idle stream checks whether the publisher has failed over to another replica.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct KillServer {
+    pub(crate) endpoints: Endpoints,
+    pub(crate) node: NodeKey,
+    pub(crate) timeout: Duration,
+}
+
+impl KillServer {
+    pub(crate) async fn run<Fut: Future<Output = KillOutcome>>(self, kill: impl Fn(SessionKill, Instant) -> Fut) {
+        let requests = stream::unfold(None, |watch| self.next(watch));
+        requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request, &kill)).await;
+    }
+
+    /// Waits for the next request, reconnecting as needed.
+    async fn next(&self, mut watch: Option<KillWatch>) -> Option<(SessionKill, Option<KillWatch>)> {
+        loop {
+            let endpoint = self.endpoints.current();
+            let opened = match watch.take().filter(|watch| watch.endpoint.addr == endpoint.addr) {
+                Some(watch) => Ok(watch),
+                None => KillWatch::open(&endpoint, &self.node, self.timeout).await,
+            };
+            let failure = match opened {
+                Ok(mut open) => match tokio::time::timeout(FOLLOW_INTERVAL, open.next()).await {
+                    Ok(Ok(request)) => return Some((request, Some(open))),
+                    Ok(Err(failure)) => failure,
+                    Err(_) => {
+                        watch = Some(open);
+                        continue;
+                    }
+                },
+                Err(failure) => failure,
+            };
+            let is_rejected = matches!(failure, Attempt::Final(_));
+            tracing::debug!(why = failure.into_why(), "kill request stream disconnected");
+            // A replica that lacks this service still accepts pushes, so the publisher stays with it.
+            if !is_rejected {
+                self.endpoints.advance_from(&endpoint);
+            }
+            tokio::time::sleep(if is_rejected { REJECTED_PAUSE } else { RECONNECT_PAUSE }).await;
+        }
+    }
+
+    async fn handle<Fut: Future<Output = KillOutcome>>(
+        &self,
+        request: SessionKill,
+        kill: &impl Fn(SessionKill, Instant) -> Fut,
+    ) {
+        let (id, session) = (request.id, request.session_id);
+        // Counted from before the claim, so that no delay on the way can extend it.
+        let deadline = Instant::now() + ACT_WITHIN;
+        let mut report = KillReport::claim(self.node.clone(), id, rand::random());
+        let outcome = match self.report(&report, ACT_WITHIN).await {
+            Ok(true) if Instant::now() < deadline => kill(request, deadline).await,
+            Ok(true) => KillOutcome::Failed("the request expired before the agent could run it; try again".into()),
+            Ok(false) => return tracing::info!(node = %self.node, session, "kill request expired or already claimed"),
+            Err(error) => KillOutcome::Failed(format!("the agent could not claim the request: {error}")),
+        };
+        tracing::info!(node = %self.node, session, ?outcome, "kill request handled");
+        report.outcome = Some(outcome);
+        if let Err(error) = self.report(&report, self.timeout).await {
+            tracing::warn!(node = %self.node, session, %error, "cannot report the outcome of a kill request");
+        }
+    }
+
+    async fn report(&self, report: &KillReport, timeout: Duration) -> Result<bool, Error> {
+        let attempt =
+            |endpoint: Endpoint, time: Time| async move { transport::report_kill(&endpoint, report, time.share).await };
+        retry::over_endpoints(&self.endpoints, timeout, Repeat::Idempotent, attempt).await
+    }
+}

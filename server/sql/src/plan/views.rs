@@ -1,0 +1,182 @@
+//! Expansion of stored views.
+//!
+//! Each view is planned by itself, with the reader's privileges, and registered under its name. DataFusion inlines that
+//! plan wherever the statement names the view. Names in a definition therefore never bind to the columns or common
+//! table expressions of the outer statement.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{Field, Schema};
+use datafusion::common::metadata::FieldMetadata;
+use datafusion::common::{Column, DFSchema, TableReference};
+use datafusion::datasource::ViewTable as InlinedPlan;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
+use datafusion::sql::parser::Statement as DfStatement;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use sqlparser::ast::Statement as Ast;
+use sqlparser::tokenizer::TokenWithSpan;
+use unum_proto::stored;
+
+use super::errors;
+use super::planner::{analyzed, check_reads, named, resolve};
+use crate::optimizer::workarounds::group_keys;
+use crate::statement::{self, Select};
+use crate::syntax::modes::SQL_MODE;
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA};
+use crate::syntax::{Tokens, complexity};
+use crate::tables::provider::ViewCatalog;
+use crate::tables::view::{SHOWN_AS, View};
+use crate::variables::Context;
+use crate::{Error, Mistake};
+
+/// What one statement reads, directly and through views.
+#[derive(Debug, Default)]
+pub struct Expansion {
+    /// The schema and name of each table and view.
+    pub tables: BTreeSet<(String, String)>,
+    /// Whether a view uses the session, as `CURRENT_USER()` does. The plan must then not be cached.
+    pub uses_session: bool,
+    /// The plans of the expanded views, by name.
+    plans: HashMap<String, Arc<LogicalPlan>>,
+    /// The tokens of all expanded views, which share the limits of one statement.
+    tokens: Vec<TokenWithSpan>,
+    /// The number of tables that each expanded view reads, under each spelling of its name.
+    reads: HashMap<String, usize>,
+}
+
+/// The tables and views that a statement names, if the reader may read them all. `schema` is the default schema.
+pub fn references(
+    view: &View,
+    session: &SessionState,
+    schema: &str,
+    statement: &Ast,
+) -> Result<BTreeSet<(String, String)>, Error> {
+    let references = session.resolve_table_references(&DfStatement::Statement(Box::new(statement.clone())))?;
+    check_reads(view, schema, &references)?;
+    let owned = |reference| resolve(reference, schema).map(|(schema, table)| (schema.to_owned(), table.to_owned()));
+    references.iter().map(owned).collect()
+}
+
+/// Parses a view's definition. Also returns whether it uses the session.
+pub fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
+    // Definitions are stored in the default syntax.
+    let mut session = view.session.clone();
+    session.variables.remove(SQL_MODE);
+    let own = view.own.to_string();
+    let context = Context::new(&session, &view.limits, &own, &view.user, view.query_id);
+    let select = statement::view::select(tokens, &context)?;
+    Ok((select, context.was_asked()))
+}
+
+impl Expansion {
+    /// Checks a statement's references, and registers its views in the session. Returns the number of tables read.
+    pub fn add<'a>(
+        &'a mut self,
+        view: &'a View,
+        session: &'a SessionState,
+        schema: &'a str,
+        statement: &'a Ast,
+    ) -> BoxFuture<'a, Result<usize, Error>> {
+        async move {
+            let references = references(view, session, schema, statement)?;
+            for (schema, name) in &references {
+                // Inserting first also ends the recursion.
+                let is_new = self.tables.insert((schema.clone(), name.clone()));
+                let Some(definition) = view.stored_view(schema, name) else { continue };
+                if is_new {
+                    let plan = self.plan(view, session, name, definition).await;
+                    self.plans.insert(name.clone(), plan.map_err(|error| unreadable(view, name, definition, error))?);
+                }
+                let plan = self.plans.get(name).ok_or_else(|| Error::Internal(format!("view {name} reads itself")))?;
+                let columns = view.column_names(schema, name).into_iter();
+                let columns = columns.map(|column| Expr::Column(Column::new_unqualified(column)));
+                let plan = LogicalPlan::Projection(Projection::try_new(columns.collect(), Arc::clone(plan))?);
+                let provider = session.schema_for_ref(TableReference::partial(DEFAULT_SCHEMA, name.as_str()))?;
+                provider.register_table(name.clone(), Arc::new(InlinedPlan::new(plan, None)))?;
+            }
+            complexity::count_reads(statement, self.reads.clone())
+        }
+        .boxed()
+    }
+
+    /// The logical plan of a view, before lowering.
+    pub async fn plan(
+        &mut self,
+        view: &View,
+        session: &SessionState,
+        name: &str,
+        definition: &stored::View,
+    ) -> Result<Arc<LogicalPlan>, Error> {
+        let tokens = Tokens::parse(&definition.definition)?;
+        self.tokens.extend_from_slice(tokens.all());
+        complexity::check_tokens(&self.tokens)
+            .map_err(|error| Error::TooLarge(format!("with its views expanded, {error}")))?;
+        let (select, uses_session) = parse(view, &tokens)?;
+        self.uses_session |= uses_session;
+
+        let schema = &definition.default_schema;
+        let view = &Arc::new(view.for_definition(definition));
+        let mut session = session.clone();
+        session.register_catalog_list(ViewCatalog::list(Arc::clone(view)));
+        session.config_mut().options_mut().catalog.default_schema.clone_from(schema);
+        let reads = self.add(view, &session, schema, &select.statement).await?.max(1);
+        for qualifier in [String::new(), format!("{DEFAULT_SCHEMA}."), format!("{CATALOG}.{DEFAULT_SCHEMA}.")] {
+            self.reads.insert(qualifier + name, reads);
+        }
+        let mut statement = analyzed(&select, view, &session)?;
+        group_keys::mark(&mut statement);
+        let statement = DfStatement::Statement(Box::new(statement));
+        let plan = session.statement_to_plan(statement).await.and_then(group_keys::unmark);
+        let plan = plan.map_err(|error| errors::explain(error, &select.statement, &session))?;
+        let result = named(plan.schema().as_arrow(), &select.column_names);
+        project(plan, &result, &definition.columns).map(Arc::new)
+    }
+}
+
+/// Gives the result the column names of the view. Matches by name, because a `*` may have lost columns.
+fn project(plan: LogicalPlan, result: &Schema, columns: &[stored::ViewColumn]) -> Result<LogicalPlan, Error> {
+    // A column list allows several result columns with one name.
+    let mut positions: HashMap<String, Vec<usize>> = HashMap::new();
+    for (position, field) in result.fields().iter().enumerate().rev() {
+        positions.entry(field.name().to_lowercase()).or_default().push(position);
+    }
+    let mut selected = Vec::with_capacity(columns.len());
+    for stored::ViewColumn { name, source, .. } in columns {
+        let position = positions.get_mut(&source.to_lowercase()).and_then(Vec::pop);
+        let position = position.ok_or_else(|| Error::Invalid(format!("column {source} no longer exists")))?;
+        let (qualifier, field) = plan.schema().qualified_field(position);
+        let needs_name = name.to_lowercase() != *name || field.metadata().contains_key(SHOWN_AS);
+        let shown = needs_name.then(|| FieldMetadata::from(HashMap::from([(SHOWN_AS.to_owned(), name.clone())])));
+        selected.push(Expr::Column(Column::from((qualifier, field))).alias_with_metadata(name.to_lowercase(), shown));
+    }
+    Ok(LogicalPlan::Projection(Projection::try_new(selected, Arc::new(plan))?))
+}
+
+/// Restores the letter case of view columns in a result. Physical plans drop the metadata of aliases.
+pub fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Schema {
+    let field = |(position, field): (usize, &Arc<Field>)| {
+        let logical = logical.and_then(|logical| logical.fields().get(position));
+        let shown = logical.and_then(|logical| logical.metadata().get(SHOWN_AS));
+        match shown.filter(|shown| shown.to_lowercase() == *field.name()) {
+            Some(shown) => Field::clone(field).with_metadata([(SHOWN_AS.to_owned(), shown.clone())].into()),
+            None => Field::clone(field),
+        }
+    };
+    Schema::new(physical.fields().iter().enumerate().map(field).collect::<Vec<_>>())
+}
+
+/// The error for a view that cannot be planned.
+fn unreadable(view: &View, name: &str, definition: &stored::View, error: Error) -> Error {
+    match (error, view.may_see_view(definition)) {
+        // A column that the reader may not see looks like one that does not exist.
+        (_, Err(denied)) => denied.into(),
+        (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(Mistake::InvalidView, _)), _) => error,
+        (error, _) => Error::Wrong(
+            Mistake::InvalidView,
+            format!("view {name} is invalid ({error}); repair it with CREATE OR REPLACE VIEW"),
+        ),
+    }
+}

@@ -1,0 +1,37 @@
+//! `information_schema.views`: the definitions of stored views (MySQL-compatible).
+
+use unum_proto::model::Row;
+use unum_proto::{stored, typed_rows};
+
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
+use crate::tables::view::{Reads, SystemTable, View};
+
+typed_rows! {
+    /// Its columns.
+    const COLUMNS;
+    fn row(name: &str, view: &stored::View) {}
+    "TABLE_CATALOG": Text, "Always def" => CATALOG;
+    "TABLE_SCHEMA": Text, "Always unum" => DEFAULT_SCHEMA;
+    "TABLE_NAME": Text, "View name" => name;
+    "VIEW_DEFINITION": Text, "SELECT statement" => &view.definition;
+    "CHECK_OPTION": Text, "Always NONE" => "NONE";
+    "IS_UPDATABLE": Text, "Always NO" => "NO";
+    "DEFINER": Text, "User who created the view, as user@%" => format!("{}@%", view.definer);
+    "SECURITY_TYPE": Text, "Always INVOKER" => "INVOKER";
+    "CHARACTER_SET_CLIENT": Text, "Always utf8mb4" => "utf8mb4";
+    "COLLATION_CONNECTION": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
+}
+
+/// The views that the reader may see.
+pub static TABLE: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "views",
+    comment: "View definitions",
+    columns: COLUMNS,
+    reads: Reads::Nothing,
+    rows,
+};
+
+fn rows(view: &View) -> Vec<Row> {
+    view.stored_views().map(|(name, definition)| row(name, definition)).collect()
+}

@@ -1,0 +1,121 @@
+//! The columns and the visibility of stored views (`CREATE VIEW`).
+//!
+//! A view has no privileges of its own. It is visible to users who may read everything that it names.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
+use unum_catalog::Hashed;
+use unum_catalog::rbac::Denied;
+use unum_proto::stored;
+
+use super::reader::Reader;
+use super::view::{SHOWN_AS, Source, View, column_type, seen_of};
+use crate::mysql::types::Type;
+use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+
+/// The type of a result column as a view stores it.
+pub(crate) fn stored_type(arrow: &ArrowType) -> String {
+    column_type(&Type::from(arrow).arrow())
+}
+
+/// The inverse of [`stored_type`].
+fn arrow_type(stored: &str) -> ArrowType {
+    let decimal = || {
+        let (precision, scale) = stored.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
+        Some(Type::Decimal(precision.parse().ok()?, scale.parse().ok()?))
+    };
+    let others = [Type::Bool, Type::Int, Type::UInt, Type::Double, Type::Bytes, Type::Date, Type::DateTime(6)];
+    let other = || others.into_iter().find(|known| column_type(&known.arrow()) == stored);
+    decimal().or_else(other).unwrap_or(Type::Text).arrow()
+}
+
+/// The columns of a view, with the types that they had when it was created.
+pub(super) fn columns(definition: &stored::View) -> SchemaRef {
+    let field = |column: &stored::ViewColumn| {
+        let field = Field::new(column.name.to_lowercase(), arrow_type(&column.sql_type), true);
+        field.with_metadata([(SHOWN_AS.to_owned(), column.name.clone())].into())
+    };
+    Arc::new(Schema::new(definition.columns.iter().map(field).collect::<Vec<_>>()))
+}
+
+/// Whether showing the view would reveal this column name.
+fn mentions(definition: &stored::View, column: &str) -> bool {
+    let words = definition.definition.split(|c: char| !c.is_alphanumeric() && c != '_');
+    let mut names = words.chain(definition.columns.iter().map(|column| column.source.as_str()));
+    names.any(|name| name.eq_ignore_ascii_case(column))
+}
+
+impl View {
+    /// The stored view with this name, whether or not the reader may see it.
+    pub(crate) fn stored_view(&self, schema: &str, name: &str) -> Option<&Hashed<stored::View>> {
+        (schema == DEFAULT_SCHEMA).then(|| self.state.view(name)).flatten()
+    }
+
+    /// The catalog as a view's definition sees it: without the columns that its tables have gained since.
+    pub(crate) fn for_definition(&self, definition: &stored::View) -> Self {
+        let mut reader = Reader::new(self.rights().clone());
+        reader.frozen.clone_from(&definition.reads);
+        Self {
+            state: Arc::clone(&self.state),
+            own: self.own.clone(),
+            live: Arc::clone(&self.live),
+            session: self.session.clone(),
+            user: self.user.clone(),
+            reader,
+            ..*self
+        }
+    }
+
+    /// Like [`View::positions`], and further restricted inside a view's definition.
+    pub(super) fn planned_positions(&self, schema: &str, table: &str, source: &Source<'_>) -> Option<Vec<usize>> {
+        let visible = self.positions(source);
+        let frozen = self.reader.frozen.iter().find(|read| read.schema == schema && read.table == table);
+        let Some(frozen) = frozen else { return visible };
+        let columns = source.columns();
+        let positions = frozen.columns.iter().filter_map(|name| columns.index_of(name).ok());
+        Some(positions.filter(|at| visible.as_ref().is_none_or(|visible| visible.contains(at))).collect())
+    }
+
+    /// The lowercase names of the columns that a statement can use. Empty if the table does not exist.
+    pub(crate) fn column_names(&self, schema: &str, table: &str) -> Vec<String> {
+        let Some(source) = self.source(schema, table) else { return Vec::new() };
+        let columns = seen_of(source.columns(), self.planned_positions(schema, table, &source).as_deref());
+        columns.fields().iter().map(|field| field.name().clone()).collect()
+    }
+
+    /// The stored views that the reader may see.
+    pub(crate) fn stored_views(&self) -> impl Iterator<Item = (&str, &Hashed<stored::View>)> {
+        let all = self.state.views().map(|(name, definition)| (name.as_str(), definition));
+        all.filter(|(_, definition)| self.may_see_view(definition).is_ok())
+    }
+
+    /// Checks that a view, and every view below it, names only tables and columns that the reader may read.
+    ///
+    /// # Errors
+    /// Names the missing privilege.
+    pub(crate) fn may_see_view(&self, definition: &stored::View) -> Result<(), Denied> {
+        if self.rights().privileges().is_none() {
+            return Ok(());
+        }
+        let (mut visited, mut open) = (BTreeSet::new(), vec![definition]);
+        while let Some(definition) = open.pop() {
+            for stored::TableReference { schema, table, .. } in &definition.reads {
+                if let Some(inner) = self.stored_view(schema, table) {
+                    open.extend(visited.insert(table).then_some(inner.value()));
+                    continue;
+                }
+                self.may_read(schema, table)?;
+                let Some(source) = self.source(schema, table) else { continue };
+                let Some(visible) = self.positions(&source) else { continue };
+                let columns = source.columns();
+                let mut hidden = columns.fields().iter().enumerate().filter(|(at, _)| !visible.contains(at));
+                if hidden.any(|(_, field)| mentions(definition, field.name())) {
+                    return Err(self.rights().unseen(cluster_table(table).unwrap_or(table), table));
+                }
+            }
+        }
+        Ok(())
+    }
+}
