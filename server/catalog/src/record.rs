@@ -7,7 +7,7 @@
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, NodeDescription, NodeKey, TableName, UserName, Who};
-use unum_proto::stored::{Level, Refusals, TargetDetails};
+use unum_proto::stored::{Kill, Level, Refusals, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
@@ -35,6 +35,8 @@ const REVOKED: u8 = b'x';
 const TOKEN: u8 = b'e';
 const LEVEL: u8 = b'l';
 const REFUSALS: u8 = b'q';
+const VIEW: u8 = b'v';
+const KILL: u8 = b'z';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
@@ -73,6 +75,10 @@ pub enum RecordKey {
     Refusals(NodeKey),
     /// Additions to one target of a configuration change.
     TargetDetails(ChangeId, Setting),
+    /// A view.
+    View(TableName),
+    /// The kill request that was created at a revision.
+    Kill(u64),
 }
 
 /// A record, as it is read.
@@ -108,6 +114,10 @@ pub enum Record {
     Refusals(Refusals),
     /// See [`RecordKey::TargetDetails`].
     TargetDetails(TargetDetails),
+    /// See [`RecordKey::View`].
+    View(View),
+    /// See [`RecordKey::Kill`].
+    Kill(Kill),
 }
 
 /// A record of a state.
@@ -143,6 +153,10 @@ pub enum RecordRef<'a> {
     Refusals(&'a Refusals),
     /// See [`RecordKey::TargetDetails`].
     TargetDetails(&'a TargetDetails),
+    /// See [`RecordKey::View`].
+    View(&'a View),
+    /// See [`RecordKey::Kill`].
+    Kill(&'a Kill),
 }
 
 /// Why bytes are not a record.
@@ -268,6 +282,20 @@ impl Hashed<Refusals> {
     }
 }
 
+impl Hashed<View> {
+    /// A view.
+    pub fn view(name: &TableName, value: View) -> Self {
+        Self::message(VIEW, name, value)
+    }
+}
+
+impl Hashed<Kill> {
+    /// A kill request.
+    pub fn kill(id: u64, value: Kill) -> Self {
+        Self::message(KILL, id, value)
+    }
+}
+
 impl RecordKey {
     /// Its bytes. Names hold none of `/` and no character under 0x20, so they split without ambiguity and sort by their names.
     pub fn bytes(&self) -> Vec<u8> {
@@ -291,6 +319,8 @@ impl RecordKey {
             Self::Token(hash) => key(TOKEN, &hash.0),
             Self::Level => key(LEVEL, &[]),
             Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
+            Self::View(name) => key(VIEW, name.as_str().as_bytes()),
+            Self::Kill(id) => key(KILL, &id.to_be_bytes()),
         }
     }
 }
@@ -313,6 +343,8 @@ impl RecordRef<'_> {
             (_, Self::TargetDetails(details)) => encode_message(*details),
             (_, Self::Level(level)) => encode_message(*level),
             (_, Self::Refusals(refusals)) => encode_message(*refusals),
+            (_, Self::View(view)) => encode_message(*view),
+            (_, Self::Kill(kill)) => encode_message(*kill),
             // The key is in the record, too: it cannot be read back from its bytes.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
@@ -399,6 +431,15 @@ impl Record {
             REFUSALS => {
                 let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
                 (RecordKey::Refusals(node), Self::Refusals(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            VIEW => {
+                let name = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
+                let name = name.ok_or_else(|| corrupt("invalid view name"))?;
+                (RecordKey::View(name), Self::View(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            KILL => {
+                let id = u64::from_be_bytes(name.try_into().map_err(|_| corrupt("its key has no revision"))?);
+                (RecordKey::Kill(id), Self::Kill(decode_message(bytes).map_err(|why| corrupt(&why))?))
             }
             _ => return Err(corrupt("unknown record kind")),
         })
@@ -515,6 +556,8 @@ impl RecordRef<'_> {
             Self::Token(grant) => Record::Token((*grant).clone()),
             Self::Level(level) => Record::Level(**level),
             Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
+            Self::View(view) => Record::View((*view).clone()),
+            Self::Kill(kill) => Record::Kill((*kill).clone()),
         }
     }
 }

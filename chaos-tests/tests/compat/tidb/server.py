@@ -58,6 +58,9 @@ class Tidb(Session):
             row = {"name": "sql_mode", "value": "", "standard": "ANSI", "fixed": "NO"}
             names = re.findall(r" AS (\w+)", sql)
             return [tuple(row[name] for name in names)], names
+        if sql.startswith("KILL TIDB "):
+            print(sql, file=sys.stderr, flush=True)
+            return [], []
         asked = re.search(r"information_schema\.COLUMNS.*TABLE_NAME = '(\w+)'", sql)
         if asked:
             return [(name,) for name in COLUMNS.get(asked.group(1), {})], ["name"]

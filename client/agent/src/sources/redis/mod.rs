@@ -9,6 +9,8 @@ mod status;
 
 use std::time::{Duration, Instant};
 
+mod kill;
+
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{
     Client, ClientTlsConfig, ConnectionInfo, IntoConnectionInfo, RedisError, TlsCertificates, Value as Reply, cmd,

@@ -39,6 +39,7 @@ pub mod tidb_index_usage;
 pub mod tidb_servers_info;
 pub mod tikv_store_status;
 pub mod unprefixed;
+pub mod views;
 
 use super::view::SystemTable;
 
@@ -103,5 +104,5 @@ pub const TABLES: &[&SystemTable] = &[
     &absent::TABLE_PRIVILEGES,
     &absent::TRIGGERS,
     &absent::USER_PRIVILEGES,
-    &absent::VIEWS,
+    &views::TABLE,
 ];
