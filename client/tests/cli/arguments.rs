@@ -82,6 +82,27 @@ fn push_reports_empty_and_compressed_input() {
 }
 
 #[test]
+fn dry_run_needs_no_cluster_and_shows_the_dialect_the_types_and_the_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, endpoint) = unused_endpoint();
+    std::fs::write(dir.path().join("x.csv"), "Export\nhost;ms\na;1.200,5\nb;-999\n").unwrap();
+    let args = ["push", &endpoint, "--dry-run", "--file", "x.csv", "--null", "-999"];
+    check(dir.path(), &args, 0, "x.csv: line 2: using this line as the header");
+    let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(args).current_dir(&dir).output().unwrap();
+    let expected = "format: csv, delimiter ';', header on line 2, decimal comma\ncolumns: host TEXT, ms DOUBLE\nrows: 2\n  \
+                    \"a\", 1200.5\n  \"b\", NULL\n";
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);
+}
+
+#[test]
+fn push_stops_reading_at_the_default_row_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, endpoint) = unused_endpoint();
+    std::fs::write(dir.path().join("x.csv"), format!("a\n{}\"", "1\n".repeat(1_000_001))).unwrap();
+    check(dir.path(), &["push", &endpoint, "--dry-run", "--file", "x.csv"], 1, "line 1000002: too many rows");
+}
+
+#[test]
 fn invalid_backups_are_reported_with_their_cause() {
     let dir = tempfile::tempdir().unwrap();
     for (bytes, message) in [

@@ -1,6 +1,6 @@
 //! Fuzz target for the parsers that turn program output and files into rows. A parsed table must be valid to push.
 
-use unum_client::rows::{Format, Reading};
+use unum_client::rows::{DateOrder, Decimal, EmptyRows, Format, Options, Reading};
 use unum_proto::model::{NodeDescription, NodeKey, Push};
 
 const FORMATS: [Option<Format>; 9] = [
@@ -15,10 +15,41 @@ const FORMATS: [Option<Format>; 9] = [
     Some(Format::Logfmt),
 ];
 
+/// From this first byte on, the next three bytes select options. It is a multiple of the number of formats.
+const WITH_OPTIONS: u8 = 126;
+
+fn options(bytes: [u8; 3], reading: &mut Reading) -> Options {
+    fn pick<T: Copy>(bits: &mut u32, choices: [T; 2]) -> Option<T> {
+        let choice = (*bits & 3).checked_sub(2).map(|index| choices[index as usize]);
+        *bits >>= 2;
+        choice
+    }
+    let bits = &mut u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0]);
+    let mut options = Options::default();
+    options.delimiter = pick(bits, [";", " "]).map(|delimiter| delimiter.parse().expect("a valid delimiter"));
+    options.skip_lines = pick(bits, [0, 2]);
+    options.no_header = pick(bits, [false, true]).unwrap_or_default();
+    options.decimal = pick(bits, [Decimal::Point, Decimal::Comma]);
+    options.date_order = pick(bits, [DateOrder::Dmy, DateOrder::Mdy]);
+    options.quotes = pick(bits, [false, true]);
+    options.escapes = pick(bits, [false, true]);
+    options.empty_rows = pick(bits, [EmptyRows::Keep, EmptyRows::Skip]);
+    options.max_rows = pick(bits, [0, 3]);
+    options.max_bytes = pick(bits, [0, 100]);
+    reading.nulls.extend(pick(bits, ["", "N/A"]).map(str::to_owned));
+    let schema = pick(bits, ["a DOUBLE, b TIMESTAMP", "a BIGINT NOT NULL, b TEXT"]);
+    reading.columns = schema.map(|schema| schema.parse().expect("a valid schema"));
+    options
+}
+
 pub fn run(input: &[u8]) {
-    let [format, text @ ..] = input else { return };
-    let reading = Reading { format: FORMATS[usize::from(*format) % FORMATS.len()], ..Reading::default() };
-    let Ok(rows) = reading.table("t", None, text) else { return };
+    let [selector, rest @ ..] = input else { return };
+    let mut reading = Reading { format: FORMATS[usize::from(*selector) % FORMATS.len()], ..Reading::default() };
+    let (options, text) = match rest {
+        [a, b, c, text @ ..] if *selector >= WITH_OPTIONS => (options([*a, *b, *c], &mut reading), text),
+        text => (Options::default(), text),
+    };
+    let Ok(rows) = reading.parse("t", None, text, &options) else { return };
     let node = NodeDescription::new(NodeKey::parse("a", "b").expect("a legal name"));
     let snapshot = rows.table.snapshot();
     // A row may be too large for a push, and a table for one message; anything else is wrong here.
@@ -28,7 +59,10 @@ pub fn run(input: &[u8]) {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let texts: [(u8, &str); 9] = [
+    let texts: [(u8, &str); 12] = [
+        (0, "sep=;\nReport;\n\na;b\n1.234,5;31/01/2024 1:00 PM +01\n;\n"),
+        (WITH_OPTIONS + 1, "~\x03\0x\ny\n1,5;01/02/24\n"),
+        (WITH_OPTIONS + 2, "\0<\0a\tb\n\"x\\ty\"\t\\u{1b}\n"),
         (0, "a,b\n1,\"x,\ny\"\n,2.5\n"),
         (1, "a;b\n1;2024-03-01 12:00:00\n"),
         (2, "a\tb\n1\t\\N\n"),

@@ -6,11 +6,12 @@
 //! the line (ps, df). Missing fields are located by alignment with the header. Lines before and after the table are
 //! skipped and reported.
 
+use std::borrow::Cow;
+
 use unum_proto::model::Invalid;
 
 use super::error::{at, quoted};
-use super::sheet::{Record, Sheet};
-use super::types::Cell;
+use super::sheet::{Cell, Sheet};
 
 /// Names of several words that the header has one blank in.
 const NAMES: [&str; 6] =
@@ -30,11 +31,25 @@ struct Column {
 /// A line of the text, with its number.
 type Line<'a> = (u64, &'a str);
 
-/// The table of a text, and what is to be said of how it was found. A cell that is one of `nulls` is none.
-pub(super) fn read(text: &str, nulls: &[String], notes: &mut Vec<String>) -> Result<Sheet, Invalid> {
+/// Lines that may surround the table without counting toward the row limit.
+const SURROUNDING_LINES_MAX: usize = 1000;
+
+pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     // What ss prints as one word is two names.
-    let text = text.replacen("Address:PortProcess", "Address:Port Process", 1);
-    let all: Vec<Line<'_>> = (1..).zip(text.lines()).map(|(number, line)| (number, line.trim_end())).collect();
+    let text = match text.contains("Address:PortProcess") {
+        true => Cow::Owned(text.replacen("Address:PortProcess", "Address:Port Process", 1)),
+        false => Cow::Borrowed(text),
+    };
+    // Finding the table needs all lines, so the row limit is checked first.
+    let mut all: Vec<Line<'_>> = Vec::new();
+    let mut filled = 0usize;
+    for (number, line) in (1..).zip(text.lines().map(str::trim_end)) {
+        filled += usize::from(!line.is_empty());
+        sheet.check_rows(number, filled.saturating_sub(SURROUNDING_LINES_MAX))?;
+        if !line.is_empty() || all.last().is_some_and(|(_, last)| !last.is_empty()) {
+            all.push((number, line));
+        }
+    }
     let lines = profile(&all).unwrap_or_else(|| all.clone());
     let Table { header, rule, body } = table(&lines).ok_or_else(|| {
         Invalid::new("no header line found in the input", "specify the format: --format csv, tsv, ndjson, json …")
@@ -42,41 +57,40 @@ pub(super) fn read(text: &str, nulls: &[String], notes: &mut Vec<String>) -> Res
     let used = 1 + usize::from(rule.is_some()) + body.len();
     let left_out = all.iter().filter(|(_, line)| !line.trim().is_empty()).count().saturating_sub(used);
     if left_out > 0 {
-        notes.push(format!("using line {} as the header; skipped {left_out} lines outside the table", header.0));
+        let note = format!("using line {} as the header; skipped {left_out} lines outside the table", header.0);
+        sheet.report.notes.push(note);
     }
     let by_rule = rule.and_then(|rule| ruled(rule, header.1, &body));
     let (columns, cut): (Vec<Column>, Cut) = match by_rule.or_else(|| aligned(header.1, &body)) {
         Some(columns) => (columns, cut_by_place),
         None => (words_of(header.1), cut_by_words),
     };
-    let mut sheet = Sheet::default();
     for column in &columns {
         sheet.add_column(header.0, &column.name)?;
     }
-    let mut rows: Vec<(u64, Vec<String>)> = Vec::new();
+    sheet.report.dialect(format!("header on line {}", header.0));
+    let mut add = |(line, cells): (u64, Vec<String>)| sheet.add_row(line, cells.into_iter().map(Cell::untyped));
+    // A row is added only when the next one starts, because it can continue on the next line.
+    let mut pending: Option<(u64, Vec<String>)> = None;
     for (number, line) in body {
-        let mut cells = cut(line, &columns).ok_or_else(|| {
+        let cells = cut(line, &columns).ok_or_else(|| {
             let what = format!("{} is not aligned with the header", quoted(line));
             at(number, what, "use delimited input, for example with --format csv")
         })?;
         let filled: Vec<usize> = (0..cells.len()).filter(|at| !cells[*at].is_empty()).collect();
-        match (filled.as_slice(), rows.last_mut()) {
+        match (filled.as_slice(), &mut pending) {
             // One cell alone is more of the row before: a second mount point.
             ([only], Some((_, before))) if columns.len() > 2 && *only + 1 == columns.len() => {
-                before[*only] = format!("{}\n{}", before[*only], std::mem::take(&mut cells[*only]));
+                before[*only].extend(["\n", &cells[*only]]);
             }
             ([_], _) if columns.len() > 2 => {
                 let what = format!("{} is an incomplete row", quoted(line));
                 return Err(at(number, what, "print each row on one line, as df -P does"));
             }
-            _ => rows.push((number, cells)),
+            _ => pending.replace((number, cells)).map_or(Ok(()), &mut add)?,
         }
     }
-    let cell = |text: String| (!text.is_empty() && !nulls.contains(&text)).then(|| Cell::untyped(&text));
-    for (line, cells) in rows {
-        sheet.add_record(Record { line, cells: cells.into_iter().map(cell).collect() })?;
-    }
-    Ok(sheet)
+    pending.map_or(Ok(()), add)
 }
 
 type Cut = fn(&str, &[Column]) -> Option<Vec<String>>;

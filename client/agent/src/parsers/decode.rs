@@ -1,9 +1,18 @@
 //! Input decoding: UTF-8 with or without a byte order mark, or UTF-16. ANSI colour sequences are stripped.
 
+use std::borrow::Cow;
+
 use unum_proto::model::Invalid;
 
-/// The text, whoever wrote it.
-pub(super) fn text(bytes: &[u8]) -> Result<String, Invalid> {
+use super::error::{at, line_of};
+use super::number::is_digits;
+use super::report::Report;
+
+/// Sixteen times the row size limit.
+const LINE_BYTES_MAX: usize = 1024 * 1024;
+
+/// Decodes the input. Plain UTF-8 is not copied.
+pub(super) fn text<'a>(bytes: &'a [u8], report: &mut Report) -> Result<Cow<'a, str>, Invalid> {
     if let Some((kind, command)) = unum_sdk::compression::detect(bytes) {
         // XLSX and ODS files are zip archives.
         let spreadsheet = if kind == "zip" { ", or export it as CSV if it is a spreadsheet" } else { "" };
@@ -19,58 +28,91 @@ pub(super) fn text(bytes: &[u8]) -> Result<String, Invalid> {
         [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes)?,
         _ => utf8(bytes)?,
     };
-    Ok(without_count(without_escapes(text)))
+    // Classic Mac OS ends lines with CR, and Excel for Mac still offers that format.
+    let text = if !text.contains('\n') && text.contains('\r') { text.replace('\r', "\n").into() } else { text };
+    Ok(without_escapes(text, report))
 }
 
-/// Without the `(3 rows)` that psql ends with.
-fn without_count(text: String) -> String {
-    let trimmed = text.trim_end();
-    let last = trimmed.rsplit('\n').next().unwrap_or_default();
-    let inside = last.strip_prefix('(').and_then(|rest| rest.strip_suffix(" rows)").or(rest.strip_suffix(" row)")));
-    match inside.is_some_and(|count| !count.is_empty() && count.bytes().all(|byte| byte.is_ascii_digit())) {
-        true => trimmed[..trimmed.len() - last.len()].to_owned(),
-        false => text,
+/// The start of a text, which is enough to detect its format.
+pub(super) fn start(text: &str) -> &str {
+    &text[..text.floor_char_boundary(LINE_BYTES_MAX)]
+}
+
+/// Rejects lines that are far too long for a row, before a parser splits them into words.
+pub(super) fn check_line_lengths(text: &str) -> Result<(), Invalid> {
+    match (1..).zip(text.lines()).find(|(_, line)| line.len() > LINE_BYTES_MAX) {
+        Some((line, _)) => Err(at(line, format!("the line exceeds {LINE_BYTES_MAX} bytes"), "check --format")),
+        None => Ok(()),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<String, Invalid> {
+/// Empties the first lines. Keeping their line ends preserves the line numbers in messages.
+pub(super) fn skip_lines(text: Cow<'_, str>, count: usize) -> Cow<'_, str> {
+    if count == 0 {
+        return text;
+    }
+    let skipped = text.split_inclusive('\n').take(count);
+    let (lines, bytes) = skipped.fold((0, 0), |(lines, bytes), line| (lines + 1, bytes + line.len()));
+    let mut text = text.into_owned();
+    text.replace_range(..bytes, &"\n".repeat(lines));
+    Cow::Owned(text)
+}
+
+/// Removes the `(3 rows)` that psql ends with.
+pub(super) fn without_row_count(text: &str) -> &str {
+    let trimmed = text.trim_end();
+    let last = trimmed.rsplit('\n').next().unwrap_or_default();
+    let count = last.strip_prefix('(').and_then(|rest| rest.strip_suffix(" rows)").or(rest.strip_suffix(" row)")));
+    if count.is_some_and(is_digits) { &trimmed[..trimmed.len() - last.len()] } else { text }
+}
+
+fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
     let remedy = "convert the input, for example with iconv -f latin1 -t utf-8";
-    String::from_utf8(bytes.to_vec()).map_err(|e| {
-        let line = bytes[..e.utf8_error().valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
+    std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|e| {
+        let line = bytes[..e.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
         Invalid::new(format!("line {line} is not UTF-8"), remedy)
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Invalid> {
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, Invalid> {
     let broken = || Invalid::new("the input starts like UTF-16 but is not valid UTF-16", "convert it to UTF-8");
     if !bytes.len().is_multiple_of(2) {
         return Err(broken());
     }
-    let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-    String::from_utf16(&units).map_err(|_| broken())
+    let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+    char::decode_utf16(units).collect::<Result<String, _>>().map(Cow::Owned).map_err(|_| broken())
 }
 
-/// Without `ESC [ … letter`, as `docker stats` and what thinks that it writes to a terminal has it.
-fn without_escapes(text: String) -> String {
+/// Removes complete ANSI control sequences (ECMA-48, section 5.4), as in colored output. A truncated one is kept, so that
+/// it cannot swallow the delimiters after it.
+fn without_escapes<'a>(text: Cow<'a, str>, report: &mut Report) -> Cow<'a, str> {
     if !text.contains('\u{1b}') {
         return text;
     }
-    let mut plain = String::with_capacity(text.len());
-    let mut rest = text.chars().peekable();
-    while let Some(c) = rest.next() {
-        if c == '\u{1b}' && rest.next_if_eq(&'[').is_some() {
-            while rest.next_if(|c| !c.is_ascii_alphabetic()).is_some() {}
-            rest.next();
-        } else {
-            plain.push(c);
+    let (mut plain, mut rest) = (String::with_capacity(text.len()), text.as_ref());
+    while let Some(start) = rest.find("\u{1b}[") {
+        let after = rest[start + 2..].trim_start_matches(|c: char| c.is_ascii_digit() || matches!(c, ';' | ':' | '?'));
+        let parameters = &rest[start + 2..rest.len() - after.len()];
+        // In `ESC[;name`, the semicolon is more likely a delimiter.
+        let next = after.strip_prefix(|c: char| c.is_ascii_alphabetic() && (!parameters.ends_with(';') || c == 'm'));
+        let kept = if next.is_some() { start } else { start + 2 };
+        plain.push_str(&rest[..kept]);
+        if next.is_some() && report.is_first("ansi") {
+            report.notes.push(format!("line {}: removed ANSI escape sequences", line_of(&plain, plain.len())));
         }
+        rest = next.unwrap_or(&rest[kept..]);
     }
-    plain
+    plain.push_str(rest);
+    Cow::Owned(plain)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
+        super::text(bytes, &mut Report::default())
+    }
 
     #[test]
     fn utf8_and_utf16_are_read_with_and_without_their_marks() {

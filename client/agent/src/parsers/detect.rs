@@ -1,7 +1,9 @@
 //! Format detection from the start of the input.
 
+use super::csv::{boxed, layout};
 use super::format::Format;
-use super::{csv, json, logfmt, prometheus};
+use super::json_text::Json;
+use super::{csv, decode, json, logfmt, prometheus};
 
 /// Lines that are looked at.
 const LINES: usize = 50;
@@ -13,22 +15,28 @@ impl Format {
     }
 }
 
-/// The format of a text; none if nothing is sure.
+/// Returns `None` if the format is uncertain.
 fn format_of(text: &str) -> Option<Format> {
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).take(LINES).collect();
-    let first = lines.first()?.trim();
-    let is_object = |line: &str| line.starts_with('{') && serde_json::from_str::<serde::de::IgnoredAny>(line).is_ok();
-    if first.starts_with('{') {
-        let has_rows = || serde_json::from_str(first).is_ok_and(|json| json::only_list(&json).is_some());
-        // One object a line; or one that is laid out over several, or has a list of rows.
-        let is_a_line_each = is_object(first) && (lines.len() > 1 || !has_rows());
+    let content = text.trim_start();
+    if content.starts_with('{') {
+        // One object per line, unless the only object spans lines or contains the rows.
+        let (first, rest) = content.split_once('\n').unwrap_or((content, ""));
+        let has_rows = |object| json::only_list(object).or(json::only_empty_array(object)).is_some();
+        let is_a_line_each = Json::parse(first).is_ok_and(|object| !rest.trim_start().is_empty() || !has_rows(object));
         return Some(if is_a_line_each { Format::Ndjson } else { Format::Json });
     }
-    if first.starts_with('[') {
-        let inside = text.trim_start()[1..].trim_start();
-        let is_json = inside.starts_with(['{', '"', '[', ']', '-']) || inside.starts_with(|c: char| c.is_ascii_digit());
-        return is_json.then_some(Format::Json);
+    if let Some(inside) = content.strip_prefix('[') {
+        let is_json = |c: char| matches!(c, '{' | '"' | '[' | ']' | '-' | '0'..='9');
+        if inside.trim_start().starts_with(is_json) {
+            return Some(Format::Json);
+        }
     }
+    if layout::separator_hint(text).is_some() {
+        return Some(Format::Csv);
+    }
+    let lines = decode::start(content).lines().filter(|line| !line.trim().is_empty());
+    let lines: Vec<&str> = lines.take(LINES).collect();
+    let first = lines.first()?.trim();
     let has = |start: &str| lines.iter().any(|line| line.starts_with(start));
     if has("# Query_time: ") || has("# Time: ") || has("# User@Host: ") {
         return Some(Format::SlowLog);
@@ -45,16 +53,22 @@ fn format_of(text: &str) -> Option<Format> {
     if lines.iter().all(|line| logfmt::is_logfmt(line)) {
         return Some(Format::Logfmt);
     }
-    if csv::is_boxed(first) {
+    if boxed::is_boxed(text) {
         return Some(Format::Csv);
     }
-    match csv::separator(&lines) {
-        csv::Told::By(b'\t') => Some(Format::Tsv),
-        csv::Told::By(_) => Some(Format::Csv),
-        csv::Told::Both => None,
-        csv::Told::Nothing => {
+    match layout::detect(text, &layout::DELIMITERS, |_| true) {
+        Some(layout) if layout.rival.is_some() && !layout.is_confirmed => None,
+        Some(layout) if layout.delimiter == csv::TAB => Some(Format::Tsv),
+        Some(_) => Some(Format::Csv),
+        None if first.starts_with('[') => None,
+        None => {
             let is_one_word = |line: &&str| line.split_whitespace().count() == 1;
-            match lines.iter().all(is_one_word) {
+            let is_quoted = |line: &&str| line.starts_with('"');
+            // A word followed by a blank line is a title, and `ps -o args` prints commas without quotes.
+            let is_list = content.lines().nth(1).is_some_and(|line| !line.trim().is_empty())
+                && lines.iter().all(|line| !line.contains(','));
+            let is_one_column = is_quoted(&first) || (is_one_word(&first) && (is_list || lines.iter().any(is_quoted)));
+            match is_one_column || lines.iter().all(is_one_word) {
                 true => is_name(first).then_some(Format::Csv),
                 // A header has names, and no values.
                 false => (lines.len() > 1 && !first.contains(['=', '"'])).then_some(Format::Columns),

@@ -1,9 +1,49 @@
 //! Parse errors with their position in the input.
 
+use std::fmt;
+
 use unum_proto::model::Invalid;
 
+/// The reason that input produced no table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ParseError {
+    /// The input is malformed or does not fit the schema.
+    Invalid(Invalid),
+    /// The input is valid, but has neither rows nor column names, like `[]`.
+    NoColumns,
+    /// The input exceeds [`Options::max_rows`](super::Options::max_rows) or
+    /// [`Options::max_bytes`](super::Options::max_bytes).
+    TooLarge(Invalid),
+}
+
+impl From<Invalid> for ParseError {
+    fn from(invalid: Invalid) -> Self {
+        Self::Invalid(invalid)
+    }
+}
+
+impl From<ParseError> for Invalid {
+    fn from(error: ParseError) -> Self {
+        match error {
+            ParseError::Invalid(invalid) | ParseError::TooLarge(invalid) => invalid,
+            ParseError::NoColumns => {
+                Self::new("the input has no rows to infer the columns from", "pass --schema to publish an empty table")
+            }
+        }
+    }
+}
+
+impl fmt::Display for ParseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Invalid::from(self.clone()).fmt(f)
+    }
+}
+
+impl std::error::Error for ParseError {}
+
 /// An error that begins with its line.
-pub(super) fn at(line: u64, what: impl std::fmt::Display, remedy: impl Into<String>) -> Invalid {
+pub(super) fn at(line: u64, what: impl fmt::Display, remedy: impl Into<String>) -> Invalid {
     Invalid::new(format!("line {line}: {what}"), remedy)
 }
 
@@ -15,4 +55,9 @@ pub(super) fn quoted(text: &str) -> String {
         short.push('…');
     }
     format!("{short:?}")
+}
+
+/// The line number, from 1, of a byte offset.
+pub(super) fn line_of(text: &str, offset: usize) -> u64 {
+    text[..offset].matches('\n').count() as u64 + 1
 }

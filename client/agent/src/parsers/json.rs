@@ -1,14 +1,46 @@
 //! Parser for JSON: an array of objects, one object, or concatenated objects.
 //!
 //! A path such as `.items[]`, `.data.result[]` or `[]` selects the rows. Without a path, an object that contains
-//! exactly one array of objects yields that array's elements; any other object is one row.
+//! exactly one array of objects yields that array's elements, and a response envelope with an empty array yields none.
+//! Any other object is one row.
 
-use serde_json::Value as Json;
 use unum_proto::model::Invalid;
 
-use super::error::quoted;
-use super::ndjson::Rows;
+use super::error::{at, quoted};
+use super::json_text::{self, Json};
+use super::ndjson::{self, KeyOrder};
 use super::sheet::Sheet;
+
+/// Keys under which APIs commonly return their rows.
+const LIST_KEYS: [&str; 12] = [
+    "content", "data", "elements", "entries", "hits", "items", "list", "records", "result", "results", "rows", "value",
+];
+
+/// Words in the keys that describe a response rather than a row.
+const ENVELOPE_WORDS: [&str; 22] = [
+    "code",
+    "count",
+    "cursor",
+    "error",
+    "generated",
+    "kind",
+    "limit",
+    "links",
+    "message",
+    "meta",
+    "more",
+    "next",
+    "object",
+    "offset",
+    "ok",
+    "page",
+    "size",
+    "status",
+    "success",
+    "total",
+    "type",
+    "version",
+];
 
 /// A step of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,78 +91,141 @@ impl std::str::FromStr for Path {
     }
 }
 
-/// The rows of a text, and what is to be said of how they were found.
-pub(super) fn read(text: &str, path: Option<&Path>, notes: &mut Vec<String>) -> Result<Sheet, Invalid> {
-    let mut rows = Rows::default();
-    let mut documents = 0;
-    for document in serde_json::Deserializer::from_str(text).into_iter::<Json>() {
+pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result<(), Invalid> {
+    if text.trim().is_empty() {
+        return Err(Invalid::new("the JSON input is empty", "provide an array of objects"));
+    }
+    let mut reader = Reader { text, offset: 0, line: 1, sheet };
+    for document in json_text::documents(text) {
         let document = document.map_err(|e| {
             Invalid::new(format!("invalid JSON: {e}"), "provide a complete document, or one object per line")
         })?;
-        documents += 1;
         match path {
-            Some(Path(steps)) => add_at(&document, steps, &mut rows)?,
-            None => add(&document, &mut rows, notes)?,
+            Some(Path(steps)) => reader.add_at(document, steps)?,
+            None => reader.add_document(document)?,
         }
     }
-    if documents == 0 {
-        return Err(Invalid::new("the JSON input is empty", "provide an array of objects"));
-    }
-    Ok(rows.into_sheet())
+    Ok(())
 }
 
-fn add_at(json: &Json, steps: &[Step], rows: &mut Rows) -> Result<(), Invalid> {
-    let Some((step, rest)) = steps.split_first() else { return rows.add(json) };
-    let missing = |what: String| {
-        Invalid::new(
-            format!("the JSON path does not match: {what}"),
-            "select the row objects, for example with --path .items[]",
-        )
+/// Adds the rows of one text to a sheet.
+struct Reader<'a> {
+    text: &'a str,
+    /// The offset up to which lines have been counted, and the line there.
+    offset: usize,
+    line: u64,
+    sheet: &'a mut Sheet,
+}
+
+impl Reader<'_> {
+    /// The line on which a value starts. Values must be passed in document order.
+    fn line_of(&mut self, json: Json<'_>) -> u64 {
+        let offset = json.text().as_ptr().addr() - self.text.as_ptr().addr();
+        self.line += self.text[self.offset..offset].matches('\n').count() as u64;
+        self.offset = offset;
+        self.line
+    }
+
+    fn add_row(&mut self, json: Json<'_>) -> Result<(), Invalid> {
+        let line = self.line_of(json);
+        if !json.is_object() {
+            let what = format!("row {}: {} is not a JSON object", self.sheet.rows() + 1, quoted(json.text()));
+            return Err(at(line, what, "select the row objects, for example with --path .items[]"));
+        }
+        ndjson::add_object(json, line, KeyOrder::Sorted, self.sheet)
+    }
+
+    fn add_document(&mut self, document: Json<'_>) -> Result<(), Invalid> {
+        let mut list = document;
+        if !document.is_array() {
+            let line = self.line_of(document);
+            let Some((key, rows)) = only_list(document) else {
+                if let Some((key, _)) = only_empty_array(document).filter(|_| document.text() == self.text.trim()) {
+                    let key = key.text();
+                    let remedy = format!("pass --path '.{key}[]' if {key} holds the rows, or --path . to confirm");
+                    self.sheet.report.warn(line, format_args!("the object is read as one row; {remedy}"));
+                }
+                return self.add_row(document);
+            };
+            let name = key.text().trim_matches('"');
+            if document.members().filter(|(other, _)| other.text() == key.text()).count() > 1 {
+                return Err(at(line, format!("duplicate key {name}"), "use each key once per object"));
+            }
+            if self.sheet.report.is_first("list") {
+                let remedy = "use --path to select other rows, or --path . for the whole object";
+                self.sheet.report.notes.push(format!("reading rows from .{name}[]; {remedy}"));
+                self.sheet.report.dialect(format!("rows in .{name}[]"));
+            }
+            list = rows;
+        }
+        list.children().try_for_each(|element| self.add_row(element))
+    }
+
+    fn add_at(&mut self, json: Json<'_>, steps: &[Step]) -> Result<(), Invalid> {
+        let Some((step, rest)) = steps.split_first() else { return self.add_row(json) };
+        let line = self.line_of(json);
+        let missing = |what: String| {
+            let remedy = "select the row objects, for example with --path .items[]";
+            at(line, format!("the JSON path does not match: {what}"), remedy)
+        };
+        match step {
+            // An empty list is often written as null.
+            _ if json.text() == "null" => Ok(()),
+            Step::Member(name) if json.is_object() => {
+                let mut found = json.members().filter(|(key, _)| key.string().is_ok_and(|key| key == *name));
+                match (found.next(), found.next()) {
+                    (Some((_, member)), None) => self.add_at(member, rest),
+                    (Some(_), Some(_)) => {
+                        Err(at(line, format!("duplicate key {name}"), "use each key once per object"))
+                    }
+                    (None, _) => {
+                        let keys: Vec<_> =
+                            json.members().take(20).map(|(key, _)| key.text().trim_matches('"')).collect();
+                        Err(missing(format!("key {name:?} not found (available keys: {})", keys.join(", "))))
+                    }
+                }
+            }
+            Step::Element(index) if json.is_array() => {
+                let element = json.children().nth(*index).ok_or_else(|| {
+                    let length = json.children().count();
+                    missing(format!("index {index} is out of range for an array of {length} elements"))
+                })?;
+                self.add_at(element, rest)
+            }
+            Step::All if json.is_array() => json.children().try_for_each(|element| self.add_at(element, rest)),
+            Step::All if json.is_object() => json.members().try_for_each(|(_, member)| self.add_at(member, rest)),
+            Step::Member(name) => Err(missing(format!("expected an object with the key {name:?}"))),
+            Step::Element(_) | Step::All => Err(missing("expected an array".to_owned())),
+        }
+    }
+}
+
+/// The key and the array that hold an object's rows: its only array of objects or, in an object that looks like the
+/// envelope of a response, its only empty array.
+pub(super) fn only_list(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
+    let is_list = |value: Json<'_>| value.is_array() && !is_empty(value) && value.children().all(Json::is_object);
+    let mut lists = object.members().filter(|(_, value)| is_list(*value));
+    if let Some(first) = lists.next() {
+        return lists.all(|(key, _)| key.text() == first.0.text()).then_some(first);
+    }
+    let name = |key: Json<'_>| key.text().trim_matches('"').to_ascii_lowercase();
+    let is_envelope = |key: Json<'_>| {
+        let name = name(key);
+        ENVELOPE_WORDS.iter().any(|word| name.starts_with(word) || name.ends_with(word))
     };
-    match (step, json) {
-        (Step::Member(name), Json::Object(members)) => {
-            let member = members
-                .get(name)
-                .ok_or_else(|| missing(format!("key {name:?} not found (available keys: {})", names(members))))?;
-            add_at(member, rest, rows)
-        }
-        (Step::Element(number), Json::Array(elements)) => {
-            let element = elements.get(*number).ok_or_else(|| {
-                missing(format!("index {number} is out of range for an array of {} elements", elements.len()))
-            })?;
-            add_at(element, rest, rows)
-        }
-        (Step::All, Json::Array(elements)) => elements.iter().try_for_each(|element| add_at(element, rest, rows)),
-        (Step::All, Json::Object(members)) => members.values().try_for_each(|member| add_at(member, rest, rows)),
-        // Nothing is no rows: an empty list is often null.
-        (_, Json::Null) => Ok(()),
-        (Step::Member(name), _) => Err(missing(format!("expected an object with the key {name:?}"))),
-        (Step::Element(_) | Step::All, _) => Err(missing("expected an array".to_owned())),
-    }
+    let mut empty = object.members().filter(|(_, value)| value.is_array() && is_empty(*value));
+    empty.find(|(key, _)| LIST_KEYS.contains(&name(*key).as_str())).or_else(|| {
+        let (list, rows) = only_empty_array(object)?;
+        object.members().all(|(key, _)| key.text() == list.text() || is_envelope(key)).then_some((list, rows))
+    })
 }
 
-fn names(members: &serde_json::Map<String, Json>) -> String {
-    let names: Vec<_> = members.keys().take(20).map(String::as_str).collect();
-    names.join(", ")
+fn is_empty(array: Json<'_>) -> bool {
+    array.text()[1..].trim_ascii_start().starts_with(']')
 }
 
-fn add(json: &Json, rows: &mut Rows, notes: &mut Vec<String>) -> Result<(), Invalid> {
-    if let Json::Array(elements) = json {
-        return elements.iter().try_for_each(|element| rows.add(element));
-    }
-    let Some((name, elements)) = only_list(json) else { return rows.add(json) };
-    let note =
-        format!("reading rows from .{name}[]; use --path to select other rows, or --path . for the whole object");
-    if !notes.contains(&note) {
-        notes.push(note);
-    }
-    elements.iter().try_for_each(|element| rows.add(element))
-}
-
-/// The list of objects that an object has, if it has one alone.
-pub(super) fn only_list(json: &Json) -> Option<(&str, &[Json])> {
-    let list = |value: &'_ Json| value.as_array().is_some_and(|all| !all.is_empty() && all.iter().all(Json::is_object));
-    let mut lists = json.as_object()?.iter().filter(|(_, value)| list(value));
-    let (name, only) = lists.next()?;
-    lists.next().is_none().then_some((name, only.as_array()?))
+/// The key and value of an object's only array, if that is empty.
+pub(super) fn only_empty_array(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
+    let mut arrays = object.members().filter(|(_, value)| value.is_array());
+    arrays.next().filter(|(_, value)| is_empty(*value) && arrays.next().is_none())
 }

@@ -1,14 +1,12 @@
 //! Parser for logfmt (`level=info msg="two words" ok`), one row per line. A key without a value is true.
 
 use unum_proto::model::Invalid;
+use unum_proto::model::limits::COLUMNS_MAX;
 
 use super::error::at;
-use super::ndjson::Rows;
-use super::sheet::Sheet;
-use super::types::Cell;
+use super::sheet::{Cell, Kind, Sheet};
 
-pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
-    let mut rows = Rows::default();
+pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     for (line, text) in (1..).zip(text.lines()) {
         if text.trim().is_empty() {
             continue;
@@ -16,19 +14,21 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
         let pairs =
             pairs(text).ok_or_else(|| at(line, "unterminated quoted value", "close the quote on the same line"))?;
         let cell = |value: Option<String>| match value {
-            Some(value) if value.is_empty() => None,
-            Some(value) => Some(Cell::untyped(&value)),
-            None => Some(Cell::boolean(true)),
+            Some(value) => Cell::untyped(value),
+            None => Some(Cell::new(Kind::Boolean, "true")),
         };
         // Of a name that comes twice the last counts.
-        let mut members: Vec<(String, Option<Cell>)> = Vec::new();
+        let mut members: Vec<(String, Option<Cell<'_>>)> = Vec::new();
         for (name, value) in pairs {
             members.retain(|(other, _)| !other.eq_ignore_ascii_case(&name));
             members.push((name, cell(value)));
+            if members.len() > COLUMNS_MAX {
+                break;
+            }
         }
-        rows.add_members(line, members)?;
+        sheet.add_members(line, members)?;
     }
-    Ok(rows.into_sheet())
+    Ok(())
 }
 
 /// Whether a line is names and values, most of them.

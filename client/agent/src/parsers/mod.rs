@@ -2,27 +2,34 @@
 //!
 //! 1. `decode` converts the bytes to text.
 //! 2. The [`Format`] is specified, or detected from the file name or the start of the text (`detect`).
-//! 3. The format's parser produces a `Sheet`: normalized column names and untyped cells.
-//! 4. `types` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
-//! 5. Cells are converted. A cell that does not fit is an error that reports its line, column and value.
+//! 3. The format's parser fills a `Sheet` with normalized column names and untyped cells, up to the size limits.
+//! 4. `infer` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
+//! 5. `types` converts the cells. A cell that does not fit is an error that reports its line, column and value.
 //!
-//! JSON `null`, missing keys, configured null markers and empty fields (quoted or not, as CSV does not distinguish
-//! them) become NULL. Inferred types depend on the data; the catalog widens columns as needed.
+//! Where the input allows several readings, the parser picks the one that loses least and adds a warning that names the
+//! line and the overriding field of [`Options`]. Inferred types depend on the data; the catalog widens columns as needed.
 //!
 //! This module performs no I/O.
 
 mod columns;
 mod csv;
+mod datetime;
 mod decode;
 mod detect;
 mod error;
 mod format;
+mod infer;
 mod json;
+mod json_text;
 mod logfmt;
 mod names;
 mod ndjson;
+mod number;
+mod options;
 mod pattern;
+mod preview;
 mod prometheus;
+mod report;
 mod schema;
 mod sheet;
 mod slow_log;
@@ -30,11 +37,12 @@ mod types;
 
 use std::path::Path;
 
+pub use error::ParseError;
 pub use format::Format;
 pub use json::Path as RowsPath;
+pub use options::{DateOrder, Decimal, Delimiter, EmptyRows, Options};
 pub use pattern::LinePattern;
 pub use schema::Columns;
-pub(crate) use sheet::NO_ROWS;
 pub use sheet::ROWS_MAX;
 pub use unum_host::TEXT_BYTES_MAX;
 use unum_proto::model::{Invalid, TableName, TableSchema};
@@ -68,32 +76,95 @@ pub struct Rows {
     pub notes: Vec<String>,
 }
 
+/// A parsed table and a description of how the input was interpreted.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Parsed {
+    /// The table to push.
+    pub table: Table,
+    /// The input format, or `None` if a pattern was used.
+    pub format: Option<Format>,
+    /// The detected or specified properties of the format, such as `delimiter ';'`.
+    pub dialect: Vec<String>,
+    /// Routine adjustments, such as renamed columns.
+    pub notes: Vec<String>,
+    /// Interpretations that may be unintended, each with its line and remedy.
+    pub warnings: Vec<String>,
+}
+
 impl Reading {
-    /// The table that some bytes describe; `file` is where they are from, if its name may tell the format.
+    /// Like [`Reading::parse`] with default options. The notes include the warnings.
     ///
     /// # Errors
-    /// Says the line, the column and the value that is wrong, or the bound that is passed.
+    /// Names the line, the column and the invalid value, or the exceeded limit.
     pub fn table(&self, table: &str, file: Option<&Path>, bytes: &[u8]) -> Result<Rows, Invalid> {
+        let Parsed { table, format, mut notes, warnings, .. } = self.parse(table, file, bytes, &Options::default())?;
+        notes.extend(warnings);
+        Ok(Rows { table, format, notes })
+    }
+
+    /// Parses `bytes` as the table named `table`. The extension of `file` can determine the format.
+    ///
+    /// # Errors
+    /// See [`ParseError`].
+    pub fn parse(
+        &self,
+        table: &str,
+        file: Option<&Path>,
+        bytes: &[u8],
+        options: &Options,
+    ) -> Result<Parsed, ParseError> {
         let name: TableName = table.parse()?;
+        let mut sheet = Sheet::new(&self.nulls, options);
+        let classify = |sheet: &Sheet, error| match sheet.is_over_limit {
+            true => ParseError::TooLarge(error),
+            false => ParseError::Invalid(error),
+        };
+        let format = self.fill(file, bytes, options, &mut sheet).map_err(|error| classify(&sheet, error))?;
+        if self.columns.is_none() {
+            if sheet.columns.is_empty() && sheet.rows() == 0 {
+                return Err(ParseError::NoColumns);
+            }
+            sheet.rename_reserved();
+        }
+        sheet.report_renamed();
+        let converted = types::convert(&mut sheet, self.columns.as_ref(), options);
+        let (columns, rows) = converted.map_err(|error| classify(&sheet, error))?;
+        let table = Table::of(TableSchema::new(name, columns)?, rows);
+        let report = sheet.report;
+        Ok(Parsed { table, format, dialect: report.dialect, notes: report.notes, warnings: report.warnings })
+    }
+
+    /// Reads the input into `sheet` and returns its format.
+    fn fill(
+        &self,
+        file: Option<&Path>,
+        bytes: &[u8],
+        options: &Options,
+        sheet: &mut Sheet,
+    ) -> Result<Option<Format>, Invalid> {
         if bytes.len() > TEXT_BYTES_MAX {
             return Err(Invalid::new(
                 format!("the input has {} bytes", bytes.len()),
                 format!("the limit is {TEXT_BYTES_MAX}: push fewer rows"),
             ));
         }
-        let text = decode::text(bytes)?;
-        let mut notes = Vec::new();
-        if let Some(pattern) = &self.pattern {
-            let sheet = pattern::read(&text, pattern, &mut notes)?;
-            return self.typed(name, sheet, None, notes);
-        }
-        let told = self.format.or_else(|| Format::of_file(file?)).or_else(|| Format::of_text(&text));
-        let unknown = || {
-            let remedy = "specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
-            Invalid::new("cannot detect the input format", remedy)
+        let text = decode::skip_lines(decode::text(bytes, &mut sheet.report)?, options.skip_lines.unwrap_or(0));
+        let text = decode::without_row_count(&text);
+        let is_delimited = options.delimiter.is_some() || options.no_header;
+        let not_delimited = || {
+            Invalid::new("--delimiter and --no-header apply only to CSV and TSV", "remove them or specify --format csv")
         };
-        // Where rows are named by a path, a line is one document of several.
-        let format = match told {
+        if let Some(pattern) = &self.pattern {
+            return if is_delimited {
+                Err(not_delimited())
+            } else {
+                pattern::read(text, pattern, sheet).map(|()| None)
+            };
+        }
+        let known = self.format.or_else(|| Format::of_file(file?));
+        let format = match known.or_else(|| if is_delimited { Some(Format::Csv) } else { Format::of_text(text) }) {
+            // With a path, each line is one of several documents.
             Some(Format::Ndjson) if self.path.is_some() => Format::Json,
             Some(Format::Columns) if text.trim().is_empty() => {
                 return Err(Invalid::new("the input is empty", "start with a header line of column names"));
@@ -104,39 +175,29 @@ impl Reading {
                 let remedy = "check the command that produced it, or pass --schema to publish an empty table";
                 return Err(Invalid::new("the input is empty", remedy));
             }
-            None => return Err(unknown()),
+            None => {
+                let remedy = "specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
+                return Err(Invalid::new("cannot detect the input format", remedy));
+            }
         };
-        let sheet = match format {
-            Format::Csv => csv::read(&text, None, &self.nulls)?,
-            Format::Tsv => csv::read(&text, Some(csv::TAB), &self.nulls)?,
-            Format::Ndjson => ndjson::read(&text)?,
-            Format::Json => json::read(&text, self.path.as_ref(), &mut notes)?,
-            Format::Columns => columns::read(&text, &self.nulls, &mut notes)?,
-            Format::Prometheus => prometheus::read(&text)?,
-            Format::SlowLog => slow_log::read(&text)?,
-            Format::Logfmt => logfmt::read(&text)?,
-        };
-        self.typed(name, sheet, Some(format), notes)
-    }
-
-    fn typed(
-        &self,
-        name: TableName,
-        mut sheet: Sheet,
-        format: Option<Format>,
-        mut notes: Vec<String>,
-    ) -> Result<Rows, Invalid> {
-        if self.columns.is_none() {
-            sheet.leave_reserved();
+        if matches!(format, Format::Columns | Format::Prometheus | Format::Logfmt) {
+            decode::check_line_lengths(text)?;
         }
-        notes.extend(sheet.renamed.iter().map(|renamed| format!("column {renamed}")));
-        let columns = match &self.columns {
-            Some(columns) => sheet.held_to(columns)?,
-            None => sheet.inferred()?,
-        };
-        let schema = TableSchema::new(name, columns)?;
-        let rows = sheet.into_rows(&schema.columns)?;
-        Ok(Rows { table: Table::of(schema, rows), format, notes })
+        let (schema, any) = (self.columns.as_ref(), &csv::layout::DELIMITERS[..]);
+        match format {
+            Format::Csv => csv::read(text, (any, csv::COMMA), schema, options, sheet),
+            // An extension is weaker evidence than --format.
+            Format::Tsv if self.format.is_none() => csv::read(text, (any, csv::TAB), schema, options, sheet),
+            Format::Tsv => csv::read(text, (&[csv::TAB], csv::TAB), schema, options, sheet),
+            _ if is_delimited => Err(not_delimited()),
+            Format::Ndjson => ndjson::read(text, sheet),
+            Format::Json => json::read(text, self.path.as_ref(), sheet),
+            Format::Columns => columns::read(text, sheet),
+            Format::Prometheus => prometheus::read(text, sheet),
+            Format::SlowLog => slow_log::read(text, sheet),
+            Format::Logfmt => logfmt::read(text, sheet),
+        }?;
+        Ok(Some(format))
     }
 }
 
@@ -156,5 +217,7 @@ pub fn parse(table: &str, text: &str, format: Format, columns: Option<&Columns>)
     Ok(reading.table(table, None, text.as_bytes())?.table)
 }
 
+#[cfg(test)]
+mod saved_files_tests;
 #[cfg(test)]
 mod tests;

@@ -6,9 +6,7 @@ use regex::Regex;
 use unum_proto::model::Invalid;
 
 use super::error::quoted;
-use super::ndjson::Rows;
-use super::sheet::Sheet;
-use super::types::Cell;
+use super::sheet::{Cell, Sheet};
 
 /// How a line of a log is written, as `(?<time>\S+) (?<level>\w+) (?<message>.*)`.
 #[derive(Debug, Clone)]
@@ -34,24 +32,20 @@ impl FromStr for LinePattern {
     }
 }
 
-/// The rows of a text, and in `notes` how many lines are none: what a line of a log continues has another form.
-pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, notes: &mut Vec<String>) -> Result<Sheet, Invalid> {
+/// Skips and counts the lines that do not match, such as the continuation lines of a log entry.
+pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, sheet: &mut Sheet) -> Result<(), Invalid> {
     let names: Vec<&str> = regex.capture_names().flatten().collect();
-    let mut rows = Rows::default();
     let mut others = 0;
     for (line, text) in (1..).zip(text.lines()) {
         let Some(found) = regex.captures(text) else {
             others += usize::from(!text.trim().is_empty());
             continue;
         };
-        let cell = |name: &&str| {
-            let value = found.name(name).map(|group| group.as_str().trim()).filter(|value| !value.is_empty());
-            ((*name).to_owned(), value.map(Cell::untyped))
-        };
-        rows.add_members(line, names.iter().map(cell))?;
+        let cell = |name: &str| Cell::untyped(found.name(name)?.as_str().trim());
+        sheet.add_members(line, names.iter().map(|name| (name, cell(name))))?;
     }
     if others > 0 {
-        notes.push(format!("skipped {others} lines that do not match the pattern"));
+        sheet.report.notes.push(format!("skipped {others} lines that do not match the pattern"));
     }
-    Ok(rows.into_sheet())
+    Ok(())
 }

@@ -7,15 +7,12 @@ use serde_json::{Map, Value as Json};
 use unum_proto::model::Invalid;
 
 use super::error::{at, quoted};
-use super::ndjson::Rows;
-use super::sheet::Sheet;
-use super::types::Cell;
+use super::sheet::{Cell, Kind, Sheet};
 
 /// The ends of names that belong to a metric of another name.
 const ENDS: [&str; 6] = ["_bucket", "_sum", "_count", "_total", "_created", "_info"];
 
-pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
-    let mut rows = Rows::default();
+pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     let mut types: HashMap<&str, &str> = HashMap::new();
     for (line, text) in (1..).zip(text.lines()) {
         let text = text.trim();
@@ -39,18 +36,18 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
         let base = ENDS.iter().find_map(|end| types.get(name.strip_suffix(end)?));
         let kind = types.get(name).or(base);
         // What is not finite is nothing that a column could have.
-        let value = value.parse::<f64>().is_ok_and(f64::is_finite).then(|| Cell::untyped(&decimal(value)));
-        rows.add_members(
+        let value = value.parse::<f64>().is_ok_and(f64::is_finite).then(|| Cell::new(Kind::Number, decimal(value)));
+        sheet.add_members(
             line,
             [
-                ("name".to_owned(), Some(Cell::string(name.to_owned()))),
-                ("labels".to_owned(), Some(Cell::nested(Json::Object(labels).to_string()))),
-                ("value".to_owned(), value),
-                ("type".to_owned(), kind.map(|kind| Cell::string((*kind).to_owned()))),
+                ("name", Some(Cell::new(Kind::String, name))),
+                ("labels", Some(Cell::new(Kind::Nested, Json::Object(labels).to_string()))),
+                ("value", value),
+                ("type", kind.map(|kind| Cell::new(Kind::String, *kind))),
             ],
         )?;
     }
-    Ok(rows.into_sheet())
+    Ok(())
 }
 
 struct Sample<'a> {

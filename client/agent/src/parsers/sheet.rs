@@ -1,122 +1,280 @@
 //! Intermediate representation of parsed input, before column types are assigned.
+//!
+//! Cells are stored by column, in one buffer each, and NULLs take no space. Limits are checked as rows are added, so
+//! oversized input is rejected before it is expanded in memory.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
-use unum_proto::model::limits::{COLUMNS_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{Column, ColumnName, Invalid, PROVENANCE_COLUMNS, Value};
+use unum_proto::model::limits::{COLUMNS_MAX, TABLE_BYTES_MAX, TABLE_ROWS_MAX};
+use unum_proto::model::{ColumnName, Invalid, PROVENANCE_COLUMNS};
 
-use super::error::at;
+use super::error::{at, quoted};
 use super::names;
-use super::schema::Columns;
-use super::types::{self, Cell};
+use super::options::Options;
+use super::report::Report;
 
-/// What is said of a text that has neither rows nor names of columns.
-pub(crate) const NO_ROWS: &str = "the input has no rows to infer the columns from";
-
-/// Rows of a table that is read: the most that a replica can be set to take.
+/// The highest row limit that a replica can be configured with.
 pub const ROWS_MAX: usize = TABLE_ROWS_MAX as usize;
 
-/// What a file says, before its types are known.
-#[derive(Debug, Default)]
-pub(super) struct Sheet {
-    pub(super) columns: Vec<ColumnName>,
-    pub(super) records: Vec<Record>,
-    /// Where each column is.
-    positions: HashMap<ColumnName, usize>,
-    /// Which names are not as the file has them, in words.
-    pub(super) renamed: Vec<String>,
+/// A non-NULL value as it was written.
+#[derive(Debug, Clone)]
+pub(super) struct Cell<'a> {
+    pub(super) text: Cow<'a, str>,
+    pub(super) kind: Kind,
 }
 
-/// A line, counted from 1, and its cells in the order of the columns. A short record ends in NULLs.
-#[derive(Debug)]
-pub(super) struct Record {
+/// The type information that the format provides for a cell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// None, as in CSV. An empty cell is an empty string in a text column and NULL in any other.
+    Untyped,
+    Boolean,
+    Number,
+    String,
+    /// An array or an object, as JSON text.
+    Nested,
+}
+
+impl<'a> Cell<'a> {
+    pub(super) fn new(kind: Kind, text: impl Into<Cow<'a, str>>) -> Self {
+        Self { text: text.into(), kind }
+    }
+
+    /// An untyped cell, or NULL if the text is empty.
+    pub(super) fn untyped(text: impl Into<Cow<'a, str>>) -> Option<Self> {
+        Some(Self::new(Kind::Untyped, text)).filter(|cell| !cell.text.is_empty())
+    }
+}
+
+/// A stored cell and its position.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Entry<'a> {
+    pub(super) text: &'a str,
+    pub(super) kind: Kind,
+    pub(super) row: usize,
     pub(super) line: u64,
-    pub(super) cells: Vec<Option<Cell>>,
+}
+
+/// The cells of one column.
+#[derive(Debug)]
+pub(super) struct SheetColumn {
+    pub(super) name: ColumnName,
+    /// The name in the input.
+    header: String,
+    text: String,
+    /// Row, end offset in `text`, and kind.
+    cells: Vec<(u32, u32, Kind)>,
+    /// The last row that had a member for this column, even a null one.
+    last_member_row: Option<usize>,
+}
+
+/// Column names and untyped cells.
+#[derive(Debug)]
+pub(super) struct Sheet {
+    pub(super) columns: Vec<SheetColumn>,
+    pub(super) report: Report,
+    /// The delimiter, if the input is CSV or TSV.
+    pub(super) delimiter: Option<u8>,
+    /// Whether an error was caused by the row or byte limit.
+    pub(super) is_over_limit: bool,
+    /// The line on which each row starts.
+    lines: Vec<u32>,
+    positions: HashMap<ColumnName, usize>,
+    /// Positions by member name as written, so that each name is normalized once.
+    members: HashMap<String, usize>,
+    nulls: Vec<String>,
+    /// A lower bound for the size of the typed values.
+    bytes: u64,
+    rows_max: u64,
+    bytes_max: u64,
 }
 
 impl Sheet {
-    pub(super) fn add_column(&mut self, line: u64, name: &str) -> Result<(), Invalid> {
-        if self.columns.len() == COLUMNS_MAX {
-            return Err(at(line, format!("too many columns at {name:?}"), format!("the limit is {COLUMNS_MAX}")));
+    pub(super) fn new(nulls: &[String], options: &Options) -> Self {
+        Self {
+            columns: Vec::new(),
+            report: Report::default(),
+            delimiter: None,
+            is_over_limit: false,
+            lines: Vec::new(),
+            positions: HashMap::new(),
+            members: HashMap::new(),
+            nulls: nulls.to_vec(),
+            bytes: 0,
+            rows_max: options.max_rows.map_or(TABLE_ROWS_MAX, |rows| rows.min(TABLE_ROWS_MAX)),
+            bytes_max: options.max_bytes.map_or(TABLE_BYTES_MAX, |bytes| bytes.min(TABLE_BYTES_MAX)),
         }
-        let column = names::legal(name, self.columns.len(), &self.positions);
-        if column.as_str() != name.trim().to_ascii_lowercase() {
-            self.renamed.push(format!("{name} renamed to {column}"));
+    }
+
+    pub(super) fn add_column(&mut self, line: u64, header: &str) -> Result<(), Invalid> {
+        let position = self.columns.len();
+        if position == COLUMNS_MAX {
+            let what = format!("too many columns at {} (field {})", quoted(header), position + 1);
+            return Err(at(line, what, format!("the limit is {COLUMNS_MAX}")));
         }
-        self.positions.insert(column.clone(), self.columns.len());
-        self.columns.push(column);
+        let name = names::legal(header, position, &self.positions);
+        self.positions.insert(name.clone(), position);
+        let header = header.to_owned();
+        self.columns.push(SheetColumn { name, header, text: String::new(), cells: Vec::new(), last_member_row: None });
         Ok(())
     }
 
-    /// Other names for what the catalog itself says of each row.
-    pub(super) fn leave_reserved(&mut self) {
-        for position in 0..self.columns.len() {
-            let name = self.columns[position].clone();
-            if PROVENANCE_COLUMNS.contains(&name.as_str()) {
-                let column = names::free(&format!("{name}_"), &self.positions);
-                self.renamed.push(format!("{name} renamed to {column}"));
-                self.positions.remove(&name);
-                self.positions.insert(column.clone(), position);
-                self.columns[position] = column;
+    /// Adds a row of cells in column order.
+    pub(super) fn add_row<'a>(
+        &mut self,
+        line: u64,
+        cells: impl IntoIterator<Item = Option<Cell<'a>>>,
+    ) -> Result<(), Invalid> {
+        let row = self.start_row(line)?;
+        for (position, cell) in cells.into_iter().enumerate() {
+            if let Some(cell) = cell {
+                self.store(row, position, &cell)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a row of named cells. A new name adds a column.
+    pub(super) fn add_members<'a>(
+        &mut self,
+        line: u64,
+        members: impl IntoIterator<Item = (impl AsRef<str>, Option<Cell<'a>>)>,
+    ) -> Result<(), Invalid> {
+        let row = self.start_row(line)?;
+        for (key, cell) in members {
+            let position = self.position_of_member(line, key.as_ref())?;
+            let column = &mut self.columns[position];
+            if column.last_member_row.replace(row) == Some(row) {
+                let remedy = "use each key once per object (keys are case-insensitive)";
+                return Err(at(line, format!("duplicate key {}", column.name), remedy));
+            }
+            if let Some(cell) = cell {
+                self.store(row, position, &cell)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn position_of_member(&mut self, line: u64, key: &str) -> Result<usize, Invalid> {
+        if let Some(position) = self.members.get(key) {
+            return Ok(*position);
+        }
+        let known = self.columns.iter().position(|column| column.name.as_str().eq_ignore_ascii_case(key));
+        if known.is_none() {
+            self.add_column(line, key)?;
+        }
+        let position = known.unwrap_or(self.columns.len() - 1);
+        self.members.insert(key.to_owned(), position);
+        Ok(position)
+    }
+
+    fn start_row(&mut self, line: u64) -> Result<usize, Invalid> {
+        let row = self.lines.len();
+        self.check_rows(line, row + 1)?;
+        // The input size limit keeps line numbers within 32 bits.
+        self.lines.push(line as u32);
+        Ok(row)
+    }
+
+    fn store(&mut self, row: usize, position: usize, cell: &Cell<'_>) -> Result<(), Invalid> {
+        /// Longer text is neither a number nor a timestamp.
+        const SCALAR_BYTES_MAX: usize = 64;
+        let text: &str = &cell.text;
+        if self.is_null(text) {
+            return Ok(());
+        }
+        // The smallest `Value::bytes` of any type that the text can get.
+        self.bytes += match text.len() {
+            4 | 5 if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") => 1,
+            0 => 1,
+            4..=SCALAR_BYTES_MAX => 8,
+            length => length as u64 + 4,
+        };
+        self.check_bytes(self.line(row), self.bytes)?;
+        let column = &mut self.columns[position];
+        column.text.push_str(text);
+        let end = u32::try_from(column.text.len()).map_err(|_| Invalid::new("a column exceeds 4 GiB", "split it"))?;
+        column.cells.push((row as u32, end, cell.kind));
+        Ok(())
+    }
+
+    /// Fails if a table of `rows` rows exceeds the limit.
+    pub(super) fn check_rows(&mut self, line: u64, rows: usize) -> Result<(), Invalid> {
+        if rows as u64 <= self.rows_max {
+            return Ok(());
+        }
+        self.is_over_limit = true;
+        let remedy = format!("the limit is {} rows per table and node: push fewer rows", self.rows_max);
+        Err(at(line, "too many rows", remedy))
+    }
+
+    /// Fails if values of this total size exceed the limit.
+    pub(super) fn check_bytes(&mut self, line: u64, bytes: u64) -> Result<(), Invalid> {
+        if bytes <= self.bytes_max {
+            return Ok(());
+        }
+        self.is_over_limit = true;
+        let remedy = format!("the limit is {} bytes per table and node: push fewer rows or columns", self.bytes_max);
+        Err(at(line, "too much data", remedy))
+    }
+
+    /// Whether the text is one of the configured NULL markers.
+    pub(super) fn is_null(&self, text: &str) -> bool {
+        !self.nulls.is_empty() && self.nulls.iter().any(|null| null == text)
+    }
+
+    pub(super) fn rows_max(&self) -> u64 {
+        self.rows_max
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.lines.len()
+    }
+
+    pub(super) fn line(&self, row: usize) -> u64 {
+        self.lines[row].into()
+    }
+
+    /// The non-NULL cells of a column, in row order.
+    pub(super) fn entries(&self, position: usize) -> impl Iterator<Item = Entry<'_>> + Clone {
+        let SheetColumn { text, cells, .. } = &self.columns[position];
+        let mut start = 0;
+        cells.iter().map(move |&(row, end, kind)| {
+            let text = &text[std::mem::replace(&mut start, end as usize)..end as usize];
+            Entry { text, kind, row: row as usize, line: self.line(row as usize) }
+        })
+    }
+
+    /// Turns all empty strings into NULLs.
+    pub(super) fn drop_empty_strings(&mut self) {
+        for column in &mut self.columns {
+            let mut start = 0;
+            column.cells.retain(|&(_, end, _)| std::mem::replace(&mut start, end) != end);
+        }
+    }
+
+    /// Removes columns with neither a name nor a value, which stray delimiters produce.
+    pub(super) fn drop_blank_columns(&mut self) {
+        let is_used = |column: &SheetColumn| !column.header.is_empty() || !column.text.is_empty();
+        if self.columns.iter().any(is_used) {
+            self.columns.retain(is_used);
+        }
+    }
+
+    /// Renames the columns whose names the catalog reserves.
+    pub(super) fn rename_reserved(&mut self) {
+        for (position, column) in self.columns.iter_mut().enumerate() {
+            if PROVENANCE_COLUMNS.contains(&column.name.as_str()) {
+                column.name = names::free(&format!("{}_", column.name), &self.positions);
+                self.positions.insert(column.name.clone(), position);
             }
         }
     }
 
-    pub(super) fn add_record(&mut self, record: Record) -> Result<(), Invalid> {
-        if self.records.len() == ROWS_MAX {
-            return Err(at(
-                record.line,
-                "too many rows",
-                format!("the limit is {ROWS_MAX} rows per table and node: push fewer rows"),
-            ));
-        }
-        self.records.push(record);
-        Ok(())
-    }
-
-    /// The named columns, if the file has no other.
-    pub(super) fn held_to(&self, Columns(columns): &Columns) -> Result<Vec<Column>, Invalid> {
-        let names = || columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
-        match self.columns.iter().find(|name| columns.iter().all(|column| column.name != **name)) {
-            Some(name) => Err(Invalid::new(
-                format!("the column {name} is not in the schema, which has {}", names()),
-                "add it to the schema or remove it from the input",
-            )),
-            None => Ok(columns.clone()),
-        }
-    }
-
-    /// Each column with the narrowest type that fits all its values. Where there are none, the catalog takes it for unknown.
-    pub(super) fn inferred(&self) -> Result<Vec<Column>, Invalid> {
-        if self.columns.is_empty() && self.records.is_empty() {
-            return Err(Invalid::new(NO_ROWS, "pass --schema to publish an empty table"));
-        }
-        let column = |(position, name): (usize, &ColumnName)| Column {
-            name: name.clone(),
-            data_type: types::infer(self.records.iter().filter_map(|record| record.cell(position))),
-            nullable: true,
-            comment: String::new(),
-        };
-        Ok(self.columns.iter().enumerate().map(column).collect())
-    }
-
-    /// The values of all records, in the order of the columns.
-    pub(super) fn into_rows(self, columns: &[Column]) -> Result<Vec<Vec<Value>>, Invalid> {
-        let position = |column: &Column| self.columns.iter().position(|name| *name == column.name);
-        let positions: Vec<_> = columns.iter().map(|column| (column, position(column))).collect();
-        let row = |record: &Record| {
-            let value = |(column, position): &(&Column, Option<usize>)| {
-                types::value(position.and_then(|position| record.cell(position)), column)
-                    .map_err(|e| at(record.line, e.what, e.remedy))
-            };
-            positions.iter().map(value).collect()
-        };
-        self.records.iter().map(row).collect()
-    }
-}
-
-impl Record {
-    pub(super) fn cell(&self, position: usize) -> Option<&Cell> {
-        self.cells.get(position)?.as_ref()
+    /// Adds a note for each column whose name differs from its header by more than case.
+    pub(super) fn report_renamed(&mut self) {
+        let renamed = self.columns.iter().filter(|c| !c.name.as_str().eq_ignore_ascii_case(c.header.trim()));
+        self.report.notes.extend(renamed.map(|column| format!("column {} renamed to {}", column.header, column.name)));
     }
 }

@@ -4,11 +4,10 @@
 //! next `#`. The log omits the time if it equals that of the previous entry.
 
 use unum_proto::model::Invalid;
+use unum_proto::model::limits::COLUMNS_MAX;
 
 use super::error::at;
-use super::ndjson::Rows;
-use super::sheet::Sheet;
-use super::types::Cell;
+use super::sheet::{Cell, Kind, Sheet};
 
 /// Names whose values go on to the end of the line.
 const WHOLE_LINE: [&str; 8] =
@@ -19,11 +18,21 @@ const WHOLE_LINE: [&str; 8] =
 struct Entry {
     line: u64,
     members: Vec<(String, String)>,
-    statement: Vec<String>,
+    statement: String,
 }
 
-pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
-    let mut rows = Rows::default();
+impl Entry {
+    /// Sets a header field. TiDB repeats some names, and the last value counts.
+    fn set(&mut self, name: &str, value: &str) {
+        self.members.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+        // The sheet rejects the entry once it has one member too many.
+        if self.members.len() <= COLUMNS_MAX {
+            self.members.push((name.to_owned(), value.trim().to_owned()));
+        }
+    }
+}
+
+pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     let mut entry = Entry::default();
     let (mut time, mut database) = (None::<String>, None::<String>);
     for (line, text) in (1..).zip(text.lines()) {
@@ -32,19 +41,19 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
             |head: &&str| entry.statement.is_empty() || head.starts_with("Time: ") || head.starts_with("User@Host: ");
         if let Some(head) = text.strip_prefix("# ").filter(begins) {
             if !entry.statement.is_empty() {
-                finish(std::mem::take(&mut entry), &time, &database, &mut rows)?;
+                finish(std::mem::take(&mut entry), &time, &database, sheet)?;
             }
             if entry.line == 0 {
                 entry.line = line;
             }
             if let Some(command) = head.strip_prefix("administrator command: ") {
-                entry.statement.push(format!("# administrator command: {command}"));
+                entry.statement.extend(["# administrator command: ", command, "\n"]);
                 continue;
             }
             for (name, value) in pairs(head) {
                 match name {
                     "Time" => time = Some(when(value)),
-                    _ => entry.members.push((name.to_owned(), value.to_owned())),
+                    _ => entry.set(name, value),
                 }
             }
         } else if entry.line > 0 {
@@ -56,10 +65,10 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
                 }
                 () if entry.statement.is_empty() && trimmed.to_ascii_uppercase().starts_with("SET TIMESTAMP=") => {
                     let seconds = trimmed["SET timestamp=".len()..].trim_end_matches(';');
-                    entry.members.push(("timestamp".to_owned(), seconds.to_owned()));
+                    entry.set("timestamp", seconds);
                 }
                 () if is_preamble(trimmed) => {}
-                () => entry.statement.push(text.to_owned()),
+                () => entry.statement.extend([text, "\n"]),
             }
         }
     }
@@ -71,9 +80,9 @@ pub(super) fn read(text: &str) -> Result<Sheet, Invalid> {
                 "retry once the entry is fully written, or remove it",
             ));
         }
-        finish(entry, &time, &database, &mut rows)?;
+        finish(entry, &time, &database, sheet)?;
     }
-    Ok(rows.into_sheet())
+    Ok(())
 }
 
 fn is_use(line: &str) -> bool {
@@ -87,24 +96,24 @@ fn is_preamble(line: &str) -> bool {
         || line.split_whitespace().eq(["Time", "Id", "Command", "Argument"])
 }
 
-fn finish(entry: Entry, time: &Option<String>, database: &Option<String>, rows: &mut Rows) -> Result<(), Invalid> {
+fn finish(entry: Entry, time: &Option<String>, database: &Option<String>, sheet: &mut Sheet) -> Result<(), Invalid> {
     let Entry { line, members, statement } = entry;
-    let mut named: Vec<(String, Option<Cell>)> = Vec::new();
-    named.push(("time".to_owned(), time.as_deref().map(Cell::untyped)));
+    let mut named: Vec<(String, Option<Cell<'_>>)> = Vec::new();
+    named.push(("time".to_owned(), time.as_deref().and_then(Cell::untyped)));
     for (name, value) in members {
-        // TiDB writes the parts of one thing under one name: the last counts.
-        named.retain(|(other, _)| !other.eq_ignore_ascii_case(&name));
-        let value = value.trim();
-        named.push((name, (!value.is_empty()).then(|| Cell::untyped(value))));
+        if name.eq_ignore_ascii_case("time") {
+            named.remove(0);
+        }
+        named.push((name, Cell::untyped(value)));
     }
     let has = |wanted: &str| named.iter().any(|(name, _)| name.eq_ignore_ascii_case(wanted));
     // TiDB names it in each entry that has one; the others where it changes.
     if !has("db") {
         let carried = database.as_deref().filter(|_| !has("txn_start_ts"));
-        named.push(("db".to_owned(), carried.map(Cell::untyped)));
+        named.push(("db".to_owned(), carried.and_then(Cell::untyped)));
     }
-    named.push(("query".to_owned(), Some(Cell::string(statement.join("\n").trim().to_owned()))));
-    rows.add_members(line, named)
+    named.push(("query".to_owned(), Some(Cell::new(Kind::String, statement.trim()))));
+    sheet.add_members(line, named)
 }
 
 /// `Query_time: 2.5  Lock_time: 0.1` as pairs. A value ends where the next name begins.

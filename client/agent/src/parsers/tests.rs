@@ -4,7 +4,6 @@ use unum_proto::model::Value;
 use unum_proto::model::Value::{Bool, Bytes, Float64, Int64, Null, Text, Timestamp, UInt64};
 use unum_proto::model::limits::COLUMNS_MAX;
 
-use super::sheet::{Record, Sheet};
 use super::*;
 
 /// Parses and compares: the columns as `name TYPE`, and the rows, or a part of the error.
@@ -51,7 +50,8 @@ fn csv_columns_have_the_narrowest_type_that_fits() {
         ("NaN", "a TEXT", text("NaN")),
         ("007", "a TEXT", text("007")),
         ("+49", "a TEXT", text("+49")),
-        (" 1", "a TEXT", text(" 1")),
+        (" 1", "a BIGINT", Int64(1)),
+        ("\" 1\"", "a TEXT", text(" 1")),
         ("2026-01-31", "a TEXT", text("2026-01-31")),
         ("2026-01-31 22:59:59.5", "a TIMESTAMP", WHEN),
         ("2026-01-31T22:59:59.500000Z", "a TIMESTAMP", WHEN),
@@ -67,7 +67,7 @@ fn csv_columns_have_the_narrowest_type_that_fits() {
 fn csv_is_read_by_its_header() {
     let rows = vec![vec![Int64(1), Null, Float64(1.0), text("a")], vec![Int64(2), Null, Float64(0.5), text("true")]];
     let columns = "id BIGINT, empty TEXT, mixed DOUBLE, word TEXT";
-    check(Format::Csv, "\u{feff}ID,empty,mixed,word\r\n1,,1,a\r\n\r\n2,\"\",0.5,true", None, Ok((columns, rows)));
+    check(Format::Csv, "\u{feff}ID,empty,mixed,word\r\n1,,1,a\r\n\r\n2,,0.5,true", None, Ok((columns, rows)));
     check(Format::Csv, "a,b\n", None, Ok(("a TEXT, b TEXT", vec![])));
     for (text, error) in [
         ("", "the CSV input is empty"),
@@ -131,10 +131,9 @@ fn a_schema_rules_over_the_values() {
 fn what_is_too_much_is_refused() {
     let rows = |count| format!("a\n{}", "1\n".repeat(count));
     assert_eq!(parse("t", &rows(20_000), Format::Csv, None).unwrap().snapshot().rows.len(), 20_000);
-    let mut sheet = Sheet::default();
-    let mut record = |line| sheet.add_record(Record { line, cells: Vec::new() });
-    assert_eq!((1..=ROWS_MAX as u64).try_for_each(&mut record), Ok(()));
-    let told = record(7).unwrap_err().to_string();
+    let mut sheet = Sheet::new(&[], &Options { max_rows: Some(u64::MAX), ..Options::default() });
+    assert_eq!(sheet.check_rows(7, ROWS_MAX), Ok(()));
+    let told = sheet.check_rows(7, ROWS_MAX + 1).unwrap_err().to_string();
     assert!(told.contains("line 7: too many rows") && told.contains("10000000 rows"), "{told}");
     let told = "the input has 268435457 bytes; the limit is 268435456";
     check(Format::Csv, &"x".repeat(TEXT_BYTES_MAX + 1), None, Err(told));

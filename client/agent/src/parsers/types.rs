@@ -1,132 +1,157 @@
-//! Column type inference and cell conversion.
+//! Conversion of a sheet's cells to typed rows.
 
-use chrono::{DateTime, NaiveDateTime};
-use unum_proto::model::{Column, DataType, Invalid, Value};
+use std::borrow::Cow;
 
-use super::error::quoted;
+use chrono::DateTime;
+use unum_proto::model::{Column, DataType, Invalid, Row, Value};
 
-/// A value as it was written, which is not NULL.
-#[derive(Debug)]
-pub(super) struct Cell {
-    text: String,
-    kind: Kind,
+use super::error::{at, quoted};
+use super::infer::Inference;
+use super::options::{DateOrder, Decimal, Options};
+use super::schema::Columns;
+use super::sheet::{Entry, Kind, Sheet};
+use super::{datetime, number};
+
+/// How the cells of one column become values.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Conversion {
+    pub(super) data_type: DataType,
+    /// `None` accepts only plain numbers.
+    pub(super) decimal: Option<Decimal>,
+    pub(super) date_order: Option<DateOrder>,
+    /// Whether the text values are dates to be stored in ISO format.
+    pub(super) rewrites_dates: bool,
 }
 
-/// What the format says of a value's type.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// Nothing: CSV.
-    Untyped,
-    Boolean,
-    Number,
-    String,
-    /// An array or an object, as its JSON text.
-    Nested,
-}
-
-impl Cell {
-    pub(super) fn untyped(text: &str) -> Self {
-        Self { text: text.to_owned(), kind: Kind::Untyped }
+/// Returns the declared or inferred columns and the rows. Fails on the first cell that does not fit its column.
+pub(super) fn convert(
+    sheet: &mut Sheet,
+    declared: Option<&Columns>,
+    options: &Options,
+) -> Result<(Vec<Column>, Vec<Row>), Invalid> {
+    let columns = plan(sheet, declared, options)?;
+    // NULLs take no space in the sheet, but they do in the rows.
+    let mut bytes = (sheet.rows() * columns.len()) as u64;
+    for (_, source) in &columns {
+        let Some((position, conversion)) = *source else { continue };
+        bytes += sheet.entries(position).map(|entry| conversion.bytes(entry) as u64 - 1).sum::<u64>();
     }
-
-    pub(super) fn boolean(value: bool) -> Self {
-        Self { text: value.to_string(), kind: Kind::Boolean }
+    if let Some(last) = sheet.rows().checked_sub(1) {
+        sheet.check_bytes(sheet.line(last), bytes)?;
     }
-
-    pub(super) fn number(text: String) -> Self {
-        Self { text, kind: Kind::Number }
-    }
-
-    pub(super) fn string(text: String) -> Self {
-        Self { text, kind: Kind::String }
-    }
-
-    pub(super) fn nested(text: String) -> Self {
-        Self { text, kind: Kind::Nested }
-    }
-
-    /// Whether a column may be given this type because of the cell. Stricter than [`convert`]: nothing of the text may
-    /// get lost, as the zeros of the id `007` would, or the last digits of a long one.
-    fn suggests(&self, data_type: DataType) -> bool {
-        let may_be = match data_type {
-            DataType::Bool => matches!(self.kind, Kind::Untyped | Kind::Boolean) && !matches!(&*self.text, "0" | "1"),
-            DataType::Int64 | DataType::UInt64 => self.is_number(),
-            DataType::Float64 => self.is_number() && keeps_its_digits(&self.text),
-            DataType::Timestamp => matches!(self.kind, Kind::Untyped | Kind::String),
-            DataType::Text => true,
-            DataType::Bytes => false,
-        };
-        may_be && convert(&self.text, data_type).is_some()
-    }
-
-    /// Whether it is a number, and written as JSON writes one: no zeros or plus in front.
-    fn is_number(&self) -> bool {
-        match self.kind {
-            Kind::Number => true,
-            Kind::Untyped => {
-                self.text.ends_with(|c: char| c.is_ascii_digit())
-                    && self.text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
-                    && serde_json::from_str::<f64>(&self.text).is_ok()
+    let mut rows = vec![vec![Value::Null; columns.len()]; sheet.rows()];
+    for (index, (column, source)) in columns.iter().enumerate() {
+        let Column { name, data_type, nullable, .. } = column;
+        if let Some((position, conversion)) = *source {
+            for entry in sheet.entries(position) {
+                rows[entry.row][index] = conversion.value(entry).ok_or_else(|| {
+                    let what = format!("column {name} is {data_type}, not {}", quoted(entry.text));
+                    at(entry.line, what, remedy(*data_type, entry.text))
+                })?;
             }
-            Kind::Boolean | Kind::String | Kind::Nested => false,
+        }
+        if !nullable && let Some(row) = rows.iter().position(|row| row[index] == Value::Null) {
+            let remedy = "provide a value or remove NOT NULL from the schema";
+            return Err(at(sheet.line(row), format!("column {name} is NULL"), remedy));
         }
     }
+    Ok((columns.into_iter().map(|(column, _)| column).collect(), rows))
 }
 
-/// An integer may be longer than a double is exact.
-fn keeps_its_digits(number: &str) -> bool {
-    let is_integer = number.bytes().all(|c| c == b'-' || c.is_ascii_digit());
-    let exact = |integer: i128| integer as f64 as i128 == integer;
-    !is_integer || number.parse().is_ok_and(exact)
-}
+/// A column of the table, with its position in the sheet and its conversion unless the input lacks it.
+type Planned = (Column, Option<(usize, Conversion)>);
 
-/// From the narrowest to the one that anything fits.
-const INFERRED: [DataType; 6] =
-    [DataType::Bool, DataType::Int64, DataType::UInt64, DataType::Float64, DataType::Timestamp, DataType::Text];
-
-/// The narrowest type that fits all cells; text if there are none, as nothing is known of them.
-pub(super) fn infer<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> DataType {
-    let mut some = cells.clone().peekable();
-    let fits_all = |data_type: &DataType| cells.clone().all(|cell| cell.suggests(*data_type));
-    match some.peek() {
-        Some(_) => INFERRED.into_iter().find(fits_all).unwrap_or(DataType::Text),
-        None => DataType::Text,
+fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {
+    if let Some(Columns(columns)) = declared
+        && let Some(extra) = sheet.columns.iter().find(|read| columns.iter().all(|column| column.name != read.name))
+    {
+        let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
+        return Err(Invalid::new(
+            format!("the column {} is not in the schema, which has {names}", extra.name),
+            "add it to the schema or remove it from the input",
+        ));
     }
-}
-
-/// The value of a cell in a column.
-pub(super) fn value(cell: Option<&Cell>, column: &Column) -> Result<Value, Invalid> {
-    let (name, data_type) = (&column.name, column.data_type);
-    match cell {
-        None if column.nullable => Ok(Value::Null),
-        None => {
-            Err(Invalid::new(format!("column {name} is NULL"), "provide a value or remove NOT NULL from the schema"))
+    let mut report = std::mem::take(&mut sheet.report);
+    let inference = Inference::new(sheet, options);
+    let mut planned = Vec::new();
+    if let Some(Columns(columns)) = declared {
+        for column in columns {
+            let position = sheet.columns.iter().position(|read| read.name == column.name);
+            let source = position.map(|at| (at, inference.declared(at, column.data_type, &mut report)));
+            planned.push((column.clone(), source));
         }
-        Some(cell) => convert(&cell.text, data_type).ok_or_else(|| {
-            Invalid::new(format!("column {name} is {data_type}, not {}", quoted(&cell.text)), remedy(data_type))
-        }),
+    } else {
+        for (position, read) in sheet.columns.iter().enumerate() {
+            let conversion = inference.inferred(position, &mut report);
+            let (name, data_type) = (read.name.clone(), conversion.data_type);
+            let column = Column { name, data_type, nullable: true, comment: String::new() };
+            planned.push((column, Some((position, conversion))));
+        }
+    }
+    sheet.report = report;
+    Ok(planned)
+}
+
+impl Conversion {
+    pub(super) fn to(data_type: DataType) -> Self {
+        Self { data_type, decimal: None, date_order: None, rewrites_dates: false }
+    }
+
+    /// Formats a date as `2024-01-31`.
+    pub(super) fn iso_date(self, text: &str) -> Option<String> {
+        let micros = datetime::parse(text, self.date_order)?.micros;
+        Some(DateTime::from_timestamp_micros(micros)?.date_naive().to_string())
+    }
+
+    /// The [`Value::bytes`] of the converted cell.
+    fn bytes(self, entry: Entry<'_>) -> usize {
+        match self.data_type {
+            DataType::Bool => 1,
+            DataType::Text | DataType::Bytes => entry.text.len() + 4,
+            DataType::Int64 | DataType::UInt64 | DataType::Float64 | DataType::Timestamp => 8,
+        }
+    }
+
+    fn value(self, entry: Entry<'_>) -> Option<Value> {
+        let text = entry.text;
+        match self.data_type {
+            DataType::Text => {
+                let date = self.rewrites_dates.then(|| self.iso_date(text)).flatten();
+                Some(Value::Text(date.unwrap_or_else(|| text.to_owned())))
+            }
+            DataType::Bytes => Some(Value::Bytes(text.as_bytes().to_vec())),
+            _ if text.is_empty() && entry.kind == Kind::Untyped => Some(Value::Null),
+            DataType::Bool => boolean(text).map(Value::Bool),
+            DataType::Int64 => self.number(entry)?.parse().ok().map(Value::Int64),
+            DataType::UInt64 => self.number(entry)?.parse().ok().map(Value::UInt64),
+            DataType::Float64 => self.number(entry)?.parse().ok().filter(|n: &f64| n.is_finite()).map(Value::Float64),
+            DataType::Timestamp => datetime::parse(text, self.date_order).map(|moment| Value::Timestamp(moment.micros)),
+        }
+    }
+
+    /// The text to parse as a number. Declared columns also accept what inference rejects, such as `007`.
+    fn number(self, entry: Entry<'_>) -> Option<Cow<'_, str>> {
+        let decimal = self.decimal.filter(|_| entry.kind != Kind::Number);
+        let is_misread = decimal == Some(Decimal::Comma) && entry.text.contains('.');
+        let normalized = decimal.and_then(|decimal| number::normalize(entry.text, decimal));
+        normalized.or_else(|| (!is_misread).then(|| entry.text.trim().into()))
     }
 }
 
-fn convert(text: &str, data_type: DataType) -> Option<Value> {
-    match data_type {
-        DataType::Bool => boolean(text).map(Value::Bool),
-        DataType::Int64 => text.parse().ok().map(Value::Int64),
-        DataType::UInt64 => text.parse().ok().map(Value::UInt64),
-        DataType::Float64 => text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Float64),
-        DataType::Text => Some(Value::Text(text.to_owned())),
-        DataType::Bytes => Some(Value::Bytes(text.as_bytes().to_vec())),
-        DataType::Timestamp => timestamp(text).map(Value::Timestamp),
-    }
-}
-
-/// What `convert` takes for the type.
-fn remedy(data_type: DataType) -> &'static str {
+fn remedy(data_type: DataType, text: &str) -> &'static str {
+    let is_number = |decimal| number::normalize(text, decimal).is_some();
     match data_type {
         DataType::Bool => "use true, false, 1 or 0",
+        DataType::Int64 | DataType::UInt64 | DataType::Float64
+            if is_number(Decimal::Comma) && text.contains([',', '.'])
+                || data_type == DataType::Float64 && is_number(Decimal::Point) && text.contains([',', '.']) =>
+        {
+            "specify the decimal separator with --decimal point or --decimal comma, and check the column's type"
+        }
         DataType::Int64 => "use a signed 64-bit integer",
         DataType::UInt64 => "use an unsigned 64-bit integer",
         DataType::Float64 => "use a finite number",
+        DataType::Timestamp if datetime::is_date(text) => "specify --date-order dmy or --date-order mdy",
         DataType::Timestamp => {
             "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00"
         }
@@ -143,32 +168,3 @@ fn boolean(text: &str) -> Option<bool> {
         _ => None,
     }
 }
-
-/// RFC 3339, a blank for the T allowed; and what else people write: a zone without a colon, slashes, the times of web servers and of
-/// mail. UTC unless it has a zone. Digits after the microseconds are dropped.
-fn timestamp(text: &str) -> Option<i64> {
-    let zoned = DateTime::parse_from_rfc3339(text).or_else(|_| DateTime::parse_from_rfc3339(&format!("{text}Z")));
-    let zoned = zoned.ok().or_else(|| {
-        // Nothing else begins so.
-        if !text.starts_with(|c: char| c.is_ascii_alphanumeric()) || text.len() < 15 || text.len() > 40 {
-            return None;
-        }
-        let formats = ZONED.iter().find_map(|format| DateTime::parse_from_str(text, format).ok());
-        let plain = || PLAIN.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
-        formats.or_else(|| DateTime::parse_from_rfc2822(text).ok()).or_else(|| Some(plain()?.and_utc().fixed_offset()))
-    });
-    zoned.map(|time| time.timestamp_micros())
-}
-
-/// Times with a zone.
-const ZONED: [&str; 6] = [
-    "%Y-%m-%dT%H:%M:%S%.f%z",
-    "%Y-%m-%d %H:%M:%S%.f %z",
-    "%d/%b/%Y:%H:%M:%S %z",
-    "%Y/%m/%d %H:%M:%S%.f %z",
-    "%Y%m%dT%H%M%S%z",
-    "%Y-%m-%d %H:%M:%S%.f %z UTC",
-];
-
-/// Times without.
-const PLAIN: [&str; 4] = ["%Y/%m/%d %H:%M:%S%.f", "%Y%m%dT%H%M%SZ", "%a %b %e %H:%M:%S %Y", "%Y-%m-%d %H:%M:%S%.f UTC"];

@@ -13,7 +13,7 @@ use unum_sdk::config::ConfigRequest;
 use super::source::{Reading, Settled, Source, Wanted};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
-use crate::parsers::{NO_ROWS, Reading as TextReading};
+use crate::parsers::{Options, ParseError, Reading as TextReading};
 
 /// Bytes of what is read: whoever reads it shall stay small.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -25,7 +25,7 @@ pub(super) struct Printed {
     reading: TextReading,
     from: From,
     spec: SourceSpec,
-    /// What was said of how it is read: each is told once.
+    /// The [`topic`]s of the last run's notes and warnings, which are not logged again.
     told: Mutex<Vec<String>>,
     /// The columns that it had last: without rows there is nothing to tell them from.
     columns: Mutex<Option<Arc<TableSchema>>>,
@@ -97,27 +97,45 @@ impl Printed {
         let none = |columns: &Option<Arc<TableSchema>>| {
             columns.as_deref().map(|schema| Table::of(schema.clone(), Vec::new()).snapshot())
         };
-        if matches!(bytes.trim_ascii(), b"" | b"[]") {
+        if bytes.trim_ascii().is_empty() {
             return Ok(none(&columns));
         }
         let (reading, table) = (self.reading.clone(), self.table.clone());
-        let read = move || reading.table(&table, path.as_deref(), &bytes);
+        let read = move || reading.parse(&table, path.as_deref(), &bytes, &Options::default());
         let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
         let rows = match read {
             Ok(rows) => rows,
-            Err(error) if error.to_string().contains(NO_ROWS) => return Ok(none(&columns)),
-            // What it says is of the arguments of `unum push`.
-            Err(error) => return Err(error.to_string().replace("--path", "rows =").replace("--format", "format =")),
+            Err(ParseError::NoColumns) => return Ok(none(&columns)),
+            Err(error) => return Err(for_source(&error.to_string())),
         };
         let mut told = self.told.lock().await;
-        for note in rows.notes.iter().filter(|note| !told.contains(note)) {
-            tracing::info!(table = self.table, note);
+        let is_new = |message: &&String| !told.contains(&topic(message));
+        // Messages quote values, which may be secrets.
+        let shown = |message: &str| redacted(&for_source(message), []);
+        for note in rows.notes.iter().filter(is_new) {
+            tracing::info!(table = self.table, note = shown(note));
         }
-        *told = rows.notes;
+        for warning in rows.warnings.iter().filter(is_new) {
+            tracing::warn!(table = self.table, "{}", shown(warning));
+        }
+        *told = rows.notes.iter().chain(&rows.warnings).map(|message| topic(message)).collect();
         let table = rows.table.snapshot();
         *columns = Some(Arc::clone(&table.schema));
         Ok(Some(table))
     }
+}
+
+/// Adapts a parser message, whose remedy names the flags of `unum push`.
+fn for_source(message: &str) -> String {
+    let message = message.replace("--path", "rows =").replace("--format", "format =");
+    if message.contains(" --") { format!("{message} (these flags belong to `unum push --watch`)") } else { message }
+}
+
+/// A message without its numbers and quoted values, which change from run to run.
+fn topic(message: &str) -> String {
+    let (before, rest) = message.split_once('"').unwrap_or((message, ""));
+    let after = rest.rsplit('"').next().unwrap_or_default();
+    before.chars().chain(after.chars()).filter(|c| !c.is_ascii_digit()).collect()
 }
 
 #[async_trait]

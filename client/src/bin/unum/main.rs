@@ -13,6 +13,7 @@ mod identity;
 #[cfg(unix)]
 mod pid1;
 mod push;
+mod push_input;
 mod push_log;
 mod setup;
 mod sql;

@@ -1,32 +1,33 @@
 //! `unum push`: publishes a table from a file or standard input, once or whenever the file changes.
 
-use std::io::Read;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::error::ErrorKind;
-use unum_agent::parsers::{Columns, Format, LinePattern, Reading, RowsPath};
+use unum_agent::parsers::{Columns, Format, LinePattern, Options, Reading, RowsPath};
 use unum_agent::runtime::lease::{Kind, LIVE_TTL_MIN, release};
 use unum_host::collect::host_ip;
-use unum_host::{Program, SharedFile, Stamp, TEXT_BYTES_MAX, signal};
+use unum_host::{Program, SharedFile, TEXT_BYTES_MAX, signal};
 use unum_proto::model::limits::TTL_MS_MAX;
-use unum_sdk::{Ack, Error, Publisher, TableName, TableSnapshot};
+use unum_sdk::{Ack, Client, Error, Publisher, TableName, TableSnapshot};
 
 use crate::identity::Identity;
-use crate::push_log::{Log, LogArgs};
+use crate::push_input::Input;
+use crate::push_log::LogArgs;
 use crate::{Connection, print};
 
 /// Publish a file or standard input as a table of a node.
 ///
 /// The format is detected from the file extension or the start of the input: CSV (separated by commas, semicolons, tabs
 /// or |), JSON, whitespace-separated columns as printed by ps, df and kubectl, Prometheus metrics, slow query logs or
-/// logfmt. Invalid column names are normalized, and each renaming is logged.
+/// logfmt. Invalid column names are normalized. Ambiguous input causes a warning that names the line and the option that
+/// resolves it. Use --dry-run to check how a file is read.
 ///
 /// The input replaces the node's rows in the table, unless you pass --append. A large table is sent in several parts
 /// and becomes visible atomically. Without --schema, each column gets the narrowest of BOOL, BIGINT, BIGINT UNSIGNED,
-/// DOUBLE, TIMESTAMP and TEXT that fits all its values. A later push can widen a column but never narrows it; `SELECT *
-/// FROM columns` shows when a type changed.
+/// DOUBLE, TIMESTAMP and TEXT that fits all its values. A push can widen a column for all nodes; `SELECT * FROM columns`
+/// shows when a type changed.
 ///
 /// After a single push, the node becomes stale when its TTL expires (one day by default). With --watch, it stays up
 /// while this command runs.
@@ -40,8 +41,8 @@ pub struct PushArgs {
     #[command(flatten)]
     identity: Identity,
     /// Table name, shared by all nodes. Query it as cluster_TABLE.
-    #[arg(long)]
-    table: TableName,
+    #[arg(long, required_unless_present = "dry_run")]
+    table: Option<TableName>,
     /// Input file, or - for standard input.
     #[arg(long)]
     file: PathBuf,
@@ -56,11 +57,16 @@ pub struct PushArgs {
     #[arg(long, conflicts_with_all = ["format", "path"])]
     pattern: Option<LinePattern>,
     /// Comma-separated strings to read as NULL, for example 'NULL,\N'.
-    #[arg(long, value_name = "TEXTS", value_delimiter = ',')]
+    #[arg(long, value_name = "TEXTS", value_delimiter = ',', allow_hyphen_values = true)]
     null: Vec<String>,
     /// Column names and types, for example "a BIGINT, b DOUBLE, c TEXT NOT NULL, t TIMESTAMP".
     #[arg(long)]
     schema: Option<Columns>,
+    #[command(flatten)]
+    options: Options,
+    /// Print the detected format, the column types and the first rows, without contacting the cluster.
+    #[arg(long, conflicts_with = "watch")]
+    dry_run: bool,
     /// Time without a push after which the node is marked stale. Default: one day, or 10s with --watch.
     #[arg(long, value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
@@ -70,6 +76,9 @@ pub struct PushArgs {
     #[command(flatten)]
     log: LogArgs,
 }
+
+/// Rows that --dry-run prints.
+const PREVIEW_ROWS: usize = 10;
 
 /// Between two looks at the file.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -81,7 +90,22 @@ const HEARTBEATS_PER_TTL: u32 = 3;
 const HEARTBEAT_MAX: Duration = Duration::from_secs(60);
 
 pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
-    let PushArgs { connection, identity, table, file, format, path, pattern, null, schema, ttl, watch, log } = args;
+    let PushArgs {
+        connection,
+        identity,
+        table,
+        file,
+        format,
+        path,
+        pattern,
+        null,
+        schema,
+        options,
+        dry_run,
+        ttl,
+        watch,
+        log,
+    } = args;
     let is_stdin = file.as_os_str() == "-";
     if watch && is_stdin {
         let why = "--watch cannot be used with standard input; pass --file PATH or omit --watch\n";
@@ -89,23 +113,25 @@ pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
     }
     let file = (!is_stdin).then(|| SharedFile::new(program, file, TEXT_BYTES_MAX as u64));
     let reading = Reading { format, path, pattern, nulls: null, columns: schema };
-    let mut source = Source { table, file, reading, known: None, log: log.log() };
-    let rows = source
-        .load()
-        .await?
-        .ok_or_else(|| Error::Refused("internal error: the first read of the file returned no contents".into()))?;
+    let table = table.map_or_else(|| "input".parse(), Ok)?;
+    let mut input = Input::new(table, file, reading, options, log.log());
+    if dry_run {
+        return input.preview(PREVIEW_ROWS).await?.iter().try_for_each(|line| print(line));
+    }
     let client = connection.lasting()?;
+    let rows = input.load(&client).await?.unwrap_or_default();
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);
     let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;
     if !watch {
-        let pushed = publisher.push_whole(vec![rows.clone()]).await;
+        let count = row_count(&rows);
+        let pushed = publisher.push_whole(rows).await;
         release(&mut publisher).await;
-        return report(&publisher, &rows, pushed?);
+        return report(&publisher, input.table(), count, pushed?);
     }
     let heartbeat = (ttl / HEARTBEATS_PER_TTL).min(HEARTBEAT_MAX);
     let ended = tokio::select! {
-        result = keep_pushing(&mut source, rows, &mut publisher, heartbeat) => result,
+        result = keep_pushing(&mut input, &client, rows, &mut publisher, heartbeat) => result,
         signal = signal::stop() => {
             tracing::info!(signal, "stopped watching the file");
             Ok(())
@@ -118,8 +144,9 @@ pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
 /// Pushes the rows, and again at every change and every heartbeat. Only the end of standard output ends it: a file that
 /// is being written, or a cluster that does not answer, may be well again at the next look.
 async fn keep_pushing(
-    source: &mut Source,
-    mut rows: TableSnapshot,
+    input: &mut Input,
+    client: &Client,
+    mut rows: Vec<TableSnapshot>,
     publisher: &mut Publisher,
     heartbeat: Duration,
 ) -> Result<(), Error> {
@@ -132,27 +159,29 @@ async fn keep_pushing(
             // A push that may have been applied is asked for again first: rows of a log must not be added twice.
             let pushed = match publisher.settle().await {
                 Ok(Some(ack)) => Ok(ack),
-                Ok(None) => publisher.push_whole(vec![rows.clone()]).await,
+                Ok(None) => publisher.push_whole(rows.clone()).await,
                 Err(error) => Err(error),
             };
             let is_over = matches!(pushed, Ok(_) | Err(Error::Refused(_)));
             match pushed {
-                Ok(ack) if news => report(publisher, &rows, ack)?,
+                Ok(ack) if news => report(publisher, input.table(), row_count(&rows), ack)?,
                 Ok(ack) => tracing::debug!(revision = ack.revision, "heartbeat"),
                 Err(error) => tracing::warn!(%error, again_in = ?heartbeat, "push failed"),
             }
             if is_over {
                 news = false;
-                rows = source.log.as_ref().map_or_else(|| rows.clone(), |log| log.nothing(&rows));
+                if let Some(log) = input.log() {
+                    rows = rows.iter().map(|rows| log.nothing(rows)).collect();
+                }
             }
             due = Instant::now() + heartbeat;
         }
         tokio::time::sleep(WATCH_INTERVAL).await;
-        if news && source.log.is_some() {
+        if news && input.log().is_some() {
             // The file keeps what comes meanwhile.
             continue;
         }
-        match source.load().await {
+        match input.load(client).await {
             Ok(Some(changed)) => (rows, news, due) = (changed, true, Instant::now()),
             Ok(None) => told = None,
             // The same fault is told once.
@@ -167,62 +196,11 @@ async fn keep_pushing(
     }
 }
 
-fn report(publisher: &Publisher, rows: &TableSnapshot, ack: Ack) -> Result<(), Error> {
-    let (count, table, node) = (rows.rows.len(), &rows.schema.name, &publisher.node().key);
-    let rows = if count == 1 { "row" } else { "rows" };
+fn row_count(tables: &[TableSnapshot]) -> usize {
+    tables.iter().map(|table| table.rows.len()).sum()
+}
+
+fn report(publisher: &Publisher, table: &TableName, count: usize, ack: Ack) -> Result<(), Error> {
+    let (rows, node) = (if count == 1 { "row" } else { "rows" }, &publisher.node().key);
     print(&format!("pushed {count} {rows} of {table} as {node} at revision {}", ack.revision))
-}
-
-/// Where the rows come from, and how they are to be read.
-struct Source {
-    table: TableName,
-    /// None: standard input.
-    file: Option<SharedFile>,
-    reading: Reading,
-    /// The file as it was read last.
-    known: Option<Stamp>,
-    /// None: its rows replace those that are there.
-    log: Option<Log>,
-}
-
-impl Source {
-    /// The rows, if the file is not as it was read last. A file that is being written is waited for.
-    async fn load(&mut self) -> Result<Option<TableSnapshot>, Error> {
-        let bytes = match &mut self.file {
-            Some(file) => match file.read(self.known).await.map_err(Error::Refused)? {
-                Some(contents) => {
-                    self.known = Some(contents.stamp);
-                    contents.bytes
-                }
-                None => return Ok(None),
-            },
-            None => stdin().await.map_err(|e| Error::Refused(format!("standard input: {e}")))?,
-        };
-        let path = self.file.as_ref().map(SharedFile::path);
-        let name = path.map_or_else(|| "standard input".to_owned(), |path| path.display().to_string());
-        let rows = self.reading.table(self.table.as_str(), path, &bytes);
-        let rows = rows.map_err(|e| Error::Refused(format!("{name}: {e}")))?;
-        for note in &rows.notes {
-            tracing::info!(from = name, note);
-        }
-        let rows = rows.table.snapshot();
-        Ok(Some(match &mut self.log {
-            Some(log) => log.news(&bytes, rows),
-            None => rows,
-        }))
-    }
-}
-
-async fn stdin() -> std::io::Result<Vec<u8>> {
-    let read = || {
-        let mut bytes = Vec::new();
-        std::io::stdin().lock().take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-        Ok(bytes)
-    };
-    let bytes: std::io::Result<Vec<u8>> = tokio::task::spawn_blocking(read).await?;
-    let bytes = bytes?;
-    if bytes.len() > TEXT_BYTES_MAX {
-        return Err(std::io::Error::other(format!("input exceeds {TEXT_BYTES_MAX} bytes; push fewer rows")));
-    }
-    Ok(bytes)
 }

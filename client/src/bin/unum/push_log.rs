@@ -76,6 +76,11 @@ impl Log {
         rows.added(self.kept)
     }
 
+    /// The rows and bytes of the file that were already appended.
+    pub fn appended(&self) -> (u64, u64) {
+        self.known.map_or((0, 0), |(bytes, _, rows)| (rows as u64, bytes as u64))
+    }
+
     /// No more rows: the node stays up, and what is too old goes.
     pub fn nothing(&self, rows: &TableSnapshot) -> TableSnapshot {
         TableSnapshot::new(rows.schema.clone(), Vec::new(), rows.collected_at_us).added(self.kept)

@@ -1,0 +1,44 @@
+//! Messages about how input was interpreted.
+
+use std::fmt::Display;
+
+/// Collects the messages of one parse.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    /// Properties of the dialect, such as `delimiter ';'`.
+    pub(super) dialect: Vec<String>,
+    /// Routine adjustments, such as renamed columns.
+    pub(super) notes: Vec<String>,
+    /// Interpretations that may not be the intended ones.
+    pub(super) warnings: Vec<String>,
+    reported: Vec<&'static str>,
+}
+
+impl Report {
+    pub(super) fn dialect(&mut self, property: impl Into<String>) {
+        let property = property.into();
+        if !self.dialect.contains(&property) {
+            self.dialect.push(property);
+        }
+    }
+
+    pub(super) fn warn(&mut self, line: u64, message: impl Display) {
+        self.warnings.push(format!("line {line}: {message}"));
+    }
+
+    /// Warns only about the first occurrence of `topic`.
+    pub(super) fn warn_once(&mut self, topic: &'static str, line: u64, message: impl Display) {
+        if self.is_first(topic) {
+            self.warn(line, message);
+        }
+    }
+
+    /// Records an occurrence of `topic` and returns whether it is the first.
+    pub(super) fn is_first(&mut self, topic: &'static str) -> bool {
+        let is_first = !self.reported.contains(&topic);
+        if is_first {
+            self.reported.push(topic);
+        }
+        is_first
+    }
+}

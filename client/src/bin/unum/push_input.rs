@@ -1,0 +1,189 @@
+//! The input of `unum push`: reads a file or standard input and parses it within the cluster's limits.
+
+use std::io::Read;
+use std::sync::Arc;
+
+use unum_agent::parsers::{Columns, Options, ParseError, Parsed, Reading};
+use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
+use unum_proto::model::TableSchema;
+use unum_sdk::{Client, Error, Table, TableName, TableSnapshot};
+
+use crate::push_log::Log;
+
+/// The per-table quotas of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Limits {
+    rows: u64,
+    bytes: u64,
+}
+
+/// The server's defaults. The cluster is asked for its settings only when the input exceeds them.
+const DEFAULT_LIMITS: Limits = Limits { rows: 1_000_000, bytes: 64 * 1024 * 1024 };
+
+/// An input and how to parse it.
+pub struct Input {
+    table: TableName,
+    /// `None` for standard input.
+    file: Option<SharedFile>,
+    reading: Reading,
+    options: Options,
+    limits: Limits,
+    /// The version of the file that was read last.
+    known: Option<Stamp>,
+    /// The columns of the last input that had any.
+    schema: Option<Arc<TableSchema>>,
+    /// `None` unless rows are appended.
+    log: Option<Log>,
+}
+
+impl Input {
+    pub fn new(
+        table: TableName,
+        file: Option<SharedFile>,
+        reading: Reading,
+        options: Options,
+        log: Option<Log>,
+    ) -> Self {
+        Self { table, file, reading, options, limits: DEFAULT_LIMITS, known: None, schema: None, log }
+    }
+
+    pub fn table(&self) -> &TableName {
+        &self.table
+    }
+
+    pub fn log(&self) -> Option<&Log> {
+        self.log.as_ref()
+    }
+
+    /// Describes how the input is parsed, with up to `rows_max` rows.
+    pub async fn preview(&mut self, rows_max: usize) -> Result<Vec<String>, Error> {
+        let bytes = self.read().await?.unwrap_or_default();
+        match self.parse(&bytes) {
+            Ok(parsed) => Ok(parsed.preview(rows_max)),
+            Err(ParseError::NoColumns) => Ok(vec!["rows: 0".to_owned()]),
+            Err(error) => Err(self.refused(&error)),
+        }
+    }
+
+    /// Returns the tables to push, or `None` if the file has not changed. There is no table if the input has no columns
+    /// and the cluster does not know them either.
+    pub async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
+        let Some(bytes) = self.read().await? else { return Ok(None) };
+        let mut parsed = self.parse(&bytes);
+        if matches!(parsed, Err(ParseError::TooLarge(_))) {
+            match cluster_limits(client).await {
+                Ok(limits) if limits.rows > self.limits.rows || limits.bytes > self.limits.bytes => {
+                    self.limits = limits;
+                    parsed = self.parse(&bytes);
+                }
+                Ok(_) => {}
+                Err(error) => tracing::warn!(%error, "cannot read the cluster's limits; assuming the defaults"),
+            }
+        }
+        let table = match parsed {
+            Ok(parsed) => Some(parsed.table),
+            Err(ParseError::NoColumns) => self.empty_table(client).await?,
+            Err(error) => return Err(self.refused(&error)),
+        };
+        let Some(rows) = table.map(Table::snapshot) else { return Ok(Some(Vec::new())) };
+        self.schema = Some(Arc::clone(&rows.schema));
+        Ok(Some(vec![match &mut self.log {
+            Some(log) => log.news(&bytes, rows),
+            None => rows,
+        }]))
+    }
+
+    /// Returns `None` if the file has not changed. Waits for a file that is being written.
+    async fn read(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        let Some(file) = &mut self.file else {
+            return stdin().await.map(Some).map_err(|e| Error::Refused(format!("standard input: {e}")));
+        };
+        let Some(contents) = file.read(self.known).await.map_err(Error::Refused)? else { return Ok(None) };
+        self.known = Some(contents.stamp);
+        Ok(Some(contents.bytes))
+    }
+
+    /// Parses the input and logs the notes and warnings.
+    fn parse(&self, bytes: &[u8]) -> Result<Parsed, ParseError> {
+        /// A one-digit integer and its delimiter become 8 bytes.
+        const VALUE_BYTES_PER_INPUT_BYTE: u64 = 4;
+        // A growing file is parsed whole, but only its new rows are pushed.
+        let (old_rows, old_bytes) = self.log.as_ref().map_or((0, 0), Log::appended);
+        let mut options = self.options.clone();
+        options.max_rows = Some(options.max_rows.unwrap_or(self.limits.rows).saturating_add(old_rows));
+        let old_bytes = old_bytes * VALUE_BYTES_PER_INPUT_BYTE;
+        options.max_bytes = Some(options.max_bytes.unwrap_or(self.limits.bytes).saturating_add(old_bytes));
+        let path = self.file.as_ref().map(SharedFile::path);
+        let parsed = self.reading.parse(self.table.as_str(), path, bytes, &options)?;
+        let from = self.name();
+        parsed.notes.iter().for_each(|note| tracing::info!(from, note));
+        parsed.warnings.iter().for_each(|warning| tracing::warn!("{from}: {warning}"));
+        Ok(parsed)
+    }
+
+    /// A table without rows, with the columns of the previous input or else of the cluster's table.
+    async fn empty_table(&self, client: &Client) -> Result<Option<Table>, Error> {
+        if let Some(schema) = &self.schema {
+            return Ok(Some(Table::of(TableSchema::clone(schema), Vec::new())));
+        }
+        // A push may omit columns, so one is enough.
+        let sql = "SELECT column_name, data_type FROM unum.columns WHERE table_name = ? LIMIT 1";
+        let result = client.query_with(sql, [self.table.as_str().into()]).await.map_err(|error| match error {
+            Error::Unreachable { .. } => error,
+            _ => Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&ParseError::NoColumns))),
+        })?;
+        let Some(row) = result.rows().next() else {
+            let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
+            tracing::warn!("the input has no rows and table {} was not found; {remedy}", self.table);
+            return Ok(None);
+        };
+        let column = format!("`{}` {}", row.get::<String>("column_name")?, row.get::<String>("data_type")?);
+        let Columns(columns) = column.parse()?;
+        Ok(Some(Table::of(TableSchema::new(self.table.clone(), columns)?, Vec::new())))
+    }
+
+    fn name(&self) -> String {
+        self.file.as_ref().map_or_else(|| "standard input".to_owned(), |file| file.path().display().to_string())
+    }
+
+    fn refused(&self, error: &ParseError) -> Error {
+        let settings = match error {
+            ParseError::TooLarge(_) => {
+                ", or raise limits.table_rows_max and limits.table_bytes_max (--max-rows and --max-bytes override this check)"
+            }
+            _ => "",
+        };
+        Error::Refused(format!("{}: {error}{settings}", self.name()))
+    }
+}
+
+/// The highest limits of any replica.
+async fn cluster_limits(client: &Client) -> Result<Limits, Error> {
+    let sql = "SELECT `key`, value FROM cluster_config WHERE node_type = 'unum' AND `key` LIKE 'limits.table%'";
+    let mut limits = DEFAULT_LIMITS;
+    for row in client.query(sql).await?.rows() {
+        let limit = match row.get::<String>("key")?.as_str() {
+            "limits.table_rows_max" => &mut limits.rows,
+            "limits.table_bytes_max" => &mut limits.bytes,
+            _ => continue,
+        };
+        let value = row.get::<String>("value")?;
+        let value: u64 = value.parse().map_err(|_| Error::Protocol(format!("the limit {value:?} is not a number")))?;
+        *limit = value.max(*limit);
+    }
+    Ok(limits)
+}
+
+async fn stdin() -> std::io::Result<Vec<u8>> {
+    let read = || {
+        let mut bytes = Vec::new();
+        std::io::stdin().lock().take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    let bytes: std::io::Result<Vec<u8>> = tokio::task::spawn_blocking(read).await?;
+    let bytes = bytes?;
+    if bytes.len() > TEXT_BYTES_MAX {
+        return Err(std::io::Error::other(format!("input exceeds {TEXT_BYTES_MAX} bytes; push fewer rows")));
+    }
+    Ok(bytes)
+}
