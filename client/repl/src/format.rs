@@ -4,19 +4,17 @@
 //! only rows.
 
 use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use comfy_table::{CellAlignment, Table, presets};
-use unum_host::terminal;
 use unum_host::terminal::shown as shown_there;
 use unum_sdk::QueryResult;
 use unum_sdk::result::shown;
 
-use crate::escaped_json::EscapedJson;
+use crate::output::{Destination, Field, RowWriter, Syntax};
 
 /// How a result is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -69,23 +67,8 @@ pub fn write(
             writeln!(out, "{count}{}", footer(result, took))?;
         }
         Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        Format::Csv => comma_separated(result, out, for_file)?,
-        Format::CsvSafe => comma_separated(result, out, for_spreadsheet)?,
-        Format::Tsv => tab_separated(result, out)?,
-        Format::Json => {
-            let mut writer = arrow::json::WriterBuilder::new()
-                .with_explicit_nulls(true)
-                .build::<_, arrow::json::writer::JsonArray>(EscapedJson::new(&mut *out));
-            writer.write_batches(&timed(result)?.iter().collect::<Vec<_>>())?;
-            writer.finish()?;
-            writeln!(out)?;
-        }
-        Format::Ndjson => {
-            let mut writer = arrow::json::WriterBuilder::new()
-                .with_explicit_nulls(true)
-                .build::<_, arrow::json::writer::LineDelimited>(EscapedJson::new(&mut *out));
-            writer.write_batches(&timed(result)?.iter().collect::<Vec<_>>())?;
-            writer.finish()?;
+        Format::Csv | Format::CsvSafe | Format::Tsv | Format::Json | Format::Ndjson => {
+            out.write_all(&machine_readable(result, format))?;
         }
     }
     Ok(out.flush()?)
@@ -106,13 +89,27 @@ fn footer(result: &QueryResult, took: Option<Duration>) -> String {
     footer
 }
 
+/// Escapes a cell so that it is rendered literally.
 fn for_markdown(text: &str) -> String {
-    shown_there(text).replace('|', "\\|").replace('\n', "<br>")
+    let text = shown_there(text);
+    let mut escaped = String::with_capacity(text.len());
+    for (at, c) in text.char_indices() {
+        let is_in_word =
+            || text[..at].ends_with(char::is_alphanumeric) && text[at + 1..].starts_with(char::is_alphanumeric);
+        match c {
+            '\n' => escaped.push_str("<br>"),
+            // Between letters or digits, an underscore cannot start emphasis.
+            '_' if is_in_word() => escaped.push(c),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '&' | '|' | '~' | '$' => escaped.extend(['\\', c]),
+            c => escaped.push(c),
+        }
+    }
+    escaped
 }
 
 /// A value as every format shows it; none of NULL.
 fn text(column: &ArrayRef, row: usize) -> Option<String> {
-    if column.is_null(row) {
+    if column.is_null(row) || *column.data_type() == DataType::Null {
         return None;
     }
     // A type that nothing can show is none that a server sends.
@@ -125,40 +122,6 @@ fn texts(batch: &RecordBatch) -> Vec<Vec<String>> {
         batch.columns().iter().map(value).collect()
     };
     (0..batch.num_rows()).map(of_row).collect()
-}
-
-/// The same rows with text in the place of what Arrow's writers would show in another way than all formats do.
-fn in_texts(
-    batch: &RecordBatch,
-    is_text: fn(&DataType) -> bool,
-    shown: fn(&str) -> String,
-) -> Result<RecordBatch, ArrowError> {
-    let column = |column: &ArrayRef| match (column.data_type(), is_text(column.data_type())) {
-        (DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View, _) => {
-            let texts = (0..column.len()).map(|row| text(column, row).map(|text| shown(&text)));
-            Arc::new(texts.collect::<StringArray>()) as ArrayRef
-        }
-        (_, true) => Arc::new((0..column.len()).map(|row| text(column, row)).collect::<StringArray>()) as ArrayRef,
-        (_, false) => Arc::clone(column),
-    };
-    let columns: Vec<ArrayRef> = batch.columns().iter().map(column).collect();
-    let field =
-        |(field, column): (&Arc<Field>, &ArrayRef)| Field::new(shown(field.name()), column.data_type().clone(), true);
-    let fields: Vec<Field> = batch.schema_ref().fields().iter().zip(&columns).map(field).collect();
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
-}
-
-fn is_time(data_type: &DataType) -> bool {
-    matches!(data_type, DataType::Timestamp(..))
-}
-
-fn is_time_or_double(data_type: &DataType) -> bool {
-    is_time(data_type) || *data_type == DataType::Float64
-}
-
-fn timed(result: &QueryResult) -> Result<Vec<RecordBatch>, ArrowError> {
-    result.batches().iter().map(|batch| in_texts(batch, is_time, str::to_owned)).collect()
 }
 
 /// Rows of a table for people, all of which are looked at before the first one is shown.
@@ -207,58 +170,57 @@ fn vertical(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError>
     Ok(())
 }
 
-/// As RFC 4180 has it; NULL is an empty field.
-fn comma_separated(result: &QueryResult, out: &mut dyn Write, shown: fn(&str) -> String) -> Result<(), ArrowError> {
-    let mut writer = arrow::csv::WriterBuilder::new().with_header(true).build(&mut *out);
-    if result.batches().is_empty() {
-        return writer.write(&in_texts(&RecordBatch::new_empty(result.schema.clone()), is_time_or_double, shown)?);
-    }
-    result.batches().iter().try_for_each(|batch| writer.write(&in_texts(batch, is_time_or_double, shown)?))
-}
-
-/// A text as a file may have it, for somebody will look at it in a terminal: line ends and tabs stay.
-fn for_file(text: &str) -> String {
-    if !text.chars().any(|c| terminal::is_command(c) && !matches!(c, '\n' | '\r' | '\t')) {
-        return text.to_owned();
-    }
-    let shown = |c: char| match c {
-        '\n' | '\r' | '\t' => vec![c],
-        c if terminal::is_command(c) => c.escape_default().collect(),
-        c => vec![c],
+fn machine_readable(result: &QueryResult, format: Format) -> Vec<u8> {
+    let syntax = match format {
+        Format::Csv => Syntax::Csv,
+        Format::CsvSafe => Syntax::CsvSafe,
+        Format::Tsv => Syntax::Tsv,
+        _ => Syntax::Json,
     };
-    text.chars().flat_map(shown).collect()
-}
-
-/// The same for a spreadsheet, which takes some texts for formulas.
-fn for_spreadsheet(text: &str) -> String {
-    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
-    if is_formula { format!("'{}", for_file(text)) } else { for_file(text) }
-}
-
-/// As `mysql --batch` has it: nothing is quoted; tabs, line ends and backslashes are escaped.
-fn tab_separated(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError> {
-    let escaped = |text: &str| {
-        let text = text
-            .replace('\\', "\\\\")
-            .replace('\t', "\\t")
-            .replace('\n', "\\n")
-            .replace('\0', "\\0")
-            .replace('\r', "\\r");
-        for_file(&text)
-    };
-    let line = |values: Vec<String>| values.join("\t");
-    writeln!(out, "{}", line(result.schema.fields().iter().map(|field| escaped(field.name())).collect()))?;
-    for batch in result.batches() {
-        for row in texts(batch) {
-            writeln!(out, "{}", line(row.iter().map(|value| escaped(value)).collect()))?;
+    let names: Vec<&str> = result.schema.fields().iter().map(|field| field.name().as_str()).collect();
+    let mut out = if format == Format::Json { vec![b'['] } else { Vec::new() };
+    let writer = RowWriter::begin(syntax, Destination::Console, &names, &mut out);
+    let rows = result.batches().iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row)));
+    for (number, (batch, row)) in rows.enumerate() {
+        if format == Format::Json && number > 0 {
+            out.push(b',');
+        }
+        for (position, column) in batch.columns().iter().enumerate() {
+            let (mut text, data_type) = (text(column, row), column.data_type());
+            if syntax == Syntax::Json && data_type.is_floating() {
+                text = text.and_then(json_double);
+            }
+            let field = match (text.as_deref(), data_type) {
+                (None, _) => Field::Null,
+                (Some(text), _) if data_type.is_numeric() || *data_type == DataType::Boolean => Field::Literal(text),
+                (Some(text), _) if data_type.is_temporal() => Field::Formatted(text),
+                (Some(text), _) => Field::Text(text),
+            };
+            writer.field(&mut out, position, field);
+        }
+        writer.end_row(&mut out);
+        if format == Format::Ndjson {
+            out.push(b'\n');
         }
     }
-    Ok(())
+    if format == Format::Json {
+        out.extend_from_slice(b"]\n");
+    }
+    out
+}
+
+/// Writes a whole double as `2.0`, so that readers keep its type. JSON has no NaN or infinity.
+fn json_double(text: String) -> Option<String> {
+    let is_finite = text.ends_with(|c: char| c.is_ascii_digit());
+    is_finite.then(|| if text.contains(['.', 'e']) { text } else { text + ".0" })
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::Float64Array;
+    use std::sync::Arc;
+
+    use arrow::array::{Float64Array, StringArray};
+    use arrow::datatypes::{Field, Schema};
     use unum_proto::model::{ResultFooter, ResultHeader};
 
     use super::*;

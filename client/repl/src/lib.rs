@@ -3,18 +3,20 @@
 //! - `split` divides input into statements and meta commands; `meta` parses the latter.
 //! - `runner` executes them in order, using `format`, `pager` and `editor`.
 //! - `prompt` reads from the terminal, using `completer`, `highlighter` and `history`.
+//! - `output` has the CSV, TSV and JSON writers, which the server's HTTP API also uses.
 //! - [`run_script`] runs non-interactive input.
 //!
 //! SQL is parsed by the replicas, not by this crate.
 
 mod completer;
 mod editor;
-mod escaped_json;
 mod format;
 mod highlighter;
 mod history;
 mod meta;
 mod names;
+#[doc(hidden)]
+pub mod output;
 mod pager;
 mod prompt;
 mod runner;
@@ -56,7 +58,7 @@ impl Place {
         const SHOWN_MAX: usize = 80;
         let text = match part {
             split::Part::Statement { sql, .. } => sql,
-            split::Part::Meta(line) => line,
+            split::Part::Meta(text) | split::Part::UnclosedComment { text, .. } => text,
         };
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let statement = match words.char_indices().nth(SHOWN_MAX) {

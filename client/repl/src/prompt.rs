@@ -106,7 +106,7 @@ async fn startup(runner: &mut Runner<'_>) {
     };
     for part in split::split(&text).parts {
         let what = match &part {
-            split::Part::Meta(line) => line.clone(),
+            split::Part::Meta(text) | split::Part::UnclosedComment { text, .. } => text.clone(),
             split::Part::Statement { sql, .. } => sql.clone(),
         };
         match runner.run(part).await {

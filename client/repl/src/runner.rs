@@ -91,6 +91,9 @@ impl<'a> Runner<'a> {
                 shown.map(|()| Flow::Continue)
             }
             Part::Meta(line) => self.meta(meta::parse(&line)?).await,
+            Part::UnclosedComment { line, .. } => Err(Error::Refused(format!(
+                "the comment that starts on line {line} is not closed, so the rest of the input was not run; add */"
+            ))),
         }
     }
 
@@ -164,8 +167,7 @@ impl<'a> Runner<'a> {
 
     /// Every part of a text, up to the first error.
     async fn all(&mut self, text: &str) -> Result<Flow, Error> {
-        // Some editors mark that a file is UTF-8.
-        for part in split::split(text.strip_prefix('\u{feff}').unwrap_or(text)).parts {
+        for part in split::split(text).parts {
             if self.run(part).await? == Flow::Quit {
                 return Ok(Flow::Quit);
             }

@@ -14,6 +14,13 @@ pub enum Part {
     },
     /// A line that begins with `\` or `.`: not SQL.
     Meta(String),
+    /// The rest of the input, in which a `/*` comment is not closed.
+    UnclosedComment {
+        /// The line on which the comment starts.
+        line: usize,
+        /// The text, from the start of the interrupted statement.
+        text: String,
+    },
 }
 
 /// What a text is made of, and whether its last part has an end.
@@ -33,11 +40,15 @@ enum Within {
     Sql,
     Quote(char),
     LineComment,
-    BlockComment,
+    /// With the offset of its start.
+    BlockComment(usize),
 }
 
-/// Cuts a text.
+/// Splits a text, ignoring a byte order mark.
 pub fn split(text: &str) -> Split {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    // The same text with LF for each lone CR outside quotes: a replica would let a line comment run past a CR.
+    let mut with_lf = text.to_owned();
     let mut parts = Vec::new();
     let mut starts = Vec::new();
     let mut within = Within::Sql;
@@ -46,35 +57,39 @@ pub fn split(text: &str) -> Split {
     let mut rest = text.char_indices().peekable();
     while let Some((at, c)) = rest.next() {
         let next = rest.peek().map(|(_, c)| *c);
+        let is_lone_cr = c == '\r' && next != Some('\n') && !matches!(within, Within::Quote(_));
+        if is_lone_cr {
+            with_lf.replace_range(at..=at, "\n");
+        }
         match within {
-            Within::LineComment if c == '\n' => within = Within::Sql,
-            Within::BlockComment if c == '*' && next == Some('/') => {
+            Within::LineComment if c == '\n' || is_lone_cr => within = Within::Sql,
+            Within::BlockComment(_) if c == '*' && next == Some('/') => {
                 rest.next();
                 within = Within::Sql;
             }
-            Within::Quote(_) if c == '\\' => drop(rest.next()),
+            Within::Quote('\'' | '"') if c == '\\' => drop(rest.next()),
             Within::Quote(quote) if c == quote => within = Within::Sql,
-            Within::LineComment | Within::BlockComment | Within::Quote(_) => {}
+            Within::LineComment | Within::BlockComment(_) | Within::Quote(_) => {}
             Within::Sql => match (c, next) {
                 ('\'' | '"' | '`', _) => (within, begun) = (Within::Quote(c), true),
                 ('#', _) => within = Within::LineComment,
                 ('-', Some('-')) if is_blank_or_end(text[at + 2..].chars().next()) => within = Within::LineComment,
                 ('/', Some('*')) => {
                     rest.next();
-                    within = Within::BlockComment;
+                    within = Within::BlockComment(at);
                 }
                 (';', _) => {
-                    push(&mut parts, &mut starts, text, start..at, begun, false);
+                    push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
                     (start, begun) = (at + 1, false);
                 }
                 ('\\', Some(end @ ('g' | 'G'))) if begun && is_blank_or_end(text[at + 2..].chars().next()) => {
                     rest.next();
-                    push(&mut parts, &mut starts, text, start..at, begun, end == 'G');
+                    push(&mut parts, &mut starts, &with_lf, start..at, begun, end == 'G');
                     (start, begun) = (at + 2, false);
                 }
                 ('\\' | '.', _) if c == '\\' || !begun => {
-                    push(&mut parts, &mut starts, text, start..at, begun, false);
-                    let line = text[at..].lines().next().unwrap_or_default();
+                    push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
+                    let line = text[at..].split(['\n', '\r']).next().unwrap_or_default();
                     parts.push(Part::Meta(line.trim_end().trim_end_matches(';').to_owned()));
                     starts.push(at);
                     start = at + line.len();
@@ -85,9 +100,15 @@ pub fn split(text: &str) -> Split {
             },
         }
     }
-    let open = matches!(within, Within::Quote(_) | Within::BlockComment);
-    push(&mut parts, &mut starts, text, start..text.len(), begun, false);
-    Split { parts, lines: lines_of(text, &starts), complete: !begun && !open }
+    let open = matches!(within, Within::Quote(_) | Within::BlockComment(_));
+    if let Within::BlockComment(at) = within {
+        let line = lines_of(&with_lf, &[at])[0];
+        parts.push(Part::UnclosedComment { line, text: with_lf[start..].trim().to_owned() });
+        starts.push(at);
+    } else {
+        push(&mut parts, &mut starts, &with_lf, start..text.len(), begun, false);
+    }
+    Split { parts, lines: lines_of(&with_lf, &starts), complete: !begun && !open }
 }
 
 fn is_blank_or_end(c: Option<char>) -> bool {
@@ -128,6 +149,10 @@ mod tests {
         Part::Statement { sql: text.to_owned(), vertical: false }
     }
 
+    fn unclosed(line: usize, text: &str) -> Part {
+        Part::UnclosedComment { line, text: text.to_owned() }
+    }
+
     fn meta(text: &str) -> Part {
         Part::Meta(text.to_owned())
     }
@@ -142,7 +167,15 @@ mod tests {
             ("SELECT 1--1;", vec![sql("SELECT 1--1")], true),
             ("", vec![], true),
             ("SELECT 'open;", vec![sql("SELECT 'open;")], false),
-            ("/* open ;", vec![], false),
+            ("SELECT 1;\n/* a\nSELECT 2;", vec![sql("SELECT 1"), unclosed(2, "/* a\nSELECT 2;")], false),
+            ("SELECT 1 /* a;", vec![unclosed(1, "SELECT 1 /* a;")], false),
+            ("\u{feff}SELECT 1;\r\nSELECT 2;", vec![sql("SELECT 1"), sql("SELECT 2")], true),
+            (
+                "-- c\rSELECT 'a\rb';\r\\d t\rSELECT 2;",
+                vec![sql("-- c\nSELECT 'a\rb'"), meta("\\d t"), sql("SELECT 2")],
+                true,
+            ),
+            ("SELECT 1 AS `a\\`; SELECT 2;", vec![sql("SELECT 1 AS `a\\`"), sql("SELECT 2")], true),
             ("SELECT 1 \\G", vec![Part::Statement { sql: "SELECT 1".into(), vertical: true }], true),
             ("SELECT 1\\g SELECT 2;", vec![sql("SELECT 1"), sql("SELECT 2")], true),
             ("\\d nodes\nSELECT 1;", vec![meta("\\d nodes"), sql("SELECT 1")], true),

@@ -6,3 +6,4 @@
 mod arguments;
 mod collect;
 mod outputs;
+mod round_trip;

@@ -62,8 +62,8 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         std::fs::read_to_string(path)
             .map_err(|e| Error::Refused(format!("the file {} cannot be read: {e}", path.display())))?
     } else if !args.execute.is_empty() {
-        // Each -e is a statement of its own, with or without its semicolon.
-        args.execute.join(";\n")
+        // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
+        args.execute.join("\n;\n")
     } else if std::io::stdin().is_terminal() {
         return unum_repl::run_interactive(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {

@@ -111,7 +111,11 @@ impl Asked {
         query.user = user;
         let accepted = head.headers.get_all(ACCEPT).iter().filter_map(|accepted| accepted.to_str().ok());
         let format = said.format.or_else(|| Format::accepted(accepted.flat_map(|accepted| accepted.split(','))));
-        Ok(Self { query, format: format.unwrap_or_default(), bigint: said.bigint })
+        let format = format.ok_or_else(|| {
+            let why = "the Accept header excludes every result format; accept application/json or text/csv";
+            Problem::wrong(why).with_status(StatusCode::NOT_ACCEPTABLE)
+        })?;
+        Ok(Self { query, format, bigint: said.bigint })
     }
 }
 

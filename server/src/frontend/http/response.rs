@@ -1,16 +1,14 @@
 //! Incremental encoding of query results as text or Arrow.
 
-use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::Schema;
 use arrow::ipc::writer::StreamWriter;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use unum_common::text::hex;
 use unum_proto::model::ResultFooter;
+use unum_repl::output::{Destination, Field, RowWriter, Syntax, unique_names};
 use unum_sql::values::{BatchValues, Type, Value};
 
 use super::problem::Problem;
@@ -31,6 +29,9 @@ pub enum Format {
     Ndjson,
     /// As RFC 4180 has it, with a header. NULL is nothing, an empty text is quoted.
     Csv,
+    /// CSV in which spreadsheet formulas and control characters are escaped.
+    #[serde(rename = "csv-safe")]
+    CsvSafe,
     /// A stream of Arrow IPC.
     Arrow,
 }
@@ -43,26 +44,37 @@ const MEDIA: [(Format, &str); 4] = [
 ];
 
 impl Format {
-    /// What a client would rather have of these names; none if it has no wish that there is.
-    pub fn accepted<'a>(accepted: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let media = |name: &str| match name {
-            // Whatever there is.
-            "*/*" | "application/*" => Some(Self::default()),
-            name => MEDIA.iter().find(|(_, media)| media.eq_ignore_ascii_case(name)).map(|(format, _)| *format),
-        };
-        let wish = |accepted: &str| {
-            let (name, more) = accepted.split_once(';').unwrap_or((accepted, ""));
-            let weight = more.split(';').find_map(|part| part.trim().strip_prefix("q=")?.parse().ok()).unwrap_or(1.0);
-            media(name.trim()).filter(|_| weight > 0.0).map(|format| (weight, format))
-        };
-        // Of equals the first.
-        let better = |a: (f32, Self), b: (f32, Self)| if b.0 > a.0 { b } else { a };
-        accepted.filter_map(wish).reduce(better).map(|(_, format)| format)
+    /// Chooses a format for the media ranges of `Accept` headers (RFC 9110, section 12.5.1). Returns `None` if they
+    /// exclude JSON and accept no other format. If they name only unknown types, the result is JSON.
+    pub fn accepted<'a>(ranges: impl Iterator<Item = &'a str>) -> Option<Self> {
+        // For each format, the specificity, weight and position of the most specific range that matches it.
+        let mut matches: [Option<(u8, f32, usize)>; MEDIA.len()] = [None; MEDIA.len()];
+        for (position, range) in ranges.enumerate() {
+            let mut parts = range.split(';').map(str::trim);
+            let name = parts.next().unwrap_or_default();
+            let weight = parts.find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('=')?.parse().ok());
+            for ((_, media), best) in MEDIA.iter().zip(&mut matches) {
+                let specificity = match name.strip_suffix("/*") {
+                    Some("*") => 0,
+                    Some(kind) if media.split('/').next().is_some_and(|own| own.eq_ignore_ascii_case(kind)) => 1,
+                    None if media.eq_ignore_ascii_case(name) => 2,
+                    _ => continue,
+                };
+                if best.is_none_or(|(known, ..)| specificity > known) {
+                    *best = Some((specificity, weight.unwrap_or(1.0), position));
+                }
+            }
+        }
+        let acceptable = MEDIA.iter().zip(matches).filter_map(|((format, _), found)| {
+            found.filter(|(_, weight, _)| *weight > 0.0).map(|(_, weight, position)| (*format, weight, position))
+        });
+        let best = acceptable.min_by(|a, b| b.1.total_cmp(&a.1).then(a.2.cmp(&b.2)));
+        best.map(|(format, ..)| format).or(matches[0].is_none().then_some(Self::Json))
     }
 
     /// What it is called in a header, where a text says its characters: some clients take it for Latin-1 otherwise.
     pub fn media(self) -> &'static str {
-        if self == Self::Csv {
+        if matches!(self, Self::Csv | Self::CsvSafe) {
             return "text/csv; charset=utf-8";
         }
         MEDIA.iter().find(|(format, _)| *format == self).map_or("", |(_, media)| media)
@@ -84,9 +96,7 @@ pub enum BigInt {
 pub struct Written {
     format: Format,
     bigint: BigInt,
-    /// The names of the columns as JSON, with a colon.
-    keys: Vec<String>,
-    columns: usize,
+    rows: RowWriter,
     is_first: bool,
     out: Vec<u8>,
     arrow: Option<StreamWriter<Vec<u8>>>,
@@ -94,28 +104,6 @@ pub struct Written {
 
 fn of_arrow(error: arrow::error::ArrowError) -> unum_sql::Error {
     unum_sql::Error::Internal(format!("cannot encode the rows: {error}"))
-}
-
-/// The names of columns, each once: an object has no two members of one name.
-fn names(schema: &Schema) -> Vec<String> {
-    let mut taken: HashSet<String> = schema.fields().iter().map(|field| field.name().clone()).collect();
-    // How often each has come.
-    let mut seen: HashMap<&str, usize> = HashMap::new();
-    let names = schema.fields().iter().map(|field| {
-        let name = field.name().as_str();
-        let times = seen.entry(name).or_default();
-        loop {
-            *times += 1;
-            if *times == 1 {
-                return name.to_owned();
-            }
-            let other = format!("{name}_{times}");
-            if taken.insert(other.clone()) {
-                return other;
-            }
-        }
-    });
-    names.collect()
 }
 
 /// Rows on their way.
@@ -141,20 +129,22 @@ impl Written {
     /// # Errors
     /// When a column is of a type that the format does not have.
     pub fn begin(format: Format, bigint: BigInt, head: &Head) -> Result<Self, unum_sql::Error> {
-        let names = names(&head.schema);
-        let columns = names.len();
-        let mut this = Self { format, bigint, keys: Vec::new(), columns, is_first: true, out: Vec::new(), arrow: None };
-        match format {
-            Format::Json | Format::Ndjson => {
-                this.keys = names.iter().map(|name| format!("{}:", Json::from(name.as_str()))).collect();
-            }
-            Format::Csv => this.line(head.schema.fields().iter().map(|field| Some(field.name().into()))),
-            Format::Arrow => {
-                this.arrow = Some(StreamWriter::try_new(Vec::new(), &in_utc(&head.schema)).map_err(of_arrow)?)
-            }
+        let names: Vec<&str> = head.schema.fields().iter().map(|field| field.name().as_str()).collect();
+        let syntax = match format {
+            Format::Csv => Syntax::Csv,
+            Format::CsvSafe => Syntax::CsvSafe,
+            // Arrow does not use the row writer.
+            Format::Json | Format::Ndjson | Format::Arrow => Syntax::Json,
+        };
+        let mut out = Vec::new();
+        let rows = RowWriter::begin(syntax, Destination::Http, &names, &mut out);
+        let mut this = Self { format, bigint, rows, is_first: true, out, arrow: None };
+        if format == Format::Arrow {
+            this.arrow = Some(StreamWriter::try_new(Vec::new(), &in_utc(&head.schema)).map_err(of_arrow)?);
         }
         if format == Format::Json {
             let types = head.schema.fields().iter().map(|field| Type::from(field.data_type()).plain().name());
+            let names = unique_names(&names);
             let columns: Vec<_> = names.iter().zip(types).map(|(name, of)| json!({"name": name, "type": of})).collect();
             let begin = format!(
                 "{{\"columns\":{},\"revision\":{},\"replica\":{},\"nodes_up\":{},\"nodes_total\":{},\"rows\":[",
@@ -185,13 +175,7 @@ impl Written {
         while self.out.len() < enough
             && let Some(row) = rows.left.next()
         {
-            let values = columns.iter().map(|column| column.get(row));
-            if self.format == Format::Csv {
-                let values: Vec<_> = values.collect();
-                self.line(values.iter().zip(&types).map(|(value, of)| text(value, *of)));
-            } else {
-                self.object(values.zip(&types));
-            }
+            self.row(columns.iter().map(|column| column.get(row)).zip(&types));
         }
         Ok(!rows.left.is_empty())
     }
@@ -223,7 +207,7 @@ impl Written {
                 self.out.extend_from_slice(b"\n],\"error\":");
                 self.out.extend_from_slice(&why.to_json());
             }
-            Format::Ndjson | Format::Csv | Format::Arrow => {}
+            Format::Ndjson | Format::Csv | Format::CsvSafe | Format::Arrow => {}
         }
     }
 
@@ -240,68 +224,35 @@ impl Written {
         self.arrow.as_ref().map_or(self.out.len(), |arrow| arrow.get_ref().len())
     }
 
-    fn object<'a>(&mut self, values: impl Iterator<Item = (Value<'a>, &'a Type)>) {
+    fn row<'a>(&mut self, values: impl Iterator<Item = (Value<'a>, &'a Type)>) {
         if self.format == Format::Json {
             self.out.extend_from_slice(if self.is_first { b"\n" } else { b",\n" });
         }
         self.is_first = false;
-        self.out.push(b'{');
-        for (at, (value, of)) in values.enumerate() {
-            if at > 0 {
-                self.out.push(b',');
-            }
-            self.out.extend_from_slice(self.keys[at].as_bytes());
-            put_json(&mut self.out, &value, *of, self.bigint);
+        for (column, (value, of)) in values.enumerate() {
+            let text = match &value {
+                Value::Int(truth) if *of == Type::Bool => Some(if *truth != 0 { "true" } else { "false" }.into()),
+                Value::Bytes(bytes) => Some(hex(bytes).into()),
+                value => value.to_text(),
+            };
+            let field = match (&value, text.as_deref()) {
+                (_, None) => Field::Null,
+                // JSON has no such numbers.
+                (Value::Double(number), _) if !number.is_finite() => Field::Null,
+                (Value::Double(_), Some(text)) => Field::Literal(text),
+                (Value::Int(_) | Value::UInt(_) | Value::Decimal(_), Some(text))
+                    if *of == Type::Bool || self.bigint == BigInt::Number =>
+                {
+                    Field::Literal(text)
+                }
+                (Value::Text(_) | Value::Json(_), Some(text)) => Field::Text(text),
+                (_, Some(text)) => Field::Formatted(text),
+            };
+            self.rows.field(&mut self.out, column, field);
         }
-        self.out.push(b'}');
+        self.rows.end_row(&mut self.out);
         if self.format == Format::Ndjson {
             self.out.push(b'\n');
         }
-    }
-
-    /// A line of CSV.
-    fn line<'a>(&mut self, values: impl Iterator<Item = Option<Cow<'a, str>>>) {
-        let is_alone = self.columns == 1;
-        for (at, value) in values.enumerate() {
-            if at > 0 {
-                self.out.push(b',');
-            }
-            match value {
-                // Many readers leave out empty lines.
-                None if is_alone => self.out.extend_from_slice(b"\"\""),
-                None => {}
-                Some(text) if text.is_empty() || text.contains([',', '"', '\n', '\r']) => {
-                    self.out.extend_from_slice(format!("\"{}\"", text.replace('"', "\"\"")).as_bytes());
-                }
-                Some(text) => self.out.extend_from_slice(text.as_bytes()),
-            }
-        }
-        self.out.extend_from_slice(b"\r\n");
-    }
-}
-
-/// A value as text. Bytes are in hex, whatever they are: they may be no text.
-fn text<'a>(value: &'a Value<'_>, of: Type) -> Option<Cow<'a, str>> {
-    match value {
-        Value::Int(truth) if of == Type::Bool => Some(if *truth != 0 { "true" } else { "false" }.into()),
-        Value::Bytes(bytes) => Some(hex(bytes).into()),
-        value => value.to_text(),
-    }
-}
-
-fn put_json(out: &mut Vec<u8>, value: &Value<'_>, of: Type, bigint: BigInt) {
-    let is_bare = match value {
-        Value::Null => return out.extend_from_slice(b"null"),
-        // JSON has no such numbers.
-        Value::Double(number) if !number.is_finite() => return out.extend_from_slice(b"null"),
-        Value::Int(_) if of == Type::Bool => true,
-        Value::Int(_) | Value::UInt(_) | Value::Decimal(_) => bigint == BigInt::Number,
-        Value::Double(_) => true,
-        _ => false,
-    };
-    let text = text(value, of).unwrap_or_default();
-    match is_bare {
-        true => out.extend_from_slice(text.as_bytes()),
-        false => serde_json::to_writer(out, text.as_ref()).expect("memory takes a text"),
     }
 }

@@ -1,0 +1,209 @@
+//! Row writers for CSV, TSV and JSON, shared by `unum sql` and the HTTP API.
+//!
+//! The output reads back unchanged with `unum push`: fields are quoted wherever its parsers would otherwise trim them or
+//! take them for NULL or for a different delimiter.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+
+use unum_host::terminal::is_command;
+
+/// A value to write.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum Field<'a> {
+    /// SQL NULL.
+    Null,
+    /// A number or boolean in JSON syntax.
+    Literal(&'a str),
+    /// A date, time or hex string, which needs no escaping but is quoted in JSON.
+    Formatted(&'a str),
+    /// An arbitrary string.
+    Text(&'a str),
+}
+
+/// An output syntax.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Syntax {
+    /// RFC 4180. NULL is an empty field, and the empty string is `""`.
+    Csv,
+    /// CSV in which spreadsheet formulas and control characters are escaped.
+    CsvSafe,
+    /// The escapes and `NULL` of `mysql --batch`, plus quotes around strings that would be ambiguous.
+    Tsv,
+    /// One object per row, without a separator between rows.
+    Json,
+}
+
+/// Where the output goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Destination {
+    /// Possibly a terminal: control characters are escaped, and lines end with LF.
+    Console,
+    /// An HTTP response: lines end with CRLF.
+    Http,
+}
+
+/// Writes the rows of one result.
+#[derive(Debug)]
+pub struct RowWriter {
+    syntax: Syntax,
+    /// The text before each field: a delimiter, or a JSON key.
+    prefixes: Vec<Vec<u8>>,
+    row_end: &'static [u8],
+    escapes_controls: bool,
+}
+
+/// Makes column names unique by appending `_2`, `_3` and so on, because a JSON object must not repeat a key.
+pub fn unique_names(names: &[&str]) -> Vec<String> {
+    let mut taken: HashSet<String> = names.iter().map(|name| (*name).to_owned()).collect();
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    let unique = names.iter().map(|name| {
+        let count = counts.entry(name).or_default();
+        loop {
+            *count += 1;
+            if *count == 1 {
+                return (*name).to_owned();
+            }
+            let numbered = format!("{name}_{count}");
+            if taken.insert(numbered.clone()) {
+                return numbered;
+            }
+        }
+    });
+    unique.collect()
+}
+
+impl RowWriter {
+    /// Starts a result with these columns, and writes the header line if the syntax has one.
+    pub fn begin(syntax: Syntax, destination: Destination, names: &[&str], out: &mut Vec<u8>) -> Self {
+        let escapes_controls = destination == Destination::Console || syntax == Syntax::CsvSafe;
+        let row_end: &[u8] = match (syntax, destination) {
+            (Syntax::Json, _) if names.is_empty() => b"{}",
+            (Syntax::Json, _) => b"}",
+            (_, Destination::Console) => b"\n",
+            (_, Destination::Http) => b"\r\n",
+        };
+        let prefix = |(column, name): (usize, &String)| match (syntax, column) {
+            (Syntax::Json, _) => {
+                let mut prefix = vec![if column == 0 { b'{' } else { b',' }];
+                json_string(&mut prefix, name, escapes_controls);
+                prefix.push(b':');
+                prefix
+            }
+            (_, 0) => Vec::new(),
+            (Syntax::Tsv, _) => vec![b'\t'],
+            (Syntax::Csv | Syntax::CsvSafe, _) => vec![b','],
+        };
+        let prefixes = unique_names(names).iter().enumerate().map(prefix).collect();
+        let writer = Self { syntax, prefixes, row_end, escapes_controls };
+        if syntax != Syntax::Json {
+            for (name, prefix) in names.iter().zip(&writer.prefixes) {
+                out.extend_from_slice(prefix);
+                writer.delimited(out, name, true);
+            }
+            writer.end_row(out);
+        }
+        writer
+    }
+
+    /// Writes the field of a column. Columns must be written in order.
+    #[inline]
+    pub fn field(&self, out: &mut Vec<u8>, column: usize, field: Field<'_>) {
+        out.extend_from_slice(&self.prefixes[column]);
+        match (field, self.syntax) {
+            (Field::Null, Syntax::Json) => out.extend_from_slice(b"null"),
+            (Field::Null, Syntax::Tsv) => out.extend_from_slice(b"NULL"),
+            // Many readers skip empty lines.
+            (Field::Null, _) if self.prefixes.len() == 1 => out.extend_from_slice(b"\"\""),
+            (Field::Null, _) => {}
+            (Field::Formatted(text) | Field::Text(text), Syntax::Json) => json_string(out, text, self.escapes_controls),
+            (Field::Text(text) | Field::Formatted(text @ ""), _) => self.delimited(out, text, false),
+            (Field::Literal(text) | Field::Formatted(text), _) => out.extend_from_slice(text.as_bytes()),
+        }
+    }
+
+    /// Ends the current row.
+    #[inline]
+    pub fn end_row(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.row_end);
+    }
+
+    fn delimited(&self, out: &mut Vec<u8>, text: &str, is_header: bool) {
+        const PADDING: [char; 3] = [' ', '\t', '\u{a0}'];
+        let (is_tsv, is_alone) = (self.syntax == Syntax::Tsv, self.prefixes.len() == 1);
+        let mut text = if is_tsv || self.escapes_controls { escaped(text, is_tsv) } else { Cow::Borrowed(text) };
+        if self.syntax == Syntax::CsvSafe && text.starts_with(FORMULA_STARTS) {
+            text = format!("'{text}").into();
+        }
+        let is_special = match is_tsv {
+            true => text.starts_with('"') || text == "NULL",
+            false => text.bytes().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r')),
+        };
+        // These would mislead delimiter detection, or look like the last line of psql's output.
+        let is_misleading = ((is_header || (is_alone && !is_tsv)) && text.contains([',', ';', '|', '\t']))
+            || (is_alone && is_header && !is_tsv && text.contains(' '))
+            || (is_alone && text.starts_with('(') && text.contains(" row"));
+        if !(is_special || is_misleading || text.is_empty() || text.starts_with(PADDING) || text.ends_with(PADDING)) {
+            return out.extend_from_slice(text.as_bytes());
+        }
+        out.push(b'"');
+        for piece in text.split_inclusive('"') {
+            out.extend_from_slice(piece.as_bytes());
+            if piece.ends_with('"') {
+                out.push(b'"');
+            }
+        }
+        out.push(b'"');
+    }
+}
+
+/// Characters with which a spreadsheet takes a cell for a formula.
+const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
+
+/// Replaces control characters with backslash escapes. CSV keeps its tabs, line breaks and ordinary backslashes.
+fn escaped(text: &str, is_tsv: bool) -> Cow<'_, str> {
+    if !text.contains(|c| c == '\\' || is_command(c)) {
+        return Cow::Borrowed(text);
+    }
+    // `C:\t` would be read as a Windows path.
+    let has_drive = matches!(text.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
+    let mut out = String::with_capacity(text.len() + 8);
+    for (at, c) in text.char_indices() {
+        match c {
+            '\\' if is_tsv => out.push_str("\\\\"),
+            '\\' if text[at + 1..].starts_with("u{") => out.extend(c.escape_unicode()),
+            '\t' | '\n' | '\r' if !is_tsv => out.push(c),
+            '\t' | '\n' | '\r' | '\0' if is_tsv && !(has_drive && at == 2) => out.extend(c.escape_debug()),
+            c if is_command(c) => out.extend(c.escape_unicode()),
+            c => out.push(c),
+        }
+    }
+    Cow::Owned(out)
+}
+
+fn json_string(out: &mut Vec<u8>, text: &str, escapes_controls: bool) {
+    let bytes = text.as_bytes();
+    let may_need_escape = |byte: &u8| matches!(byte, 0..0x20 | b'"' | b'\\') || (escapes_controls && *byte >= 0x7f);
+    let mut written = 0;
+    out.push(b'"');
+    while let Some(plain) = bytes[written..].iter().position(may_need_escape) {
+        let at = written + plain;
+        let c = text[at..].chars().next().expect("a byte was found at this offset");
+        out.extend_from_slice(&bytes[written..at]);
+        written = at + c.len_utf8();
+        match c {
+            '"' | '\\' => out.extend_from_slice(&[b'\\', bytes[at]]),
+            '\n' => out.extend_from_slice(b"\\n"),
+            '\r' => out.extend_from_slice(b"\\r"),
+            '\t' => out.extend_from_slice(b"\\t"),
+            // All of these are in the Basic Multilingual Plane.
+            c if is_command(c) => out.extend_from_slice(format!("\\u{:04x}", u32::from(c)).as_bytes()),
+            _ => out.extend_from_slice(&bytes[at..written]),
+        }
+    }
+    out.extend_from_slice(&bytes[written..]);
+    out.push(b'"');
+}
