@@ -32,7 +32,7 @@ use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::BackupService;
 use crate::service::cluster::upgrade::UpgradeService;
 use crate::service::ingest::IngestService;
-use crate::service::maintenance::{defrag, health, liveness, node_gc, table_gc, upload_gc};
+use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, table_gc, upload_gc};
 use crate::service::mutation::replica_settings::Own;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
@@ -182,6 +182,7 @@ impl Replica {
         tasks.spawn("reaper", node_gc::run(group.clone(), options.tunables.reap_after.clone()));
         tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
         tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
+        tasks.spawn("narrowing", narrowing::run(group.clone(), disk.clone()));
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         tasks.spawn("ingest", run_ingest);
         let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());

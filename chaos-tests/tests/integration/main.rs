@@ -20,6 +20,7 @@ mod external_ca;
 mod fleet_config;
 mod grants;
 mod hosts;
+mod input_output;
 mod large_tables;
 mod manual;
 mod membership;

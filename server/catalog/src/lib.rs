@@ -40,6 +40,7 @@ mod state;
 mod state_hash;
 mod unused;
 mod usage;
+mod widening;
 
 pub use addresses::Addresses;
 pub use apply::Applied;

@@ -8,7 +8,7 @@ use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::limits::COLUMNS_MAX;
-use unum_proto::model::{Column, DataType, NodeKey, Placement, TableSchema, TableSnapshot, Value};
+use unum_proto::model::{Column, DataType, FeatureLevel, NodeKey, Placement, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use crate::State;
@@ -27,7 +27,10 @@ pub struct KnownSchema {
 pub struct ColumnFacts {
     /// Whether a node ever pushed a value for it. Until then its type is what was said last.
     pub has_type: bool,
-    /// The last time that its type became a wider one.
+    /// The last time that its type became a wider one. Read it through [`ColumnFacts::widening`].
+    ///
+    /// From level 2 on, a widening from TEXT to TEXT marks a column whose first values included a non-numeric string.
+    /// That string may be a bad cell, so the column counts as widened once another type is pushed to it.
     pub widened: Option<Widened>,
 }
 
@@ -105,28 +108,37 @@ impl KnownSchema {
                 continue;
             }
             let values = pushed.rows.iter().filter_map(|row| row.get(from)).filter(|value| **value != Value::Null);
+            let widening = |from| Widened { from, revision: state.revision, at_us };
+            let is_word = |value: &Value| matches!(value, Value::Text(text) if text.parse::<f64>().map_or(true, |n| !n.is_finite()));
+            let first_facts = || ColumnFacts {
+                has_type: values.clone().next().is_some(),
+                widened: (state.level() >= FeatureLevel::V2 && values.clone().any(is_word))
+                    .then(|| widening(DataType::Text)),
+            };
             let Some(position) = self.position(column.name.as_str()) else {
                 let of = grown.get_or_insert_with(|| self.clone());
                 of.schema.columns.push(column.clone());
-                of.facts.push(ColumnFacts { has_type: values.clone().next().is_some(), widened: None });
+                of.facts.push(first_facts());
                 continue;
             };
             let (known, facts) = (self.schema.columns[position].data_type, &self.facts[position]);
-            let is_first = !facts.has_type && values.clone().next().is_some();
-            let becomes = match facts.has_type {
-                false if is_first => column.data_type,
-                false => known,
-                true => known.widened(|| state.values_beside(pushed, node, position), values),
-            };
-            if becomes == known && !is_first {
+            let has_values = values.clone().next().is_some();
+            let is_marked = known == DataType::Text && facts.widened.as_ref().is_some_and(|mark| mark.from == known);
+            let (data_type, facts) = if !has_values {
                 continue;
-            }
+            } else if !facts.has_type {
+                (column.data_type, first_facts())
+            } else if is_marked && !matches!(column.data_type, DataType::Text | DataType::Bytes) {
+                (known, ColumnFacts { has_type: true, widened: Some(widening(column.data_type)) })
+            } else {
+                match known.widened(|| state.values_beside(pushed, node, position), values.clone()) {
+                    same if same == known => continue,
+                    wider => (wider, ColumnFacts { has_type: true, widened: Some(widening(known)) }),
+                }
+            };
             let of = grown.get_or_insert_with(|| self.clone());
-            of.schema.columns[position].data_type = becomes;
-            of.facts[position].has_type |= is_first;
-            if becomes != known && facts.has_type {
-                of.facts[position].widened = Some(Widened { from: known, revision: state.revision, at_us });
-            }
+            of.schema.columns[position].data_type = data_type;
+            of.facts[position] = facts;
         }
         let Some(grown) = grown else { return Ok(None) };
         let columns = grown.schema.columns.len();

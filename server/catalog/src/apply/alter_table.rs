@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, NodeKey, TableName, Value};
+use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, FeatureLevel, NodeKey, TableName, Value};
 
 use super::Transition;
 use crate::columnar::narrowed;
@@ -48,7 +48,9 @@ impl Transition<'_> {
         let table = self.alterable(name)?;
         let position = table.schema.position(column.as_str()).ok_or_else(|| no_column(name, column))?;
         let (known, facts) = table.schema.columns_and_facts().nth(position).ok_or_else(|| no_column(name, column))?;
-        if known.data_type == of && facts.has_type {
+        // From level 2 on, confirming the current type records that it is deliberate and must not be narrowed.
+        let confirms = facts.widened.is_some() && self.state.level() >= FeatureLevel::V2;
+        if known.data_type == of && facts.has_type && !confirms {
             return Ok(false);
         }
         for node in table.snapshots.keys() {

@@ -124,7 +124,15 @@ impl Transition<'_> {
         let rows = align(schema, &of_push, rows);
         let fit = invariants::rows_fit(schema, &rows);
         assert!(fit.is_ok(), "{fit:?}");
+        // Appends and removals leave narrowing to the leader's sweep, to avoid scanning a long log with every push.
+        let replaces = placement.is_visible() && placement.added.is_none();
+        let kept_wide = if replaces { self.state.columns_kept_wide_by(node, &name) } else { Vec::new() };
         self.place_rows(node, &name, Placed { rows, collected_at_us, placement });
+        if !kept_wide.is_empty() {
+            let still_wide = self.state.columns_kept_wide_by(node, &name);
+            let released = kept_wide.into_iter().filter(|position| !still_wide.contains(position));
+            released.for_each(|position| self.restore_type(&name, position));
+        }
     }
 }
 

@@ -83,7 +83,7 @@ impl Transition<'_> {
     }
 
     /// Once a batch it parts from what readers hold; what it changes after that is its own, and is not copied again.
-    pub(super) fn table_mut(&mut self, name: &TableName) -> &mut Table {
+    pub(crate) fn table_mut(&mut self, name: &TableName) -> &mut Table {
         Arc::make_mut(self.state.tables.get_mut(name).expect("whoever asks has looked, or has put it there"))
     }
 

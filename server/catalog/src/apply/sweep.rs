@@ -11,6 +11,7 @@ use crate::unused::{Place, Unused};
 
 impl Transition<'_> {
     /// Takes down which of these places are unused since now, and takes away what is so since `before_us`; says how many went.
+    /// Also narrows those that no longer need to be TEXT.
     pub(super) fn sweep(&mut self, places: &[Place], before_us: i64) -> u32 {
         let mut gone = 0;
         for place in places {
@@ -20,6 +21,9 @@ impl Transition<'_> {
                 continue;
             };
             let is_unused = name.as_str() != CONFIG_TABLE && table.is_unused(column.as_ref());
+            if let Some(position) = column.as_ref().and_then(|column| table.schema.position(column.as_str())) {
+                self.restore_type(name, position);
+            }
             let since = self.state.unused_since_us(name, column.as_ref());
             match (is_unused, since) {
                 (true, Some(since)) if since <= before_us => {

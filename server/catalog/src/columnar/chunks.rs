@@ -13,6 +13,7 @@ use imbl::OrdMap;
 use unum_proto::model::NodeKey;
 
 use super::{build_column, columns};
+use crate::widening::first_string;
 use crate::{Hashed, NodeStatus, Pieces, Run, Snapshot, State, Table};
 
 /// Nodes of one chunk; one that has more is split. A push makes the next query build so many rows again.
@@ -74,6 +75,8 @@ impl<T: Clone + Default> Columns<T> {
 struct Column {
     values: OnceLock<ArrayRef>,
     bounds: OnceLock<Option<(String, String)>>,
+    /// The nodes that pushed strings to it.
+    nodes_with_strings: OnceLock<Vec<NodeKey>>,
 }
 
 /// A column of all nodes; none if it is too large for one piece.
@@ -268,6 +271,19 @@ pub fn whole_column(state: &State, table: &Table, position: usize) -> Option<Arr
         }
     };
     table.columnar.whole.get(table, position).get_or_init(build).clone()
+}
+
+/// The nodes that pushed strings to a column, as opposed to values that are converted to its type.
+pub fn nodes_with_strings<'a>(
+    state: &'a State,
+    table: &'a Table,
+    position: usize,
+) -> impl Iterator<Item = &'a NodeKey> {
+    chunks(state, table).flat_map(move |view| {
+        let has_string = |node: &&NodeKey| first_string(table.rows_of(node).into_iter().flatten(), position).is_some();
+        let find = || view.nodes_covered().map(|(node, _)| node).filter(has_string).cloned().collect();
+        view.chunk.columns.get(table, position).nodes_with_strings.get_or_init(find)
+    })
 }
 
 /// Rows of `cluster_T`.

@@ -78,7 +78,9 @@ impl Plan {
             ResultKind::NodeRows => {
                 let read: Vec<_> =
                     self.tables.iter().map(|(schema, table)| (schema.as_str(), table.as_str())).collect();
-                view.coverage(&read)
+                let mut coverage = view.coverage(&read);
+                view.add_widening_warnings(&read, &self.physical, &mut coverage.warnings);
+                coverage
             }
             ResultKind::Metadata => Coverage::default(),
             ResultKind::Warnings => Coverage { warnings: view.session.warnings.clone(), ..Coverage::default() },

@@ -1,18 +1,68 @@
-//! Warnings about the tables that a query reads: nodes that stopped pushing, and `T` used in place of `cluster_T`.
+//! Warnings about the tables that a query reads: nodes that stopped pushing, columns widened to TEXT, and `T` used in
+//! place of `cluster_T`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use unum_catalog::{Node, NodeStatus};
-use unum_proto::model::CLUSTER_PREFIX;
+use datafusion::physical_plan::ExecutionPlan;
+use unum_catalog::columnar::chunks;
+use unum_catalog::{Node, NodeStatus, Table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
+use unum_proto::model::{CLUSTER_PREFIX, DataType};
 
+use super::scan::TableScan;
 use super::view::{Reads, Source, View};
 use crate::syntax::names::cluster_table;
 
 /// Leaves room for the warnings about nodes.
 const LOCAL_TABLE_WARNINGS_MAX: usize = SESSION_WARNINGS_MAX / 2;
 
+/// Nodes that one warning about a widened column names.
+const NAMED_NODES_MAX: usize = 3;
+
+/// Whether a plan reads the column at `position` of a table.
+fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize) -> bool {
+    plan.downcast_ref::<TableScan>().is_some_and(|scan| scan.name.table == table && scan.read.contains(&position))
+        || plan.children().into_iter().any(|child| reads(child, table, position))
+}
+
 impl View {
+    /// Adds a warning for each column that the plan reads and that pushed strings have widened to TEXT.
+    pub(crate) fn add_widening_warnings(
+        &self,
+        tables: &[(&str, &str)],
+        plan: &Arc<dyn ExecutionPlan>,
+        warnings: &mut Vec<String>,
+    ) {
+        for &(schema, name) in tables {
+            let Some(Source::Cluster(table)) = self.source(schema, name) else { continue };
+            for (position, previous) in table.schema.widened_to_text() {
+                if warnings.len() < SESSION_WARNINGS_MAX && reads(plan, name, position) {
+                    let warning = self.widening_warning(table, position, previous);
+                    if !warnings.contains(&warning) {
+                        warnings.push(warning);
+                    }
+                }
+            }
+        }
+    }
+
+    fn widening_warning(&self, table: &Table, position: usize, previous: DataType) -> String {
+        let (name, column) = (format!("{CLUSTER_PREFIX}{}", table.schema.name), &table.schema.columns[position].name);
+        let mut nodes = chunks::nodes_with_strings(&self.state, table, position);
+        let named: Vec<String> = nodes.by_ref().take(NAMED_NODES_MAX).map(ToString::to_string).collect();
+        let cause = match (named.as_slice(), nodes.next()) {
+            ([], _) => "of pushed values of another type".to_owned(),
+            ([node], _) => format!("node {node} pushed strings"),
+            (_, None) => format!("nodes {} pushed strings", named.join(", ")),
+            (_, Some(_)) => format!("nodes {} and others pushed strings", named.join(", ")),
+        };
+        format!(
+            "column {name}.{column} is TEXT instead of {previous} because {cause}, so it is compared and sorted as text; \
+             push corrected rows, or set the type with ALTER TABLE {name} MODIFY {column}"
+        )
+    }
+
     /// One warning for each table `T` that only other nodes have pushed: the user probably meant `cluster_T`.
     ///
     /// Considers only the nodes whose rows the user may read.
@@ -59,7 +109,7 @@ impl View {
         let tables: Vec<_> = tables.into_iter().collect();
         let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
         let silent: Vec<_> = nodes.filter(|node| self.status_in(node, &tables) != NodeStatus::Up).collect();
-        let warning = |node: &&std::sync::Arc<unum_catalog::Hashed<Node>>| {
+        let warning = |node: &&Arc<unum_catalog::Hashed<Node>>| {
             if node.status == NodeStatus::Up {
                 return format!(
                     "the source of node {} cannot be read, so its rows are stale or missing; see cluster_sources",

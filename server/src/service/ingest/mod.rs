@@ -21,6 +21,7 @@ pub mod quota;
 pub mod registration;
 pub mod timestamps;
 mod unchanged;
+mod widening;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,12 +150,13 @@ impl IngestService {
 
     async fn submit(&self, mut push: Push, address: &str) -> Outcome {
         self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
-        let notes = timestamps::without_impossible(&mut push);
+        let mut notes = timestamps::without_impossible(&mut push);
         if notes.is_empty()
             && let Some(accepted) = self.repeats.accept(&self.group, &push).await
         {
             return Ok(accepted);
         }
+        notes.extend(widening::notes(&self.group.state_reader().newest(), &push));
         let node = push.node.key.clone();
         let unwritten = self.repeats.unwritten(&node);
         // In this order: what comes later makes it a push of before.

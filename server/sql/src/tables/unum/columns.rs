@@ -11,7 +11,7 @@ typed_rows! {
     /// Its columns.
     const COLUMNS;
     fn row(view: &View, table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
-        let widened = facts.widened.as_ref();
+        let widened = facts.widening(column.data_type);
     }
     "table_name": Text, "Table name; query cluster_<name> for the rows of all nodes" => table.as_str();
     "column_name": Text, "Column name" => column.name.as_str();

@@ -1,0 +1,162 @@
+//! Tests of files, scripts and output formats through `unum push`, `unum sql` and HTTP.
+
+use std::io::{Read, Write};
+
+use anyhow::ensure;
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until};
+
+fn unum(cluster: &Cluster, args: &[&str], stdin: &str) -> anyhow::Result<Finished> {
+    run(&binary("unum")?, &[args, &["--endpoints", &cluster.member(1).addr]].concat(), stdin)
+}
+
+/// Pushes standard input and returns the log.
+fn push(cluster: &Cluster, node: &str, table: &str, input: &str) -> anyhow::Result<String> {
+    let state = cluster.dir().join("state").display().to_string();
+    let args = ["push", "--node-type", "t", "--id", node, "--table", table, "--file", "-", "--state-dir", &state];
+    let done = unum(cluster, &args, input)?;
+    ensure!(done.code == Some(0), "{input:?}: {done:?}");
+    Ok(done.stderr)
+}
+
+fn sql(cluster: &Cluster, format: &str, sql: &str) -> anyhow::Result<Finished> {
+    let done = unum(cluster, &["sql", "--format", format, "-e", sql], "")?;
+    ensure!(done.code == Some(0), "{sql}: {done:?}");
+    Ok(done)
+}
+
+/// Returns the head and the body of the response.
+fn http(cluster: &Cluster, query: &str, accept: &str, sql: &str) -> anyhow::Result<(String, String)> {
+    let mut stream = std::net::TcpStream::connect(&cluster.member(1).http_addr)?;
+    let headers = format!("Host: localhost\r\nAccept: {accept}\r\nContent-Length: {}", sql.len());
+    write!(stream, "POST /v1/query?{query} HTTP/1.0\r\n{headers}\r\n\r\n{sql}")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
+    Ok((head.to_owned(), body.to_owned()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_cell_is_reported_with_its_node_until_it_is_gone() -> anyhow::Result<()> {
+    const MAX: &str = "SELECT MAX(ms) AS ms FROM cluster_lat";
+    let cluster = Cluster::start(1).await?;
+    let query = |text: &str| sql(&cluster, "csv", text).map(|done| (done.stdout, done.stderr));
+    let correct = ("ms\n100\n".to_owned(), String::new());
+    assert_eq!(push(&cluster, "a", "lat", "ms,n\n9,1\n100,2\n")?, "");
+    let log = push(&cluster, "b", "lat", "ms\nN/A\n")?;
+    assert!(log.contains("cluster_lat.ms is TEXT instead of BIGINT") && log.contains("node t/b pushed"), "{log}");
+    for affected in [
+        MAX,
+        "SELECT n FROM cluster_lat WHERE ms > '5'",
+        "SELECT ms FROM cluster_lat WHERE node_id = 'a'",
+        "SELECT (SELECT MAX(ms) FROM cluster_lat) AS ms",
+    ] {
+        let (_, warning) = query(affected)?;
+        assert!(warning.contains("TEXT instead of BIGINT because node t/b pushed"), "{affected}: {warning}");
+    }
+    assert_eq!(query("SELECT SUM(n) FROM cluster_lat")?.1, "");
+    assert_eq!(push(&cluster, "b", "lat", "ms\n5\n")?, "");
+    assert_eq!(query(MAX)?, correct);
+
+    push(&cluster, "c", "lat", "ms\nN/A\n")?;
+    query("DROP NODE 't/c'")?;
+    until("the type returns", async || query(MAX).ok().filter(|result| *result == correct)).await?;
+
+    push(&cluster, "b", "first", "ms\nN/A\n")?;
+    assert!(push(&cluster, "a", "first", "ms\n9\n100\n")?.contains("another node pushed strings"));
+    assert!(query("SELECT MAX(ms) AS ms FROM cluster_first")?.1.contains("node t/b pushed"));
+    push(&cluster, "b", "first", "ms\n5\n")?;
+    assert_eq!(query("SELECT MAX(ms) AS ms FROM cluster_first")?, correct);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_list_empties_the_table() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    assert!(push(&cluster, "a", "pods", "[]")?.contains("pass --schema to create it"));
+    for empty in ["[]", r#"{"kind":"List","items":[]}"#] {
+        push(&cluster, "a", "pods", r#"[{"key":1}]"#)?;
+        assert_eq!(push(&cluster, "a", "pods", empty)?, "");
+        assert_eq!(sql(&cluster, "csv", "SELECT COUNT(`key`) AS n FROM cluster_pods")?.stdout, "n\n0\n");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn query_output_pushes_back_unchanged() -> anyhow::Result<()> {
+    const ROWS: &str = concat!(
+        r#"{"at":"2026-03-04 10:00:00.500000","n":1,"ok":true,"s":"C:\\tmp","x":0.1}"#,
+        "\n",
+        r#"{"at":null,"n":2,"ok":null,"s":"","x":2.0}"#,
+        "\n",
+        r#"{"at":null,"n":3,"ok":false,"s":null,"x":1e300}"#,
+        "\n",
+        r#"{"at":null,"n":4,"ok":null,"s":"NULL","x":null}"#,
+        "\n",
+        r#"{"at":null,"n":5,"ok":null,"s":"\"a\",\tb\nc\u202e ","x":null}"#,
+        "\n",
+    );
+    let cluster = Cluster::start(1).await?;
+    let select = |table: &str| format!("SELECT at, n, ok, s, x FROM cluster_{table} ORDER BY n");
+    push(&cluster, "a", "original", ROWS)?;
+    let mut outputs = Vec::new();
+    for format in ["csv", "tsv", "json", "ndjson"] {
+        outputs.push(sql(&cluster, format, &select("original"))?.stdout);
+    }
+    for format in ["format=csv", "format=ndjson"] {
+        outputs.push(http(&cluster, format, "*/*", &select("original"))?.1);
+    }
+    for (number, output) in outputs.iter().enumerate() {
+        let table = format!("copy_{number}");
+        push(&cluster, "a", &table, output)?;
+        assert_eq!(sql(&cluster, "ndjson", &select(&table))?.stdout, ROWS, "{output}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cli_and_http_write_the_same_safe_output() -> anyhow::Result<()> {
+    const DUPLICATES: &str = "SELECT a.id, b.id FROM (SELECT 1 id) a, (SELECT 2 id) b";
+    const FORMULA: &str = "SELECT '=1+1' AS f, -1 AS n, '\u{1b}' AS e, '' AS s, NULL AS z";
+    let cluster = Cluster::start(1).await?;
+    for (format, query, expected) in [
+        ("ndjson", DUPLICATES, "{\"id\":1,\"id_2\":2}\n"),
+        ("csv-safe", FORMULA, "f,n,e,s,z\n'=1+1,-1,\\u{1b},\"\",\n"),
+    ] {
+        assert_eq!(sql(&cluster, format, query)?.stdout, expected);
+        assert_eq!(http(&cluster, &format!("format={format}"), "*/*", query)?.1.replace("\r\n", "\n"), expected);
+    }
+    let markdown = sql(&cluster, "markdown", "SELECT '<b>x</b> *y* [l](u) __init__ a_b' AS v")?.stdout;
+    assert!(markdown.contains(r"| \<b\>x\</b\> \*y\* \[l\](u) \_\_init\_\_ a_b |"), "{markdown}");
+    for (accept, expected) in [
+        ("text/*", "content-type: text/csv"),
+        ("application/json;q=0, */*", "content-type: application/x-ndjson"),
+        ("*/*;q=0.1, TEXT/CSV; Q=0.5", "content-type: text/csv"),
+        ("text/*, text/csv;q=0, application/*;q=0.1", "content-type: application/json"),
+        ("text/html", "content-type: application/json"),
+        ("application/json;q=0", " 406 "),
+    ] {
+        let (head, _) = http(&cluster, "", accept, "SELECT 1")?;
+        assert!(head.contains(expected), "{accept}: {head}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_statement_of_a_script_is_skipped_silently() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let path = cluster.dir().join("script.sql").display().to_string();
+    let script = |text: &str| {
+        std::fs::write(&path, text)?;
+        unum(&cluster, &["sql", "--format", "csv", "-f", &path], "")
+    };
+    for done in [
+        script("\u{feff}SELECT 1 AS a;\nSELECT 2 AS b;")?,
+        script("-- c\rSELECT 1 AS a;\rSELECT 2 AS b;\r")?,
+        unum(&cluster, &["sql", "--format", "csv", "-e", "SELECT 1 AS a -- first", "-e", "SELECT 2 AS b"], "")?,
+    ] {
+        assert_eq!((done.code, done.stdout.as_str()), (Some(0), "a\n1\nb\n2\n"), "{done:?}");
+    }
+    let done = script("SELECT 1 AS a;\n/* oops\nSELECT 2;")?;
+    assert!(done.code == Some(1) && done.stderr.contains("comment that starts on line 2 is not closed"), "{done:?}");
+    Ok(())
+}

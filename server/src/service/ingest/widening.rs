@@ -1,0 +1,51 @@
+//! Warnings for a push that mixes strings and other types in a column, which makes it TEXT for all nodes.
+
+use unum_catalog::State;
+use unum_proto::model::{CLUSTER_PREFIX, DataType, Push, Value};
+
+use crate::service::builtin_tables;
+
+const NOTES_MAX: usize = 8;
+
+/// Compares a push with the catalog before it is applied. The notes name no other node, which the publisher may not see.
+pub fn notes(state: &State, push: &Push) -> Vec<String> {
+    let mut notes = Vec::new();
+    let node = &push.node.key;
+    for pushed in &push.tables {
+        let name = &pushed.schema.name;
+        let Some(table) = state.tables.get(name) else { continue };
+        let mut known = table.schema.columns_and_facts();
+        for (index, column) in pushed.schema.columns.iter().enumerate() {
+            // Nearly all pushes list the columns in the table's order.
+            let in_order = known.next().filter(|(known, _)| known.name == column.name);
+            let found =
+                in_order.or_else(|| table.schema.columns_and_facts().find(|(known, _)| known.name == column.name));
+            let Some((known, facts)) = found.filter(|(_, facts)| facts.has_type) else { continue };
+            let is_typed = |data_type: &DataType| !matches!(data_type, DataType::Text | DataType::Bytes);
+            let previous = facts.widening(known.data_type).map(|widened| widened.from);
+            let usual = Some(known.data_type).filter(is_typed).or(previous.filter(is_typed));
+            let (instead_of, cause) = match usual {
+                Some(usual) if column.data_type == DataType::Text => (usual, format!("node {node} pushed strings")),
+                // The strings came first, and they outlast this push if another node has rows.
+                None if known.data_type == DataType::Text
+                    && is_typed(&column.data_type)
+                    && facts.widened.is_some()
+                    && table.snapshots.keys().any(|other| other != node) =>
+                {
+                    (column.data_type, "another node pushed strings".to_owned())
+                }
+                _ => continue,
+            };
+            let has_values = pushed.rows.iter().any(|row| row.get(index).is_some_and(|value| *value != Value::Null));
+            let is_fixed = builtin_tables::comment(name.as_str(), column.name.as_str()).is_some();
+            if has_values && !is_fixed && notes.len() < NOTES_MAX {
+                notes.push(format!(
+                    "column {CLUSTER_PREFIX}{name}.{} is TEXT instead of {instead_of} for all nodes because {cause}, so it \
+                     is compared and sorted as text; push corrected rows, for example with --null or --schema",
+                    column.name
+                ));
+            }
+        }
+    }
+    notes
+}
