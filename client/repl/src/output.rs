@@ -143,7 +143,9 @@ impl RowWriter {
             false => text.bytes().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r')),
         };
         // These would mislead delimiter detection, or look like the last line of psql's output.
-        let is_misleading = ((is_header || (is_alone && !is_tsv)) && text.contains([',', ';', '|', '\t']))
+        let is_split_by = |delimiter: char| text.split(delimiter).filter(|piece| !piece.is_empty()).count() > 1;
+        let is_misleading = (is_header && text.contains([',', ';', '|', '\t']))
+            || (is_alone && !is_tsv && [';', '|', '\t'].into_iter().any(is_split_by))
             || (is_alone && is_header && !is_tsv && text.contains(' '))
             || (is_alone && text.starts_with('(') && text.contains(" row"));
         if !(is_special || is_misleading || text.is_empty() || text.starts_with(PADDING) || text.ends_with(PADDING)) {

@@ -10,8 +10,10 @@ use unum_proto::model::Invalid;
 pub enum ParseError {
     /// The input is malformed or does not fit the schema.
     Invalid(Invalid),
-    /// The input is valid, but has neither rows nor column names, like `[]`.
+    /// The input has neither rows nor column names, like an empty log. This can also result from a failed export.
     NoColumns,
+    /// The input is JSON that states that there are no rows, like `[]`.
+    EmptyList,
     /// The input exceeds [`Options::max_rows`](super::Options::max_rows) or
     /// [`Options::max_bytes`](super::Options::max_bytes).
     TooLarge(Invalid),
@@ -27,7 +29,7 @@ impl From<ParseError> for Invalid {
     fn from(error: ParseError) -> Self {
         match error {
             ParseError::Invalid(invalid) | ParseError::TooLarge(invalid) => invalid,
-            ParseError::NoColumns => {
+            ParseError::NoColumns | ParseError::EmptyList => {
                 Self::new("the input has no rows to infer the columns from", "pass --schema to publish an empty table")
             }
         }

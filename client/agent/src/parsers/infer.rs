@@ -182,7 +182,10 @@ impl<'a> Inference<'a> {
             let reason = "is ambiguous; pass --decimal point if the comma separates thousands, or --decimal comma";
             return Err(Some((value, reason.into())));
         }
-        if is_comma_file || (!self.has_points && (self.has_commas || self.is_semicolon_file())) {
+        // A program that pads `1.2` to `1.200` would also pad `56`.
+        let looks_grouped = self.values(position).any(|value| !value.text.contains('.'))
+            && self.values(position).any(|value| value.text.contains('.') && value.text.ends_with('0'));
+        if is_comma_file || (!self.has_points && (self.has_commas || self.is_semicolon_file() || looks_grouped)) {
             let (name, shown) = (self.name(position), quoted(first.text));
             let remedy = "pass --decimal comma if the point separates thousands, or --decimal point to confirm";
             report.warn(first.line, format_args!("{shown} in column {name} is read with a decimal point; {remedy}"));

@@ -123,7 +123,7 @@ impl Reading {
         let format = self.fill(file, bytes, options, &mut sheet).map_err(|error| classify(&sheet, error))?;
         if self.columns.is_none() {
             if sheet.columns.is_empty() && sheet.rows() == 0 {
-                return Err(ParseError::NoColumns);
+                return Err(if format == Some(Format::Json) { ParseError::EmptyList } else { ParseError::NoColumns });
             }
             sheet.rename_reserved();
         }
@@ -151,6 +151,7 @@ impl Reading {
         }
         let text = decode::skip_lines(decode::text(bytes, &mut sheet.report)?, options.skip_lines.unwrap_or(0));
         let text = decode::without_row_count(&text);
+        decode::check_code_fence(text)?;
         let is_delimited = options.delimiter.is_some() || options.no_header;
         let not_delimited = || {
             Invalid::new("--delimiter and --no-header apply only to CSV and TSV", "remove them or specify --format csv")

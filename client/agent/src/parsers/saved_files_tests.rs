@@ -112,6 +112,7 @@ fn title_lines_are_skipped_and_reported() {
 
 #[test]
 fn malformed_rows_are_not_taken_for_titles() {
+    check_error("csv", "```csv\na\n1\n```\n", &[], "line 1…code fence");
     check_error("csv", "a,b\n1,2,3\n4,5,6\n", &[], "line 2: the record has 3 fields, but the header has 2");
     check_error("csv", "a,b,c\nx,y\nu,v,w\n1,2,3\n", &[], "line 2: the record has 2 fields");
     check_error("csv", "id,name,note\n1,Ann,\n2,Smith, Bo,\n", &[], "line 3: the record has 4 fields");
@@ -244,6 +245,7 @@ fn decimal_separators_are_detected_or_asked_for() {
     check("csv", "ip;p\n192.168.100.200;3,5\n", r#"ip TEXT, p DOUBLE | "192.168.100.200", 3.5"#, "");
     check("csv", "n;h\n1.200;a\n", r#"n DOUBLE, h TEXT | 1.2, "a""#, "line 2: \"1.200\"…--decimal comma");
     check_with("csv", "n;h\n1.200;a\n", &["--decimal", "comma"], r#"n BIGINT, h TEXT | 1200, "a""#, "");
+    check("tsv", "n\th\n1.200\ta\n56\tb\n", r#"n DOUBLE, h TEXT | 1.2, "a" | 56.0, "b""#, "line 2…--decimal comma");
     let ports = "h,n\na,\"80,443\"\n";
     check("csv", ports, r#"h TEXT, n TEXT | "a", "80,443""#, "line 2…is ambiguous; pass --decimal point");
     check_with("csv", ports, &["--decimal", "point"], r#"h TEXT, n BIGINT | "a", 80443"#, "");
@@ -306,9 +308,10 @@ fn the_order_of_day_and_month_is_never_guessed() {
 
 #[test]
 fn empty_json_lists_have_no_rows() {
+    assert_eq!(parse_with("jsonl", "", &[]).unwrap_err(), ParseError::NoColumns);
     for text in ["[]", "{\"kind\":\"List\",\"items\":[]}", "{\"pods\": [ ]}", "{\n\"count\": 0, \"alerts\": []\n}"] {
         for extension in ["json", "-"] {
-            assert_eq!(parse_with(extension, text, &[]).unwrap_err(), ParseError::NoColumns, "{text}");
+            assert_eq!(parse_with(extension, text, &[]).unwrap_err(), ParseError::EmptyList, "{text}");
         }
         check_with("json", text, &["--schema", "a BIGINT"], "a BIGINT", "");
     }

@@ -105,7 +105,7 @@ impl Printed {
         let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
         let rows = match read {
             Ok(rows) => rows,
-            Err(ParseError::NoColumns) => return Ok(none(&columns)),
+            Err(ParseError::NoColumns | ParseError::EmptyList) => return Ok(none(&columns)),
             Err(error) => return Err(for_source(&error.to_string())),
         };
         let mut told = self.told.lock().await;

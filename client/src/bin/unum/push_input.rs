@@ -60,7 +60,7 @@ impl Input {
         let bytes = self.read().await?.unwrap_or_default();
         match self.parse(&bytes) {
             Ok(parsed) => Ok(parsed.preview(rows_max)),
-            Err(ParseError::NoColumns) => Ok(vec!["rows: 0".to_owned()]),
+            Err(ParseError::EmptyList) => Ok(vec!["rows: 0".to_owned()]),
             Err(error) => Err(self.refused(&error)),
         }
     }
@@ -82,7 +82,7 @@ impl Input {
         }
         let table = match parsed {
             Ok(parsed) => Some(parsed.table),
-            Err(ParseError::NoColumns) => self.empty_table(client).await?,
+            Err(ParseError::EmptyList) => self.empty_table(client).await?,
             Err(error) => return Err(self.refused(&error)),
         };
         let Some(rows) = table.map(Table::snapshot) else { return Ok(Some(Vec::new())) };
@@ -130,7 +130,7 @@ impl Input {
         let sql = "SELECT column_name, data_type FROM unum.columns WHERE table_name = ? LIMIT 1";
         let result = client.query_with(sql, [self.table.as_str().into()]).await.map_err(|error| match error {
             Error::Unreachable { .. } => error,
-            _ => Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&ParseError::NoColumns))),
+            _ => Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&ParseError::EmptyList))),
         })?;
         let Some(row) = result.rows().next() else {
             let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
