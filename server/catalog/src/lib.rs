@@ -43,6 +43,7 @@ mod state_hash;
 mod unused;
 mod usage;
 pub mod views;
+mod widening;
 
 pub use addresses::Addresses;
 pub use apply::Applied;
