@@ -6,6 +6,16 @@ pub const RENAMED: char = '\u{200b}';
 /// What operators and functions say of a result that its type has not.
 pub const OUT_OF_RANGE: &str = " value is out of range";
 
+/// The error for a sort key that DISTINCT has removed.
+pub const UNDISTINCT: &str =
+    "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
+
+/// The error for a column that grouping has removed.
+pub fn ungrouped(column: &str) -> String {
+    let column = column.replace(RENAMED, "");
+    format!("column {column} is neither in GROUP BY nor in an aggregate; add it to GROUP BY or use ANY_VALUE({column})")
+}
+
 /// DataFusion says in front where it was when it found the mistake, which helps no one who wrote SQL.
 const PREFIXES: [&str; 8] = [
     "Error during planning: ",

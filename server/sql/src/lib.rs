@@ -40,11 +40,13 @@ pub use limits::Limits;
 pub use mysql::{running, warnings};
 #[doc(hidden)]
 pub use optimizer::workarounds::disable_workaround;
+pub use plan::local_times::LOCAL_TIME;
 pub use plan::origins::{Origin, Origins};
 pub use prepared::{Action, Prepared, Read};
 pub use statement::{Command, StatementText, configure, heads, with_values, would_change};
 pub use suggest::nearest;
 pub use syntax::Digest;
+pub use syntax::integer_parameters::integer_parameters;
 pub use syntax::modes::{has_no_escapes, plain};
 pub use syntax::names::{self, current_schema};
 pub use syntax::script::{Bound, parameters, statements, with_literals};

@@ -5,27 +5,23 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
-    Statement as Ast, TableAlias, TableFactor, VisitMut, VisitorMut,
+    Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, TableAlias,
+    TableFactor, VisitMut, VisitorMut,
 };
 
-use super::join_using::{ColumnsOf, alias_of, lower};
+use super::Catalog;
+use super::walk::{alias_of, lower};
 use crate::error_messages::RENAMED;
 
 /// Calls all tables otherwise, if one of them is called as a column.
-pub fn rename(statement: &mut Ast, columns_of: &ColumnsOf<'_>) {
-    let query = match statement {
-        Ast::Query(query) => query,
-        Ast::Explain { statement, .. } => return rename(statement, columns_of),
-        _ => return,
-    };
-    if tables_are_called_as_columns(query, columns_of) {
+pub fn rename(query: &mut Query, catalog: &Catalog<'_>) {
+    if tables_are_called_as_columns(query, catalog) {
         let _: ControlFlow<()> = query.visit(&mut Renames);
     }
 }
 
 /// Whether a table has a name that a column of some table has.
-fn tables_are_called_as_columns(query: &mut Query, columns_of: &ColumnsOf<'_>) -> bool {
+fn tables_are_called_as_columns(query: &mut Query, catalog: &Catalog<'_>) -> bool {
     #[derive(Default)]
     struct Names {
         tables: Vec<ObjectName>,
@@ -66,7 +62,7 @@ fn tables_are_called_as_columns(query: &mut Query, columns_of: &ColumnsOf<'_>) -
     if names.queries < 2 {
         return false;
     }
-    let of_tables = names.tables.iter().filter_map(columns_of).flatten().map(|(name, _)| name);
+    let of_tables = names.tables.iter().filter_map(catalog.columns_of).flatten().map(|(name, _)| name);
     names.columns.extend(of_tables);
     names.called.iter().any(|called| names.columns.contains(called))
 }

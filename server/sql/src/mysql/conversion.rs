@@ -184,6 +184,27 @@ fn rounded(time: NaiveDateTime, digits: u8) -> Option<NaiveDateTime> {
     time.checked_add_signed(Duration::microseconds(up)).filter(|time| (0..=9999).contains(&time.year()))
 }
 
+/// `CAST(a AS FLOAT)`: rounded to single precision.
+pub static FLOAT: Definition = Definition::new(
+    "to_float",
+    "CAST(value AS FLOAT)",
+    (1, 1),
+    |_| Type::Double,
+    |call| match call.double(0)? as f32 {
+        single if single.is_finite() => Ok(Value::Double(single.into())),
+        _ => Err(Stop::error("FLOAT value is out of range in a cast; use CAST(… AS DOUBLE)")),
+    },
+);
+
+/// A FLOAT as MySQL displays it, with six significant digits.
+pub static DISPLAYED_FLOAT: Definition = Definition::new(
+    "displayed_float",
+    "value",
+    (1, 1),
+    |_| Type::Double,
+    |call| some(format!("{:.5e}", call.double(0)?).parse().ok()).map(Value::Double),
+);
+
 /// `CAST(a AS YEAR)`.
 pub static YEAR: Definition = Definition::new(
     "to_year",
@@ -191,7 +212,10 @@ pub static YEAR: Definition = Definition::new(
     (1, 1),
     |_| Type::Int,
     |call| {
-        let year = call.int(0)?;
+        let year = match call.value(0)? {
+            Value::Date(_) | Value::DateTime(..) => call.date(0)?.year().into(),
+            _ => call.int(0)?,
+        };
         Ok(Value::Int(match year {
             0 => 0,
             1..70 => 2000 + year,

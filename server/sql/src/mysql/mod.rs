@@ -11,7 +11,7 @@
 
 mod arithmetic;
 mod assignment;
-mod binary;
+pub mod binary;
 mod bounded_aggregates;
 mod call;
 pub mod calls;
@@ -25,7 +25,7 @@ mod list_aggregates;
 mod logical_functions;
 pub mod lower;
 pub mod operator;
-mod query_rewrites;
+pub mod query_rewrites;
 pub mod registry;
 pub mod rewrite;
 pub mod running;

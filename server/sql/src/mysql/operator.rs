@@ -347,6 +347,8 @@ pub enum Target {
     Plain(Type),
     /// YEAR.
     Year,
+    /// Single-precision FLOAT.
+    Float,
 }
 
 impl Target {
@@ -379,6 +381,8 @@ impl Target {
                 let legal = (1..=65).contains(&precision) && scale <= 30 && scale <= precision;
                 legal.then_some(Self::Plain(Type::Decimal(precision, scale)))?
             }
+            // FLOAT(p) has at least p bits of precision.
+            "FLOAT" if numbers.first().is_none_or(|bits| *bits <= f32::MANTISSA_DIGITS as usize) => Self::Float,
             "DOUBLE" | "FLOAT" | "REAL" | "DOUBLE PRECISION" => Self::Plain(Type::Double),
             "DATE" => Self::Plain(Type::Date),
             "DATETIME" | "TIMESTAMP" => Self::Plain(Type::DateTime(rounded_up(digits()?))),
@@ -395,6 +399,7 @@ impl Target {
         match self {
             Self::Signed | Self::Year => Type::Int,
             Self::Unsigned => Type::UInt,
+            Self::Float => Type::Double,
             Self::Char(_) => Type::Text,
             Self::Binary(_) => Type::Bytes,
             Self::Plain(data_type) => data_type,

@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, Query, Select, SelectItem,
+    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, OrderBy, OrderByKind, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
     VisitMut, VisitorMut,
 };
@@ -14,7 +14,6 @@ use sqlparser::ast::{
 use super::binary::{binary, in_list, nested};
 use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
 use super::operator::{Binary, Operator};
-use super::query_rewrites::Quantifier;
 use super::{assignment, calls, query_rewrites};
 use crate::syntax::names::variable_name;
 use crate::variables::{Context, Setting};
@@ -61,9 +60,12 @@ impl VisitorMut for Rewriter<'_> {
         if let Err(error) = assignment::in_place(query) {
             return ControlFlow::Break(error);
         }
-        query_rewrites::having(query);
-        query_rewrites::distinct(query);
-        query_rewrites::ordered(query);
+        if let Some(OrderBy { kind: OrderByKind::Expressions(keys), .. }) = &mut query.order_by {
+            // COLLATE is dropped, but the key must remain an expression: a bare name would refer to an alias first.
+            for key in keys.iter_mut().filter(|key| matches!(key.expr, Expr::Collate { .. })) {
+                key.expr = operator(Operator::Coalesce, vec![std::mem::replace(&mut key.expr, null())]);
+            }
+        }
         match set_operations(&mut query.body) {
             Ok(()) => ControlFlow::Continue(()),
             Err(error) => ControlFlow::Break(error),
@@ -104,7 +106,6 @@ impl VisitorMut for Rewriter<'_> {
                 to_condition(part);
             }
         }
-        query_rewrites::rollup(select);
         ControlFlow::Continue(())
     }
 
@@ -190,15 +191,6 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
             negated(operator(Operator::Between, vec![*expr, *low, *high]), not)
         }
         Expr::InList { expr, list, negated: not } => negated(in_list(*expr, list)?, not),
-        Expr::InSubquery { expr, subquery, negated: not } if matches!(*expr, Expr::Tuple(_)) => {
-            negated(query_rewrites::quantified(*expr, &BinaryOperator::Eq, Quantifier::Any, *subquery)?, not)
-        }
-        Expr::AnyOp { left, compare_op, right, .. } => {
-            query_rewrites::quantified(*left, &compare_op, Quantifier::Any, subquery(*right)?)?
-        }
-        Expr::AllOp { left, compare_op, right } => {
-            query_rewrites::quantified(*left, &compare_op, Quantifier::All, subquery(*right)?)?
-        }
         Expr::Like { negated: not, expr, pattern, escape_char, .. } => {
             let escape = match escape_char.map(|escape| escape.value) {
                 None => context.escape().to_owned(),
@@ -250,15 +242,6 @@ fn call_bare(name: &str, context: &Context<'_>) -> Result<Expr, Error> {
     match call(name, Vec::new()) {
         Expr::Function(function) => calls::rewrite(function, context),
         other => Ok(other),
-    }
-}
-
-/// The query that ANY and ALL compare with.
-fn subquery(expr: Expr) -> Result<Query, Error> {
-    match expr {
-        Expr::Subquery(query) => Ok(*query),
-        Expr::Nested(inner) => subquery(*inner),
-        other => Err(Error::Invalid(format!("ANY and ALL require a subquery, not {other}"))),
     }
 }
 

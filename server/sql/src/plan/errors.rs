@@ -11,7 +11,7 @@ use datafusion::execution::SessionState;
 use sqlparser::ast::{Expr, Statement as Ast, Visit, Visitor};
 use sqlparser::tokenizer::Location;
 
-use crate::error_messages::RENAMED;
+use crate::error_messages::{RENAMED, UNDISTINCT, ungrouped};
 use crate::mysql::calls;
 use crate::{Error, Mistake, Named, suggest};
 
@@ -38,13 +38,10 @@ pub fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) 
         return wrong_arguments(signature, &message, statement);
     }
     if let Some(column) = between(&message, "column \"", "\" must appear in the GROUP BY clause") {
-        let remedy = format!("add it to GROUP BY or use ANY_VALUE({column})");
-        let what = format!("column {column} is neither in GROUP BY nor in an aggregate; {remedy}");
-        return Error::Wrong(Mistake::Ungrouped, what);
+        return Error::Wrong(Mistake::Ungrouped, ungrouped(column));
     }
     if message.contains("For SELECT DISTINCT, ORDER BY expressions") {
-        let what = "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
-        return Error::Wrong(Mistake::Undistinct, what.to_owned());
+        return Error::Wrong(Mistake::Undistinct, UNDISTINCT.to_owned());
     }
     error.into()
 }

@@ -12,6 +12,7 @@
 mod apply;
 pub mod cache;
 pub mod errors;
+pub mod local_times;
 pub mod origins;
 pub mod parameterize;
 // The one that the others are about.

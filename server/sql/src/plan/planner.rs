@@ -12,6 +12,7 @@ use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SessionState, SessionStateBuilder, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::{Optimizer, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::ExecutionPlan;
@@ -20,8 +21,9 @@ use datafusion::sql::parser::Statement as DfStatement;
 use sqlparser::ast::{ObjectName, Statement as Ast};
 
 use super::plan::{Plan, batch_rows, is_reusable, is_timeless};
-use super::{apply, errors, origins, parameterize};
-use crate::analyzer::{alias_conflicts, join_using};
+use super::{apply, errors, local_times, origins, parameterize};
+use crate::analyzer::{self, Catalog};
+use crate::error_messages::RENAMED;
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
@@ -32,8 +34,10 @@ use crate::optimizer::workarounds::filter_projection::SplitFilterProjection;
 use crate::optimizer::workarounds::merge_order::RestoreMergeOrder;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
 use crate::optimizer::workarounds::outer_join_constants::MaskOuterJoinConstants;
+use crate::optimizer::workarounds::rollup_constants::MaskRollupInput;
 use crate::optimizer::workarounds::{
-    filter_projection, global_aggregate_filter, group_keys, is_enabled, sort_expressions, window_monotonicity,
+    filter_projection, global_aggregate_filter, group_keys, in_list_nulls, is_enabled, sort_expressions,
+    window_monotonicity,
 };
 use crate::statement::{ColumnNames, KeptUnder, Select};
 use crate::syntax::Fingerprint;
@@ -84,6 +88,7 @@ impl Planner {
             .with_config(config)
             .with_default_features()
             .with_query_planner(Arc::new(apply::Planning))
+            .with_optimizer_rules(logical_rules())
             .with_physical_optimizer_rules(physical_rules());
         let registered = builder.scalar_functions().get_or_insert_default();
         let own: Vec<_> = registry::functions().collect();
@@ -117,13 +122,11 @@ impl Planner {
         let references = session.resolve_table_references(&of(&select.statement))?;
         let schema = current_schema(&view.session);
         check_reads(view, schema, &references)?;
-        let mut statement = select.statement.clone();
-        let columns = |name: &ObjectName| columns_of(view, schema, name);
-        join_using::resolve(&mut statement, &columns)?;
-        alias_conflicts::rename(&mut statement, &columns);
+        let mut statement = analyzed(select, view, session)?;
         group_keys::mark(&mut statement);
         let logical = session.statement_to_plan(of(&statement)).await.and_then(group_keys::unmark);
         let origins = logical.as_ref().map(origins::of).unwrap_or_default();
+        let local_times = logical.as_ref().map(local_times::of).unwrap_or_default();
         let explained = |error| errors::explain(error, &select.statement, session);
         let zone = variables::time_zone(&view.session);
         let mut lowering = lowering(session, zone);
@@ -139,7 +142,7 @@ impl Planner {
         let plan = |(physical, batch_rows): (Arc<dyn ExecutionPlan>, usize), parameters| {
             Arc::new(Plan {
                 batch_rows,
-                schema: named(&physical.schema(), &select.column_names),
+                schema: named(&physical.schema(), &select.column_names, &local_times),
                 origins: Arc::clone(&origins),
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),
@@ -193,6 +196,19 @@ impl Planner {
     }
 }
 
+/// The statement with its names resolved by MySQL's rules.
+fn analyzed(select: &Select, view: &View, session: &SessionState) -> Result<Ast, Error> {
+    let schema = current_schema(&view.session);
+    let catalog = Catalog {
+        schema,
+        columns_of: &|name| columns_of(view, schema, name),
+        is_aggregate: &|name| session.aggregate_functions().contains_key(name),
+    };
+    let mut statement = select.statement.clone();
+    analyzer::analyze(&mut statement, &select.column_names, &catalog)?;
+    Ok(statement)
+}
+
 /// Operators for an optimized plan, and how many rows they may have at a time.
 async fn physical(
     session: &SessionState,
@@ -202,11 +218,23 @@ async fn physical(
     Ok((physical, batch_rows(logical)?))
 }
 
+/// DataFusion's logical optimizer rules, with the simplifier replaced.
+fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
+    let mut rules = Optimizer::new().rules;
+    for rule in &mut rules {
+        if rule.name() == in_list_nulls::REPLACES && is_enabled("in_list_nulls") {
+            *rule = Arc::new(in_list_nulls::SimplifyKeepingNulls);
+        }
+    }
+    rules
+}
+
 /// DataFusion's rules, and ours around them: its last check comes last.
 fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let workaround = |name, rule: Arc<dyn PhysicalOptimizerRule + Send + Sync>| is_enabled(name).then_some(rule);
     let mut rules = Vec::new();
     rules.extend(workaround("outer_join_constants", Arc::new(MaskOuterJoinConstants)));
+    rules.extend(workaround("rollup_constants", Arc::new(MaskRollupInput)));
     rules.extend(workaround("aggregate_constraints", Arc::new(MaskAggregateConstraints)));
     for rule in PhysicalOptimizer::new().rules {
         if rule.name() == filter_projection::BEFORE {
@@ -285,12 +313,16 @@ async fn open_plan(
 }
 
 /// The columns as the author of the statement typed them, or as their table shows them.
-fn named(schema: &Schema, column_names: &ColumnNames) -> SchemaRef {
+fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[bool]) -> SchemaRef {
     let count = schema.fields().len();
     let field = |(position, field): (usize, &Arc<Field>)| {
         let shown = || field.metadata().get(SHOWN_AS).map(String::as_str);
-        let name = column_names.get(position, count).or_else(shown).unwrap_or(field.name());
-        Field::new(name, field.data_type().clone(), field.is_nullable())
+        let name = column_names.get(position, count).or_else(shown);
+        // A duplicate name has a suffix in the plan.
+        let name = name.or_else(|| field.name().split(RENAMED).next()).unwrap_or_default();
+        let is_local = local_times.get(position) == Some(&true) && field.data_type().is_temporal();
+        let metadata = is_local.then(|| (local_times::LOCAL_TIME.to_owned(), String::new()));
+        Field::new(name, field.data_type().clone(), field.is_nullable()).with_metadata(metadata.into_iter().collect())
     };
     Arc::new(Schema::new(schema.fields().iter().enumerate().map(field).collect::<Vec<_>>()))
 }

@@ -44,6 +44,10 @@ pub(super) enum Grammar {
     Account(AccountGrammar),
     /// The variables of the session.
     Set,
+    /// Expressions whose results are discarded.
+    Do,
+    /// SQL-level prepared statements, which are rejected.
+    Prepare,
     /// How a transaction is to be, if there were any.
     Transaction,
     /// Which roles the session makes use of.
@@ -120,6 +124,8 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW CONFIG"], "SHOW CONFIG", "Shows the configuration of all nodes in TiDB's format. `LIKE` matches the setting name.", &show::CONFIG),
     sql(&["USE"], "USE s", "Sets the default schema. The Unum client preserves it across failover."),
     Head { words: &["SET"], usage: "SET name = value, SET @name = value, SET NAMES …", about: "Sets session or user variables. The Unum client preserves them across failover. To change server settings, use `SET CONFIG` instead of `SET GLOBAL`.", grammar: Grammar::Set },
+    Head { words: &["PREPARE", "EXECUTE", "DEALLOCATE PREPARE"], usage: "", about: "", grammar: Grammar::Prepare },
+    Head { words: &["DO"], usage: "DO expression", about: "Evaluates expressions and discards the results.", grammar: Grammar::Do },
     Head { words: &["START TRANSACTION"], usage: "", about: "", grammar: Grammar::Transaction },
     sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Returns a warning: transactions are not supported."),
     sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),

@@ -125,6 +125,14 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             statement.end("end of statement or another role")?;
             return Ok(set_session(session));
         }
+        Some((Head { grammar: Grammar::Do, .. }, _)) => {
+            let unchanged = set::parse_do(tokens.in_lower_case(), context)?;
+            return Ok(Statement::Command(Command::SetSession(Box::new(unchanged))));
+        }
+        Some((Head { grammar: Grammar::Prepare, .. }, _)) => {
+            let why = "PREPARE and EXECUTE are not supported in SQL; use the prepared statements of your driver";
+            return Err(Error::Syntax(why.to_owned()));
+        }
         Some((Head { grammar: Grammar::Set, .. }, _)) => {
             let session = set::parse(tokens.in_lower_case(), context)?;
             return Ok(Statement::Command(Command::SetSession(Box::new(session))));

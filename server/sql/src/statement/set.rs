@@ -76,6 +76,20 @@ pub(super) fn parse(tokens: Vec<TokenWithSpan>, context: &Context<'_>) -> Result
     set.finish()
 }
 
+/// `DO expression, …`, as a SET that evaluates the expressions and assigns none of them.
+pub(super) fn parse_do(tokens: Vec<TokenWithSpan>, context: &Context<'_>) -> Result<NewSession, Error> {
+    let mut statement = Cursor::new(tokens);
+    statement.skip(1);
+    let mut evaluated = vec![(String::new(), statement.condition()?)];
+    while statement.take_token(&Token::Comma) {
+        evaluated.push((String::new(), statement.condition()?));
+    }
+    statement.end("end of statement or another expression")?;
+    let mut unchanged = Assignments { context, session: context.session().clone(), evaluated }.finish()?;
+    unchanged.evaluated.iter_mut().for_each(|evaluated| evaluated.names.clear());
+    Ok(unchanged)
+}
+
 impl Assignments<'_, '_> {
     fn take(&mut self, statement: &mut Cursor<'_>) -> Result<(), Error> {
         if statement.take("NAMES") {

@@ -6,6 +6,7 @@ pub mod cursor;
 pub mod dialect;
 mod digest;
 pub mod fingerprint;
+pub mod integer_parameters;
 mod items;
 pub mod modes;
 pub mod names;

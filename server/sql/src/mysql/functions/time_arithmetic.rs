@@ -116,12 +116,22 @@ fn timestampdiff(call: &Call<'_>) -> Outcome {
 fn day_and_clock(value: &Value<'_>) -> Option<(i64, Clock)> {
     match value {
         Value::Time(clock, _) => Some((0, *clock)),
-        _ if is_datetime(value) => {
+        _ if is_datetime(value) || is_date(value) => {
             let (time, _) = value.to_datetime()?;
             Some((time.day().into(), Clock::of_day(time.time())))
         }
         _ => Some((0, value.to_time()?.0)),
     }
+}
+
+/// Whether a string or number is a date without a time, such as `2024-02-29` or `20240229`.
+fn is_date(value: &Value<'_>) -> bool {
+    const PACKED_DIGITS: usize = 8;
+    let has_date_form = |text: &str| {
+        let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
+        rest.starts_with('-') || (rest.is_empty() && text.len() == PACKED_DIGITS)
+    };
+    value.to_text().is_some_and(|text| has_date_form(text.trim())) && value.to_datetime().is_some()
 }
 
 fn extract(call: &Call<'_>) -> Outcome {

@@ -1,8 +1,8 @@
 //! Lowers an operator or function call to a DataFusion expression.
 
-use arrow::datatypes::Date32Type;
+use arrow::datatypes::{DataType, Date32Type};
 use datafusion::common::{DFSchemaRef, Result, ScalarValue, plan_err};
-use datafusion::logical_expr::expr::Case;
+use datafusion::logical_expr::expr::{Case, Cast};
 use datafusion::logical_expr::{Expr, Operator as Native, binary_expr};
 
 use super::Lowering;
@@ -16,7 +16,7 @@ use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::comparison::{GREATEST, LEAST};
 use crate::mysql::conversion::{
-    BIT_NOT, BITS, BYTES, CHARACTERS, DECIMAL, FINITE, JSON, NEGATE, SIGNED, TEMPORAL, UNSIGNED, YEAR,
+    BIT_NOT, BITS, BYTES, CHARACTERS, DECIMAL, FINITE, FLOAT, JSON, NEGATE, SIGNED, TEMPORAL, UNSIGNED, YEAR,
 };
 use crate::mysql::functions::definition::Argument;
 use crate::mysql::functions::zone::Zone;
@@ -296,6 +296,11 @@ fn cast(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
         Target::Binary(Some(bytes)) => {
             args.push(count(bytes));
             Evaluated::call(&BYTES, returns, args)
+        }
+        Target::Float => {
+            // The Arrow type tells `shown` to display fewer digits. Every other use widens it to a DOUBLE.
+            let rounded = Evaluated::call(&FLOAT, returns, args)?;
+            Ok(Expr::Cast(Cast::new(Box::new(rounded), DataType::Float32)))
         }
         Target::Year => Evaluated::call(&YEAR, returns, args),
         Target::Plain(Type::Decimal(..)) => Evaluated::call(&DECIMAL, returns, args),

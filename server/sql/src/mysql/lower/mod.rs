@@ -28,6 +28,7 @@ use types::literal;
 pub use types::type_of;
 
 use super::call::Evaluated;
+use super::conversion::DISPLAYED_FLOAT;
 use super::functions::all;
 use super::logical_functions::Planned;
 use super::types::Type;
@@ -69,6 +70,12 @@ impl Lowering {
             LogicalPlan::RecursiveQuery(recursive) => return typed_recursion(recursive),
             LogicalPlan::TableScan(_) => return self.in_zone(plan),
             LogicalPlan::EmptyRelation(_) => return Ok(plan),
+            // GROUPING recognizes a key only if it stays a plain column, so hidden digits are dropped below.
+            LogicalPlan::Aggregate(mut rollup) if matches!(rollup.group_expr[..], [Expr::GroupingSet(_)]) => {
+                let types = shown_types(&rollup.input);
+                rollup.input = typed(rollup.input, &types)?;
+                LogicalPlan::Aggregate(rollup)
+            }
             other => other,
         };
         let mut schema = DFSchema::empty();
@@ -281,6 +288,10 @@ fn typed(plan: Arc<LogicalPlan>, types: &[Type]) -> Result<Arc<LogicalPlan>> {
     let column = |(at, wanted): (usize, &Type)| {
         let (qualifier, field) = schema.qualified_field(at);
         let column = Expr::Column(Column::from((qualifier, field)));
+        let column = match field.data_type() {
+            DataType::Float32 => Expr::Cast(Cast::new(Box::new(column), DataType::Float64)),
+            _ => column,
+        };
         Ok(convert(column, *wanted, &schema)?.alias_qualified(qualifier.cloned(), field.name()))
     };
     let exprs = types.iter().enumerate().map(column).collect::<Result<Vec<_>>>()?;
@@ -327,7 +338,8 @@ pub fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
         quotient if quotient.plain() != quotient => Some(quotient.plain()),
         _ => None,
     };
-    if !schema.fields().iter().any(|field| wanted(field).is_some()) {
+    let is_float = |field: &Field| *field.data_type() == DataType::Float32;
+    if !schema.fields().iter().any(|field| wanted(field).is_some() || is_float(field)) {
         return Ok(plan);
     }
     let column = |at: usize| {
@@ -335,6 +347,8 @@ pub fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
         let column = Expr::Column(Column::from((qualifier, field)));
         Ok(match wanted(field) {
             Some(data_type) => convert(column, data_type, &schema)?.alias_qualified(qualifier.cloned(), field.name()),
+            None if is_float(field) => Evaluated::call(&DISPLAYED_FLOAT, Type::Double, vec![column])?
+                .alias_qualified(qualifier.cloned(), field.name()),
             None => column,
         })
     };

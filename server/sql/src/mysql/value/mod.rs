@@ -177,6 +177,9 @@ impl<'a> Value<'a> {
             Self::UInt(value) => i128::from(*value),
             Self::Text(text) | Self::Json(text) => whole_of(text).clamp(LEAST, MOST),
             Self::Bytes(bytes) => whole_of(&String::from_utf8_lossy(bytes)).clamp(LEAST, MOST),
+            // A time is rounded before it becomes a number, so 23:59:59.5 carries into the next day.
+            Self::DateTime(time, _) => clamped(date_number(temporal::nearest_second(*time), Some(0))),
+            Self::Time(clock, _) => clamped(clock.nearest_second().number(0)),
             other => match other.to_number()? {
                 Number::Exact(decimal) => clamped(decimal),
                 Number::Double(double) => (double.round_ties_even() as i128).clamp(LEAST, MOST),

@@ -35,6 +35,11 @@ impl Clock {
         self.0
     }
 
+    /// Rounded to a whole second, halves away from zero.
+    pub fn nearest_second(self) -> Self {
+        Self::clamped((self.0.abs() + SECOND / 2) / SECOND * SECOND * self.0.signum())
+    }
+
     /// Hours, minutes, seconds and microseconds, without the sign.
     pub fn parts(self) -> (i64, i64, i64, i64) {
         let micros = self.0.abs();
@@ -64,6 +69,12 @@ pub fn date_number(time: NaiveDateTime, digits: Option<u8>) -> Decimal {
             with_fraction(1, date * 1_000_000 + clock, micros_of(time), digits)
         }
     }
+}
+
+/// A time rounded to a whole second. The last second of the year 9999 is not rounded up.
+pub fn nearest_second(time: NaiveDateTime) -> NaiveDateTime {
+    let rounded = later(time, SECOND / 2).unwrap_or(time);
+    rounded.with_nanosecond(0).unwrap_or(rounded)
 }
 
 fn micros_of(time: NaiveDateTime) -> i64 {

@@ -15,7 +15,7 @@ use datafusion::physical_plan::execution_plan::{
     Boundedness, ChildrenPropertiesMode, EmissionType, ReplaceChildrenOptions, reset_plan_states,
 };
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream};
 use futures::{StreamExt, TryStreamExt};
 
 use super::node::Kind;
@@ -53,7 +53,8 @@ impl ApplyExec {
     pub fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<Asked>, schema: SchemaRef) -> Self {
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&schema)),
-            Partitioning::UnknownPartitioning(input.output_partitioning().partition_count()),
+            // A subquery has one set of slots, so two partitions running it would overwrite each other's values.
+            Partitioning::UnknownPartitioning(1),
             EmissionType::Incremental,
             Boundedness::Bounded,
         );
@@ -114,8 +115,8 @@ impl ExecutionPlan for ApplyExec {
         self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
     }
 
-    fn execute(&self, partition: usize, tasks: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let input = self.input.execute(partition, Arc::clone(&tasks))?;
+    fn execute(&self, _: usize, tasks: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let input = execute_stream(Arc::clone(&self.input), Arc::clone(&tasks))?;
         let reservation = MemoryConsumer::new("subqueries").register(tasks.memory_pool());
         let asking = Asking {
             subqueries: self.asked.iter().map(|asked| (asked.clone(), HashMap::new())).collect(),
@@ -222,15 +223,13 @@ fn size_of_answer(answer: &Answer) -> usize {
 
 /// Runs a subquery for a row.
 async fn ask(asked: &Asked, values: Vec<ScalarValue>, tasks: &Arc<TaskContext>) -> Result<Answer> {
-    asked.slots.set(values.clone());
+    asked.slots.set(values);
     let plan = reset_plan_states(Arc::clone(&asked.plan))?;
-    let mut rows = datafusion::physical_plan::execute_stream(plan, Arc::clone(tasks))?;
+    let mut rows = execute_stream(plan, Arc::clone(tasks))?;
     let mut value = None;
     let mut set = HashSet::new();
     let mut has_null = false;
     while let Some(batch) = rows.try_next().await? {
-        // Another subquery of the same row may have run meanwhile.
-        asked.slots.set(values.clone());
         match asked.kind {
             Kind::Exists if batch.num_rows() > 0 => return Ok(Answer::Value(ScalarValue::Boolean(Some(true)))),
             Kind::Exists => {}

@@ -7,6 +7,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchemaRef, ExprSchema, Result, internal_err};
 use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Subquery, Volatility,
 };
@@ -89,7 +90,12 @@ impl Replace<'_> {
         let mut schema = datafusion::common::DFSchema::empty();
         plan.inputs().iter().for_each(|input| schema.merge(input.schema()));
         let schema = Arc::new(schema);
-        Ok(plan.map_expressions(|expr| self.expr(expr, &schema).map(Transformed::yes))?.data)
+        let names = NamePreserver::new(&plan);
+        let replaced = plan.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(Transformed::yes(name.restore(self.expr(expr, &schema)?)))
+        });
+        Ok(replaced?.data)
     }
 
     fn expr(&mut self, expr: Expr, schema: &DFSchemaRef) -> Result<Expr> {

@@ -97,11 +97,18 @@ fn type_name(json: &Json) -> &'static str {
 }
 
 /// A scalar as text; NULL if there is none at the path.
+/// NULL unless the path matches exactly one value.
 fn value(call: &Call<'_>) -> Outcome {
-    match part(call)? {
-        Json::Null | Json::Array(_) | Json::Object(_) => Err(Stop::Null),
-        Json::Text(text) => Ok(Value::text(text)),
-        scalar => Ok(Value::text(scalar.to_string())),
+    let path = path(call, 1)?;
+    let document = document(call, 0)?;
+    match path.select(&document).as_slice() {
+        [] | [Json::Null] | [_, _, ..] => Err(Stop::Null),
+        [Json::Text(text)] => Ok(Value::text(text.clone())),
+        [other] => {
+            let text = other.to_string();
+            call.allow(text.len())?;
+            Ok(Value::text(text))
+        }
     }
 }
 

@@ -1,27 +1,64 @@
 //! Rewrites quantified comparisons such as `x > ALL (SELECT …)` and `(a, b) IN (SELECT …)` as boolean subqueries.
 
-use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value};
+use std::ops::ControlFlow;
 
-use super::select::{QUERY, call_star, column_name, name, query_of, select_from};
+use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value, Visit, Visitor, visit_expressions_mut};
+
+use super::walk::flow;
 use crate::Error;
 use crate::mysql::binary::compared;
 use crate::mysql::expr::{call, null, operate, operator};
 use crate::mysql::operator::{Binary, Operator};
+use crate::mysql::query_rewrites::select::{QUERY, call_star, column_name, name, query_of, select_from};
 
-/// How a value is compared with all rows of a query.
+/// How a value is compared with the rows of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Quantifier {
-    /// One of them is enough.
+enum Quantifier {
+    /// The comparison must hold for at least one row.
     Any,
-    /// It has to be so for each.
+    /// The comparison must hold for every row.
     All,
 }
 
+/// Whether [`rewrite`] replaces `expr`.
+pub fn is_quantified(expr: &Expr) -> bool {
+    match expr {
+        Expr::InSubquery { expr, .. } => matches!(**expr, Expr::Tuple(_)),
+        other => matches!(other, Expr::AnyOp { .. } | Expr::AllOp { .. }),
+    }
+}
+
+/// Rewrites all quantified comparisons in a query.
+pub fn rewrite(query: &mut Query) -> Result<(), Error> {
+    let visited = visit_expressions_mut(query, |expr| match is_quantified(expr) {
+        true => flow(rewritten(std::mem::replace(expr, null())).map(|subquery| *expr = subquery)),
+        false => ControlFlow::Continue(()),
+    });
+    visited.break_value().map_or(Ok(()), Err)
+}
+
+fn rewritten(expr: Expr) -> Result<Expr, Error> {
+    let subquery = |operand: Expr| match operand {
+        Expr::Subquery(query) => Ok(*query),
+        _ => Err(Error::Invalid("ANY and ALL require a subquery; use IN for a list of values".to_owned())),
+    };
+    match expr {
+        Expr::InSubquery { expr, subquery, negated } => {
+            let found = quantified(*expr, &BinaryOperator::Eq, Quantifier::Any, *subquery)?;
+            Ok(if negated { operator(Operator::Not, vec![found]) } else { found })
+        }
+        Expr::AnyOp { left, compare_op, right, .. } => {
+            quantified(*left, &compare_op, Quantifier::Any, subquery(*right)?)
+        }
+        Expr::AllOp { left, compare_op, right } => quantified(*left, &compare_op, Quantifier::All, subquery(*right)?),
+        other => Ok(other),
+    }
+}
+
 /// `value op ANY (query)`, or of ALL: a query for one truth value, NULL where it is not known.
-pub fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, query: Query) -> Result<Expr, Error> {
+fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, query: Query) -> Result<Expr, Error> {
     let values = match value {
         Expr::Tuple(values) => values,
-        Expr::Nested(inner) => vec![*inner],
         other => vec![other],
     };
     if values.iter().any(has_query) {
@@ -53,10 +90,6 @@ pub fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, quer
 }
 
 fn has_query(expr: &Expr) -> bool {
-    use std::ops::ControlFlow;
-
-    use sqlparser::ast::{Visit, Visitor};
-
     struct Finds;
 
     impl Visitor for Finds {

@@ -1,0 +1,167 @@
+//! Binds a FROM clause: collects its tables and columns, and turns NATURAL and USING joins into ON conditions.
+//!
+//! NATURAL JOIN ignores the provenance columns that the catalog adds to every table.
+
+use sqlparser::ast::{
+    Expr, Join, JoinConstraint, JoinOperator, ObjectName, TableAlias, TableFactor, TableWithJoins, Value,
+};
+
+use super::Columns;
+use super::bind::Binder;
+use super::scope::{Column, Scope, Table, qualified};
+use super::walk::{alias_of, lower};
+use crate::Error;
+use crate::error_messages::RENAMED;
+use crate::mysql::expr;
+use crate::mysql::operator::{Binary, Operator};
+use crate::mysql::query_rewrites::select::name;
+
+/// The name of a derived table that has no alias.
+const UNNAMED: &str = "derived";
+
+impl Binder<'_> {
+    /// Returns the scope of a SELECT with this FROM clause.
+    pub(super) fn from(&mut self, from: &mut [TableWithJoins]) -> Result<Scope, Error> {
+        let enclosing = self.tables.len();
+        let mut scope = Scope::default();
+        for table in from {
+            scope.extend(self.joins(table, enclosing)?);
+        }
+        Ok(scope)
+    }
+
+    /// `enclosing` is the number of entries in `self.tables` that belong to enclosing queries.
+    fn joins(&mut self, table: &mut TableWithJoins, enclosing: usize) -> Result<Scope, Error> {
+        let mut scope = self.factor(&mut table.relation, enclosing)?;
+        for join in &mut table.joins {
+            let mut right = self.factor(&mut join.relation, enclosing)?;
+            if let Some(names) = shared_names(join, &scope.columns, &right.columns) {
+                share(join, &names, &mut scope, &mut right)?;
+                scope.extend(right);
+                continue;
+            }
+            scope.extend(right);
+            if let Some(JoinConstraint::On(condition)) = expr::constraint(&mut join.join_operator) {
+                scope = self.within(scope, |binder| binder.bind(condition))?;
+            }
+        }
+        Ok(scope)
+    }
+
+    fn factor(&mut self, factor: &mut TableFactor, enclosing: usize) -> Result<Scope, Error> {
+        let typed = alias_of(factor);
+        let (columns, schema, alias) = match factor {
+            TableFactor::Table { name, alias, .. } => {
+                let (columns, schema) = self.table(name);
+                (columns, schema, alias)
+            }
+            TableFactor::Derived { subquery, alias, .. } => (self.query(subquery, None)?, None, alias),
+            TableFactor::NestedJoin { table_with_joins, alias: None } => {
+                return self.joins(table_with_joins, enclosing);
+            }
+            TableFactor::NestedJoin { table_with_joins, alias } => {
+                self.joins(table_with_joins, enclosing)?;
+                (None, None, alias)
+            }
+            _ => return Ok(Scope { is_incomplete: true, ..Scope::default() }),
+        };
+        let columns = renamed(columns, alias.as_ref());
+        let mut unique = typed.clone().unwrap_or_else(|| format!("{UNNAMED}{RENAMED}"));
+        // Two tables of one FROM clause may share a name only if their schemas differ. DataFusion reports the others.
+        let conflicts = |candidate: &str| {
+            self.tables.iter().enumerate().any(|(at, (taken, its_schema))| {
+                taken == candidate && (at < enclosing || typed.is_none() || *its_schema != schema)
+            })
+        };
+        while conflicts(&unique) {
+            unique.push(RENAMED);
+        }
+        match alias {
+            Some(alias) => alias.name = name(&unique),
+            None if typed.as_ref() == Some(&unique) => {}
+            None => *alias = Some(TableAlias { explicit: true, name: name(&unique), columns: Vec::new(), at: None }),
+        }
+        self.tables.push((unique.clone(), schema.clone()));
+        let column = |(name, is_provenance): (String, bool)| {
+            let expr = qualified(&unique, &name);
+            Column { name, expr, is_provenance }
+        };
+        let columns: Option<Vec<Column>> = columns.map(|columns| columns.into_iter().map(column).collect());
+        Ok(Scope {
+            columns: columns.clone().unwrap_or_default(),
+            is_incomplete: columns.is_none(),
+            tables: vec![Table { name: typed.unwrap_or_default(), schema, alias: unique, columns }],
+            ..Scope::default()
+        })
+    }
+
+    /// The columns and schema of a table or CTE.
+    fn table(&self, name: &ObjectName) -> (Option<Columns>, Option<String>) {
+        let parts: Vec<String> = name.0.iter().filter_map(|part| part.as_ident()).map(lower).collect();
+        let schema = match parts.as_slice() {
+            [only] => match self.ctes.iter().rfind(|(cte, _)| cte == only) {
+                Some((_, columns)) => return (columns.clone(), None),
+                None => self.catalog.schema,
+            },
+            [.., schema, _] => schema,
+            [] => return (None, None),
+        };
+        ((self.catalog.columns_of)(name), Some(schema.to_owned()))
+    }
+}
+
+/// Applies the column list of `AS t(a, b)`.
+pub(super) fn renamed(columns: Option<Columns>, alias: Option<&TableAlias>) -> Option<Columns> {
+    match alias.filter(|alias| !alias.columns.is_empty()) {
+        Some(alias) => Some(alias.columns.iter().map(|column| (lower(&column.name), false)).collect()),
+        None => columns,
+    }
+}
+
+/// The join columns of a NATURAL or USING join; `None` for any other join.
+fn shared_names(join: &mut Join, left: &[Column], right: &[Column]) -> Option<Vec<String>> {
+    match expr::constraint(&mut join.join_operator)? {
+        JoinConstraint::Using(names) => {
+            Some(names.iter().filter_map(|name| name.0.last()?.as_ident()).map(lower).collect())
+        }
+        JoinConstraint::Natural => {
+            let in_right =
+                |column: &Column| right.iter().any(|other| other.name == column.name && !other.is_provenance);
+            let shared = left.iter().filter(|column| !column.is_provenance && in_right(column));
+            Some(shared.map(|column| column.name.clone()).collect())
+        }
+        _ => None,
+    }
+}
+
+/// Joins on equality of the columns `names`, and lists each of them once, before all other columns.
+fn share(join: &mut Join, names: &[String], left: &mut Scope, right: &mut Scope) -> Result<(), Error> {
+    let (mut conditions, mut shared) = (Vec::new(), Vec::new());
+    for name in names {
+        let find = |scope: &Scope| scope.columns.iter().find(|column| column.name == *name).cloned();
+        let (Some(left), Some(right)) = (find(left), find(right)) else {
+            return Err(Error::Invalid(format!("USING column {name} must exist in both tables")));
+        };
+        conditions.push(expr::operate(left.expr.clone(), Binary::Equal, right.expr.clone()));
+        let expr = match join.join_operator {
+            JoinOperator::Right(_) | JoinOperator::RightOuter(_) => right.expr,
+            JoinOperator::FullOuter(_) => expr::operator(Operator::Coalesce, vec![left.expr, right.expr]),
+            _ => left.expr,
+        };
+        shared.push(Column { name: name.clone(), expr, is_provenance: left.is_provenance });
+    }
+    for columns in [&mut left.columns, &mut right.columns] {
+        columns.retain(|column| !names.contains(&column.name));
+    }
+    left.columns.splice(..0, shared);
+    left.shares_columns = true;
+    let condition = match conditions.len() {
+        0 => Expr::Value(Value::Boolean(true).into()),
+        1 => conditions.remove(0),
+        _ => expr::operator(Operator::And, conditions),
+    };
+    if let Some(constraint) = expr::constraint(&mut join.join_operator) {
+        *constraint = JoinConstraint::On(expr::condition(condition));
+    }
+    Ok(())
+}
