@@ -8,7 +8,8 @@ use futures::future::try_join_all;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder, Row, SslOpts, Value};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, run, until};
-use unum_chaos_tests::harness::host::skip;
+use unum_chaos_tests::harness::databases::{self, Database, Kind};
+use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::harness::third_party;
 
@@ -107,6 +108,63 @@ async fn what_a_client_binds_comes_back_as_it_was() -> anyhow::Result<()> {
     assert_eq!(prepared.as_ref(6), Some(&Value::from("-810:59:59")));
     assert_eq!(prepared.as_ref(8), Some(&Value::Bytes(vec![0, 255])));
     client.disconnect().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bound_double_is_an_integer_only_where_one_is_required() -> anyhow::Result<()> {
+    let cluster = third_party::cluster_with_a_node().await?;
+    let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
+    let three = "(SELECT 1 n UNION ALL SELECT 2 UNION ALL SELECT 3) t";
+    for (sql, values, expected) in [
+        ("SELECT 1 / ?".to_owned(), vec![1_048_576.0], Value::Double(9.536_743_164_062_5e-7)),
+        ("SELECT ? * ?".to_owned(), vec![1e10, 1e10], Value::Double(1e20)),
+        ("SELECT CAST(1 AS UNSIGNED) - ?".to_owned(), vec![2.0], Value::Double(-1.0)),
+        ("SELECT 1 < ? * ?".to_owned(), vec![1e10, 1e10], Value::Int(1)),
+        ("SELECT ROUND(1.256, ?)".to_owned(), vec![2.0], Value::from("1.26")),
+        (format!("SELECT n FROM {three} WHERE n > ? ORDER BY n LIMIT ?, ?"), vec![1.0; 3], Value::Int(3)),
+        (format!("SELECT n FROM {three} ORDER BY n LIMIT ? OFFSET ?"), vec![1.0; 2], Value::Int(2)),
+        (format!("SELECT LEAD(n, ?) OVER (ORDER BY n) FROM {three} ORDER BY n"), vec![2.0], Value::Int(3)),
+        (
+            format!("SELECT COUNT(*) OVER (ORDER BY n ROWS ? PRECEDING) FROM {three} ORDER BY n DESC"),
+            vec![1.0],
+            Value::Int(2),
+        ),
+    ] {
+        assert_eq!(client.exec_first::<Value, _, _>(&sql, values).await?, Some(expected), "{sql}");
+    }
+    client.exec_drop("SET max_execution_time = ?", (20_000.0,)).await?;
+    assert_eq!(client.query_first("SELECT @@max_execution_time").await?, Some(20_000));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cursors_field_lists_and_process_info_follow_the_protocol() -> anyhow::Result<()> {
+    let cluster = third_party::cluster_with_a_node().await?;
+    let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
+    third_party::python(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/mysql_clients/commands.py"), &[host, port])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgresql_reads_rows_through_mysql_fdw() -> anyhow::Result<()> {
+    if databases::unavailable().inspect(|why| skip(why)).is_some()
+        || skip_unless(&["test", "-f", "/usr/lib/postgresql/15/lib/mysql_fdw.so"])
+    {
+        return Ok(());
+    }
+    let cluster = third_party::cluster_with_a_node().await?;
+    let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
+    let postgres = Database::start(Kind::Postgres, &[]).await?;
+    postgres.ask(&format!(
+        "CREATE EXTENSION mysql_fdw; \
+         CREATE SERVER unum FOREIGN DATA WRAPPER mysql_fdw OPTIONS (host '{host}', port '{port}'); \
+         CREATE USER MAPPING FOR postgres SERVER unum OPTIONS (username 'ann', password ''); \
+         IMPORT FOREIGN SCHEMA unum LIMIT TO (nodes, replicas) FROM SERVER unum INTO public"
+    ))?;
+    assert_eq!(postgres.ask("SELECT id, status FROM nodes WHERE node_type = 'unum'")?, "unum_1\tup");
+    assert_eq!(postgres.ask("SELECT count(*) FROM nodes")?, "1");
+    // The subquery opens a second cursor on the same connection.
+    assert_eq!(postgres.ask("SELECT id, (SELECT max(r.id) FROM replicas r) FROM nodes")?, "unum_1\t1");
     Ok(())
 }
 

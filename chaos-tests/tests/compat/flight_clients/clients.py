@@ -86,6 +86,41 @@ def polars():
     assert frame.columns == ["node_type", "id", "received_at"] and frame.schema["received_at"].time_zone == "UTC", frame
 
 
+QUOTIENTS = "SELECT AVG(n) AS mean, 1/3 AS third, ROUND(SUM(n)/1024, 1) AS kib FROM (SELECT 1000 n UNION ALL SELECT 2001) t"
+# From MySQL 8.4.
+QUOTIENT_ROW = tuple(map(decimal.Decimal, ("1500.5000", "0.3333", "2.9")))
+
+
+def quotients_in_polars():
+    import polars
+
+    with connect() as connection:
+        assert polars.read_database(QUOTIENTS, connection).rows() == [QUOTIENT_ROW]
+
+
+def quotients_in_duckdb():
+    import duckdb
+
+    with connect() as connection, connection.cursor() as cursor:
+        cursor.execute(QUOTIENTS)
+        assert duckdb.from_arrow(cursor.fetch_arrow_table()).fetchall() == [QUOTIENT_ROW]
+
+
+def wide_decimals():
+    fits, too_wide = "9" * 38, "1" + "0" * 38
+    with connect() as connection:
+        assert ask(connection, f"SELECT CAST('-{fits}' AS DECIMAL(65,0))") == [(decimal.Decimal("-" + fits),)]
+        refused("more than 38 digits", lambda: ask(connection, f"SELECT CAST('{too_wide}' AS DECIMAL(65,0))"))
+        assert ask(connection, f"SELECT CAST('{too_wide}' AS DECIMAL(65,19))") == [(decimal.Decimal(too_wide),)]
+
+
+def local_times():
+    noon = "CAST('2024-02-29 12:00:00.5' AS DATETIME(6))"
+    sql = f"SELECT MAX(there), MAX(here) FROM (SELECT CONVERT_TZ({noon}, '+00:00', '+02:00') AS there, {noon} AS here) t"
+    with connect() as connection:
+        assert ask(connection, sql) == [(NOON.replace(hour=14, tzinfo=None), NOON)]
+
+
 def schemas():
     with connect() as connection:
         objects = connection.adbc_get_objects(depth="columns").read_all().to_pylist()
@@ -210,7 +245,8 @@ if mode == "go-on":
     sys.exit(go_on())
 
 failed = False
-for part in {"open": (types, parameters, many_rows, data_frames, polars, schemas, wrong, changes, wishes, cancel, strangers), "users": (users,)}[mode]:
+TYPES = (types, quotients_in_polars, quotients_in_duckdb, wide_decimals, local_times)
+for part in {"open": (*TYPES, parameters, many_rows, data_frames, polars, schemas, wrong, changes, wishes, cancel, strangers), "users": (users,)}[mode]:
     try:
         part()
         print(part.__name__, "ok")

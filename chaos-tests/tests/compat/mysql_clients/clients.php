@@ -41,6 +41,10 @@ function by_mysqli($host, $port, $password, $ca) {
     $prepared->bind_param('isi', $seven, $type, $least);
     $prepared->execute();
     check('a node', $prepared->get_result()->fetch_all(), [['unum_1', 7]]);
+    $prepared->attr_set(MYSQLI_STMT_ATTR_CURSOR_TYPE, MYSQLI_CURSOR_TYPE_READ_ONLY);
+    $prepared->execute();
+    $prepared->bind_result($id, $number);
+    check('a cursor', [$prepared->fetch(), $id, $db->query('SELECT 1')->num_rows, $prepared->fetch()], [true, 'unum_1', 1, null]);
     refused('no such table', 1146, fn() => $db->query('SELECT * FROM nope'));
     $rows = [];
     $db->multi_query('SELECT 1; SELECT 2');

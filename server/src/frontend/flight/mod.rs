@@ -12,6 +12,7 @@ mod running;
 mod session;
 mod sql_info;
 mod ticket;
+mod types;
 
 use std::sync::Arc;
 
@@ -39,11 +40,11 @@ use unum_sql::Bound;
 use self::options_wire::{CloseResult, NotSet, Of, OptionValue, SessionOptions, SetResult, Why};
 use self::running::Running;
 use self::session::{Options, Wrong};
+use self::types::client_schema;
 use super::credentials::Claim;
 use super::grpc::authorization::asker;
 use super::grpc::replies::replies;
 use super::grpc::status::{from_log_in, from_query};
-use crate::frontend::utc::in_utc;
 use crate::service::auth::login::LogInService;
 use crate::service::auth::principal::Asker;
 use crate::service::query::{Part, QueryService};
@@ -132,7 +133,7 @@ impl FlightApi {
         // Of a change nothing is said: so clients wait until it is made, and hear of which columns its answer is.
         let columns = match columns.fields().is_empty() {
             true => Bytes::new(),
-            false => schema_bytes(&in_utc(&columns))?,
+            false => schema_bytes(&client_schema(&columns))?,
         };
         Ok((columns, ticket.as_any().encode_to_vec().into()))
     }
@@ -154,7 +155,7 @@ impl FlightApi {
         let values = unum_sql::parameters(&query.sql).map_err(|error| from_query(error.into()))?;
         let handle = ticket::prepared(&query, asker);
         let columns = self.queries.describe_prepared(query, values, asker.clone()).await.map_err(from_query)?;
-        let columns = in_utc(&columns.schema);
+        let columns = client_schema(&columns.schema);
         // Of any type, and clients that want to know one before send texts, which are read as what they are compared with.
         let parameters: Vec<_> = (1..=values).map(|at| Field::new(at.to_string(), DataType::Utf8, true)).collect();
         let result = ActionCreatePreparedStatementResult {

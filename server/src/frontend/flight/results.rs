@@ -16,9 +16,9 @@ use unum_proto::model::{ResultFooter, Value};
 use unum_sql::Bound;
 use unum_sql::values::{BatchValues, Value as Cell};
 
+use super::types::{client_schema, narrowed};
 use crate::frontend::grpc::replies::Outbox;
 use crate::frontend::grpc::status::from_query;
-use crate::frontend::utc::in_utc;
 use crate::service::query::{Part, Parts};
 
 /// Bytes of rows in one message, about: clients take 4 MiB and more.
@@ -46,7 +46,7 @@ struct Writer {
 impl Writer {
     fn new(schema: &Schema) -> Self {
         Self {
-            schema: in_utc(schema),
+            schema: client_schema(schema),
             options: IpcWriteOptions::default(),
             generator: IpcDataGenerator::default(),
             dictionaries: DictionaryTracker::new(false),
@@ -59,14 +59,17 @@ impl Writer {
     }
 
     /// Messages with these rows.
-    fn rows(&mut self, batch: &RecordBatch) -> Result<Vec<FlightData>, ArrowError> {
+    fn rows(&mut self, batch: &RecordBatch) -> Result<Vec<FlightData>, Status> {
+        let batch = narrowed(batch, &self.schema)?;
         let pieces = batch.get_array_memory_size().div_ceil(MESSAGE_BYTES).max(1);
         let each = batch.num_rows().div_ceil(pieces).max(1);
         let mut messages = Vec::new();
         for from in (0..batch.num_rows()).step_by(each) {
             let rows = batch.slice(from, each.min(batch.num_rows() - from));
-            let (dictionaries, rows) =
-                self.generator.encode(&rows, &mut self.dictionaries, &self.options, &mut self.context)?;
+            let (dictionaries, rows) = self
+                .generator
+                .encode(&rows, &mut self.dictionaries, &self.options, &mut self.context)
+                .map_err(|e| internal(&e))?;
             messages.extend(dictionaries.into_iter().chain([rows]).map(FlightData::from));
         }
         Ok(messages)
@@ -77,7 +80,7 @@ impl Writer {
 pub fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
     let mut writer = Writer::new(&batch.schema());
     let head = writer.head();
-    let rows = writer.rows(&batch).map_err(|e| internal(&e))?;
+    let rows = writer.rows(&batch)?;
     Ok([head].into_iter().chain(rows).collect())
 }
 
@@ -108,7 +111,7 @@ pub async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>
                 return outbox.taken().await;
             }
         };
-        for message in writer.rows(&batch).map_err(|e| internal(&e))? {
+        for message in writer.rows(&batch)? {
             tokio::select! {
                 biased;
                 sent = outbox.put(message) => sent?,

@@ -75,6 +75,20 @@ impl Failure {
         Self::new(1243, GENERAL, format!("unknown prepared statement {id}; prepare it on this connection"))
     }
 
+    /// A fetch from a statement that has no open cursor.
+    pub(super) fn no_cursor(id: u32) -> Self {
+        Self::new(1421, GENERAL, format!("prepared statement {id} has no open cursor; execute it with a cursor first"))
+    }
+
+    /// The open cursors would hold more than `max` bytes.
+    pub(super) fn cursors_too_large(max: usize) -> Self {
+        let why = format!(
+            "the open cursors on this replica would exceed {max} bytes; select fewer rows, or execute the statement \
+             without a cursor"
+        );
+        Self::new(1041, GENERAL, why)
+    }
+
     /// One prepared statement more than there may be.
     pub fn too_many_statements(max: usize) -> Self {
         let why = format!(

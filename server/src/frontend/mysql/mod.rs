@@ -2,9 +2,10 @@
 //!
 //! A connection authenticates (`handshake`), then runs one command at a time (`session`). Values assigned with `SET`
 //! are local to the connection. Statements run through [`crate::service::query`]; this module handles only framing
-//! (`wire`, `compression`), result sets (`results`), errors (`error`) and prepared statements (`prepared`).
+//! (`wire`, `compression`), result sets (`results`), errors (`error`) and prepared statements (`prepared`, `cursor`).
 
 mod compression;
+mod cursor;
 pub mod error;
 mod handshake;
 mod packet;

@@ -10,6 +10,7 @@ use unum_proto::model::Value;
 use unum_proto::model::limits::PARAMETERS_MAX;
 use unum_sql::Bound;
 
+use super::cursor::Cursor;
 use super::error::Failure;
 use super::wire::PACKET_BYTES_MAX;
 use crate::service::query;
@@ -33,11 +34,22 @@ struct Statement {
     sql: String,
     /// A type for each `?`, as it came last: clients say it once.
     types: Vec<(ColumnType, bool)>,
-    parameters: usize,
+    /// For each `?`, whether it stands for an integer.
+    integers: Vec<bool>,
+    cursor: Option<Cursor>,
     /// Values that came ahead, in pieces.
     ahead: BTreeMap<usize, Vec<u8>>,
     /// Whether more came ahead than there may be.
     is_too_long: bool,
+}
+
+/// A request to execute a prepared statement.
+#[derive(Debug)]
+pub struct Execution {
+    pub sql: String,
+    pub values: Vec<Value>,
+    /// The statement's ID, if the client asked for a cursor.
+    pub cursor_of: Option<u32>,
 }
 
 /// Bytes of a packet, taken one after the other.
@@ -49,8 +61,9 @@ fn take<'a>(packet: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], Failure> {
 }
 
 impl Prepared {
-    /// Keeps a statement that wants so many values; returns its number.
-    pub fn add(&mut self, sql: String, parameters: usize) -> Result<u32, Failure> {
+    /// Stores a statement and returns its ID. `integers` is from [`unum_sql::integer_parameters`].
+    pub fn add(&mut self, sql: String, integers: Vec<bool>) -> Result<u32, Failure> {
+        let parameters = integers.len();
         if self.all.len() >= STATEMENTS_MAX || self.bytes() + sql.len() > BYTES_MAX {
             return Err(Failure::too_many_statements(STATEMENTS_MAX));
         }
@@ -59,7 +72,8 @@ impl Prepared {
             return Err(Failure::wrong_arguments(why));
         }
         self.last = self.last.wrapping_add(1);
-        let statement = Statement { sql, types: Vec::new(), parameters, ahead: BTreeMap::new(), is_too_long: false };
+        let statement =
+            Statement { sql, types: Vec::new(), integers, cursor: None, ahead: BTreeMap::new(), is_too_long: false };
         self.all.insert(self.last, statement);
         Ok(self.last)
     }
@@ -76,10 +90,11 @@ impl Prepared {
         }
     }
 
-    /// Forgets the values that came ahead for one.
+    /// Discards the long data of a statement and closes its cursor.
     pub fn reset(&mut self, mut packet: &[u8]) -> Result<(), Failure> {
         let statement = self.get(&mut packet)?;
         statement.ahead.clear();
+        statement.cursor = None;
         statement.is_too_long = false;
         Ok(())
     }
@@ -90,36 +105,40 @@ impl Prepared {
         let Ok(statement) = self.get(&mut packet) else { return };
         let Ok(number) = take(&mut packet, 2).map(|mut number| usize::from(number.get_u16_le())) else { return };
         let there: usize = statement.ahead.values().map(Vec::len).sum();
-        if is_too_much || number >= statement.parameters || there + packet.len() > PACKET_BYTES_MAX {
+        if is_too_much || number >= statement.integers.len() || there + packet.len() > PACKET_BYTES_MAX {
             statement.is_too_long = true;
             return;
         }
         statement.ahead.entry(number).or_default().extend_from_slice(packet);
     }
 
-    /// A statement that is to be executed, and its values.
-    pub fn execute(&mut self, mut packet: &[u8]) -> Result<(String, Vec<Value>), Failure> {
-        let statement = self.get(&mut packet)?;
-        // There are no cursors: all rows come at once. And it is executed once, as clients say.
-        take(&mut packet, 5)?;
+    /// Parses `COM_STMT_EXECUTE`, and closes the statement's previous cursor.
+    pub fn execute(&mut self, mut packet: &[u8]) -> Result<Execution, Failure> {
+        const READ_ONLY_CURSOR: u8 = 1;
+        let id = id_of(take(&mut packet, 4)?);
+        let statement = self.with_id(id)?;
+        statement.cursor = None;
+        // The flags are followed by an iteration count, which is always 1.
+        let cursor_of = (take(&mut packet, 5)?[0] & READ_ONLY_CURSOR != 0).then_some(id);
+        let parameters = statement.integers.len();
         let ahead = std::mem::take(&mut statement.ahead);
         if std::mem::take(&mut statement.is_too_long) {
             let why = format!("long data was sent for an unknown parameter or exceeds {PACKET_BYTES_MAX} bytes");
             return Err(Failure::wrong_arguments(why));
         }
-        if statement.parameters == 0 {
-            return Ok((statement.sql.clone(), Vec::new()));
+        if parameters == 0 {
+            return Ok(Execution { sql: statement.sql.clone(), values: Vec::new(), cursor_of });
         }
-        let nulls = take(&mut packet, statement.parameters.div_ceil(8))?;
+        let nulls = take(&mut packet, parameters.div_ceil(8))?;
         if take(&mut packet, 1)? != [0] {
-            let types = take(&mut packet, 2 * statement.parameters)?;
+            let types = take(&mut packet, 2 * parameters)?;
             statement.types = types.chunks_exact(2).map(|one| type_of(one[0], one[1])).collect::<Result<_, _>>()?;
         }
-        if statement.types.len() != statement.parameters {
+        if statement.types.len() != parameters {
             return Err(Failure::wrong_arguments("the parameter types were not sent"));
         }
         let mut rest = ParseBuf(packet);
-        let mut values = Vec::with_capacity(statement.parameters);
+        let mut values = Vec::with_capacity(parameters);
         for (at, (column_type, is_unsigned)) in statement.types.iter().enumerate() {
             values.push(if let Some(bytes) = ahead.get(&at) {
                 Bound::Value(text_or_bytes(bytes.clone()))
@@ -128,14 +147,39 @@ impl Prepared {
             } else {
                 let flags = if *is_unsigned { ColumnFlags::UNSIGNED_FLAG } else { ColumnFlags::empty() };
                 let value = rest.parse::<ValueDeserializer<BinValue>>((*column_type, flags));
-                value_of(value.map_err(Failure::wrong_arguments)?.0, *column_type, *is_unsigned)
+                match value.map_err(Failure::wrong_arguments)?.0 {
+                    Binary::Double(value)
+                        if statement.integers[at] && value.fract() == 0.0 && value.abs() < EXACT_BELOW =>
+                    {
+                        Bound::Value(Value::Int64(value as i64))
+                    }
+                    value => value_of(value, *column_type, *is_unsigned),
+                }
             });
         }
-        unum_sql::with_literals(&statement.sql, values).map_err(|error| query::Error::from(error).into())
+        let (sql, values) = unum_sql::with_literals(&statement.sql, values).map_err(query::Error::from)?;
+        Ok(Execution { sql, values, cursor_of })
+    }
+
+    /// Leaves a cursor open on a statement.
+    pub fn put_cursor(&mut self, id: u32, cursor: Cursor) -> Result<(), Failure> {
+        self.with_id(id)?.cursor = Some(cursor);
+        Ok(())
+    }
+
+    /// Parses `COM_STMT_FETCH` into the statement's ID, its cursor and the number of rows to send.
+    pub fn take_cursor(&mut self, mut packet: &[u8]) -> Result<(u32, Cursor, u32), Failure> {
+        let id = id_of(take(&mut packet, 4)?);
+        let rows = take(&mut packet, 4)?.get_u32_le();
+        let cursor = self.with_id(id)?.cursor.take().ok_or_else(|| Failure::no_cursor(id))?;
+        Ok((id, cursor, rows))
     }
 
     fn get(&mut self, packet: &mut &[u8]) -> Result<&mut Statement, Failure> {
-        let id = id_of(take(packet, 4)?);
+        self.with_id(id_of(take(packet, 4)?))
+    }
+
+    fn with_id(&mut self, id: u32) -> Result<&mut Statement, Failure> {
         self.all.get_mut(&id).ok_or_else(|| Failure::unknown_statement(id))
     }
 }
@@ -186,8 +230,6 @@ fn value_of(value: Binary, column_type: ColumnType, is_unsigned: bool) -> Bound 
         Binary::UInt(value) => Value::UInt64(value),
         // As it is written: 0.1 and no more digits.
         Binary::Float(value) => Value::Float64(value.to_string().parse().unwrap_or_else(|_| value.into())),
-        // JavaScript has no other numbers: a whole one is meant to be one, as behind LIMIT.
-        Binary::Double(value) if value.fract() == 0.0 && value.abs() < EXACT_BELOW => Value::Int64(value as i64),
         Binary::Double(value) => Value::Float64(value),
         Binary::Date(year, month, day, ..) if column_type == ColumnType::MYSQL_TYPE_DATE => {
             return Bound::moment("DATE", format!("{year:04}-{month:02}-{day:02}"));

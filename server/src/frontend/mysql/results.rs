@@ -200,16 +200,14 @@ impl Rows {
         !self.left.is_empty()
     }
 
-    /// Puts the next ones, until there is enough for a write.
+    /// Passes the packets of the next rows to `sink`, until it returns `false`.
     ///
     /// # Errors
     /// As of [`Rows::new`].
-    pub fn put(&mut self, wire: &mut Wire, form: Form) -> Result<(), unum_sql::Error> {
+    pub fn encode(&mut self, form: Form, mut sink: impl FnMut(&[u8]) -> bool) -> Result<(), unum_sql::Error> {
         let (columns, types) = (self.values.columns()?, self.values.types().collect::<Vec<_>>());
         let (mut packet, mut left) = (Vec::new(), self.left.clone());
-        while !wire.is_full()
-            && let Some(row) = left.next()
-        {
+        for row in left.by_ref() {
             packet.clear();
             match form {
                 Form::Text => columns.iter().for_each(|column| put_text(&mut packet, &column.get(row))),
@@ -224,7 +222,9 @@ impl Rows {
                     }),
                 ),
             }
-            wire.put(&packet);
+            if !sink(&packet) {
+                break;
+            }
         }
         self.left = left;
         Ok(())

@@ -1,5 +1,6 @@
 //! The command loop of a MySQL connection.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +11,10 @@ use unum_proto::model::limits::{QUERY_TIMEOUT_MS_DEFAULT, QUERY_TIMEOUT_MS_MAX, 
 use unum_proto::model::{Principal, Query, ResultFooter, SqlSession, Value};
 
 use super::compression::Method;
+use super::cursor::Cursor;
 use super::error::Failure;
 use super::handshake::{Authenticator, COMES_IN_WITHIN, Guest, Refused};
-use super::prepared::Prepared;
+use super::prepared::{Execution, Prepared};
 use super::results::{self, End, Form, Rows};
 use super::wire::{Broken, Wire};
 use crate::service::auth::principal::Asker;
@@ -24,6 +26,7 @@ const INIT_DB: u8 = Command::COM_INIT_DB as u8;
 const QUERY: u8 = Command::COM_QUERY as u8;
 const FIELD_LIST: u8 = Command::COM_FIELD_LIST as u8;
 const STATISTICS: u8 = Command::COM_STATISTICS as u8;
+const PROCESS_INFO: u8 = Command::COM_PROCESS_INFO as u8;
 const PROCESS_KILL: u8 = Command::COM_PROCESS_KILL as u8;
 const PING: u8 = Command::COM_PING as u8;
 const CHANGE_USER: u8 = Command::COM_CHANGE_USER as u8;
@@ -32,6 +35,7 @@ const STMT_EXECUTE: u8 = Command::COM_STMT_EXECUTE as u8;
 const STMT_SEND_LONG_DATA: u8 = Command::COM_STMT_SEND_LONG_DATA as u8;
 const STMT_CLOSE: u8 = Command::COM_STMT_CLOSE as u8;
 const STMT_RESET: u8 = Command::COM_STMT_RESET as u8;
+const STMT_FETCH: u8 = Command::COM_STMT_FETCH as u8;
 const SET_OPTION: u8 = Command::COM_SET_OPTION as u8;
 const RESET_CONNECTION: u8 = Command::COM_RESET_CONNECTION as u8;
 
@@ -183,6 +187,7 @@ impl<'a> Session<'a> {
             INIT_DB => return self.use_schema(text(packet)?).await,
             FIELD_LIST => return self.fields(packet).await,
             STATISTICS => return self.statistics().await,
+            PROCESS_INFO => return self.statement("SHOW PROCESSLIST", Vec::new(), Form::Text, false).await,
             PROCESS_KILL => {
                 let id = packet.first_chunk().map(|id| u32::from_le_bytes(*id));
                 let id = id.ok_or_else(|| Broken::Malformed("KILL has no id".to_owned()))?;
@@ -196,9 +201,13 @@ impl<'a> Session<'a> {
             }
             STMT_PREPARE => return self.prepare(text(packet)?).await,
             STMT_EXECUTE => {
-                let (sql, values) = self.prepared.execute(packet)?;
-                return self.statement(&sql, values, Form::Binary, false).await;
+                let Execution { sql, values, cursor_of } = self.prepared.execute(packet)?;
+                return match cursor_of {
+                    Some(id) => self.open_cursor(id, sql, values).await,
+                    None => self.statement(&sql, values, Form::Binary, false).await,
+                };
             }
+            STMT_FETCH => return self.fetch(packet).await,
             STMT_SEND_LONG_DATA => self.prepared.take_ahead(packet),
             STMT_CLOSE => self.prepared.close(packet),
             STMT_RESET => {
@@ -294,10 +303,22 @@ impl<'a> Session<'a> {
 
     /// The columns of a table, for clients that complete names.
     async fn fields(&mut self, packet: &[u8]) -> Result<(), Ended> {
-        let table = packet.split(|byte| *byte == 0).next().unwrap_or_default();
-        let sql = format!("SELECT * FROM `{}` LIMIT 0", text(table)?.replace('`', "``"));
+        let mut arguments = packet.split(|byte| *byte == 0);
+        let (table, pattern) =
+            (text(arguments.next().unwrap_or_default())?, text(arguments.next().unwrap_or_default())?);
+        let sql = format!("SELECT * FROM `{}` LIMIT 0", table.replace('`', "``"));
         let (head, _) = self.begun(sql, Vec::new()).await?.head().await?;
-        for definition in results::definitions(&head.schema, &head.origins) {
+        let mut matches = None;
+        if !pattern.is_empty() {
+            const SQL: &str = "SELECT column_name, data_type FROM information_schema.columns \
+                WHERE table_schema = DATABASE() AND LOWER(table_name) = ? AND LOWER(column_name) LIKE ?";
+            let values = [table, pattern].map(|value| Value::Text(value.to_lowercase()));
+            matches = Some(self.pairs(SQL, values.into()).await?);
+        }
+        for (field, definition) in head.schema.fields().iter().zip(results::definitions(&head.schema, &head.origins)) {
+            if matches.as_ref().is_some_and(|matches| !matches.contains_key(field.name())) {
+                continue;
+            }
             // With the default value of each, which is none.
             self.wire.put(&[definition.as_slice(), &[0xfb]].concat());
         }
@@ -306,14 +327,20 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
+    /// The result of a query with two columns, as a map.
+    async fn pairs(&mut self, sql: &str, values: Vec<Value>) -> Result<BTreeMap<String, String>, Ended> {
+        let (_, mut parts) = self.begun(sql.to_owned(), values).await?.head().await?;
+        let mut pairs = BTreeMap::new();
+        while let Part::Rows(batch) = parts.next().await? {
+            pairs.extend(results::pairs(&batch)?);
+        }
+        Ok(pairs)
+    }
+
     /// A line that clients read numbers out of.
     async fn statistics(&mut self) -> Result<(), Ended> {
         const SQL: &str = "SELECT variable_name, variable_value FROM information_schema.session_status";
-        let (_, mut parts) = self.begun(SQL.to_owned(), Vec::new()).await?.head().await?;
-        let mut status = std::collections::BTreeMap::new();
-        while let Part::Rows(batch) = parts.next().await? {
-            status.extend(results::pairs(&batch)?);
-        }
+        let status = self.pairs(SQL, Vec::new()).await?;
         let of = |name: &str| status.get(name).map_or("0", String::as_str);
         let line = format!(
             "Uptime: {}  Threads: {}  Questions: {}  Slow queries: {}  Opens: 0  Open tables: {}  Queries per second avg: 0",
@@ -329,14 +356,15 @@ impl<'a> Session<'a> {
 
     async fn prepare(&mut self, sql: &str) -> Result<(), Ended> {
         let sql = &*unum_sql::plain(sql, &self.sql)?.into_owned();
-        let parameters = unum_sql::parameters(sql)?;
+        let integers = unum_sql::integer_parameters(sql)?;
+        let parameters = integers.len();
         let query = self.query(sql.to_owned(), Vec::new())?;
         let described = self.services.queries.describe_prepared(query, parameters, self.asker.clone());
         let columns = tokio::select! {
             columns = described => columns?,
             gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
         };
-        let id = self.prepared.add(sql.to_owned(), parameters)?;
+        let id = self.prepared.add(sql.to_owned(), integers)?;
         let end = self.is_old().then(|| self.status(0, false));
         let columns = results::definitions(&columns.schema, &columns.origins).collect();
         results::put_prepared(&mut self.wire, id, [vec![results::parameter(); parameters], columns], end);
@@ -438,12 +466,77 @@ impl<'a> Session<'a> {
             };
             let mut rows = Rows::new(&batch)?;
             while rows.are_left() {
-                rows.put(&mut self.wire, form)?;
+                rows.encode(form, |row| {
+                    self.wire.put(row);
+                    !self.wire.is_full()
+                })?;
                 if self.wire.is_full() {
                     self.flush(parts).await?;
                 }
             }
         }
+    }
+
+    /// Runs a prepared statement to its end, sends only the column definitions, and stores the rows for `fetch`.
+    async fn open_cursor(&mut self, id: u32, sql: String, values: Vec<Value>) -> Result<(), Ended> {
+        let sent = self.sql.clone();
+        let result = self.begun(sql, values).await?;
+        let materialize = async {
+            let (head, mut parts) = result.head().await?;
+            let mut cursor = Cursor::default();
+            loop {
+                let batch = match parts.next().await? {
+                    Part::Rows(batch) => batch,
+                    Part::End(footer) => return Ok::<_, Ended>((head, cursor, footer)),
+                };
+                let mut stored = Ok(());
+                Rows::new(&batch)?.encode(Form::Binary, |row| {
+                    stored = cursor.push(row);
+                    stored.is_ok()
+                })?;
+                stored?;
+            }
+        };
+        let (head, cursor, footer) = tokio::select! {
+            materialized = materialize => materialized?,
+            gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
+        };
+        self.seen = self.seen.max(head.header.revision);
+        self.sql.apply(&sent, &footer);
+        if head.schema.fields().is_empty() {
+            self.done(footer.warnings.len());
+            return Ok(());
+        }
+        self.prepared.put_cursor(id, cursor)?;
+        let mut end = self.status(footer.warnings.len(), false);
+        end.status |= StatusFlags::SERVER_STATUS_CURSOR_EXISTS;
+        results::put_columns(&mut self.wire, (&head.schema, &head.origins), None);
+        self.wire.put(&end.of_rows(self.is_old()));
+        Ok(())
+    }
+
+    /// Sends the next rows of a cursor. As in MySQL, the cursor closes when a fetch runs out of rows.
+    async fn fetch(&mut self, packet: &[u8]) -> Result<(), Ended> {
+        let (id, mut cursor, count) = self.prepared.take_cursor(packet)?;
+        let mut end = self.status(0, false);
+        for _ in 0..count {
+            let Some(row) = cursor.pop() else {
+                end.status |= StatusFlags::SERVER_STATUS_LAST_ROW_SENT;
+                self.wire.put(&end.of_rows(self.is_old()));
+                return Ok(());
+            };
+            self.wire.put(&row);
+            if self.wire.is_full() {
+                tokio::select! {
+                    sent = self.wire.flush() => sent?,
+                    () = self.connection.killed() => return Err(Failure::killed().into()),
+                }
+            }
+        }
+        self.prepared.put_cursor(id, cursor)?;
+        end.status |= StatusFlags::SERVER_STATUS_CURSOR_EXISTS;
+        self.wire.put(&end.of_rows(self.is_old()));
+        Ok(())
     }
 
     /// Sends what waits, for no longer than the query may last.

@@ -185,13 +185,14 @@ public class Clients {
             return;
         }
         boolean failed = false;
-        String[] ways = {"mysql", "mysql useServerPrepStmts=true", "mariadb", "mariadb useServerPrepStmts=true"};
+        String[] ways = {"mysql", "mysql useServerPrepStmts=true", "mysql useCursorFetch=true", "mariadb", "mariadb useServerPrepStmts=true"};
         for (String way : ways) {
             String[] parts = way.split(" ");
             String url = "jdbc:" + parts[0] + "://" + args[0] + ":" + args[1] + "/unum";
             Properties how = args.length > 2 ? secured(parts[0], args[2], args[3]) : new Properties();
             how.put("user", "ann");
             if (parts.length > 1) how.put(parts[1].split("=")[0], parts[1].split("=")[1]);
+            if (how.containsKey("useCursorFetch")) how.put("defaultFetchSize", "1000");
             try (Connection connection = DriverManager.getConnection(url, how)) {
                 ask(connection);
                 if (args.length > 2) {
