@@ -35,7 +35,8 @@ impl Maker<'_> {
 
     pub(super) fn condition(&mut self, scope: &Scope, depth: usize) -> Tree {
         match self.random.random_range(0..100) {
-            0..40 => self.simple_condition(scope),
+            0..10 => self.in_lists(scope),
+            10..40 => self.simple_condition(scope),
             40..52 if depth > 0 => {
                 let (construct, sign) =
                     self.pick(&[("AND", " AND "), ("OR", " OR "), ("XOR", " XOR "), ("AND", " AND ")]);
@@ -77,6 +78,43 @@ impl Maker<'_> {
             })
             .collect();
         filled(name, form, values)
+    }
+
+    /// Several membership tests on one column, which an optimizer may combine.
+    pub(super) fn in_lists(&mut self, scope: &Scope) -> Tree {
+        let letter = self.pick(&['k', 'i', 'i', 't']);
+        let column = self.key(letter, scope);
+        let mut tree = self.in_list(&column, letter);
+        for _ in 0..self.random.random_range(1..=2) {
+            let (other, sign) = (self.in_list(&column, letter), self.pick(&[" AND ", " OR "]));
+            let before = self.pick(&["(", "(", "(", "(NOT ("]);
+            let after = if before == "(" { ")" } else { "))" };
+            tree = value("IN lists", vec![words(before), tree, words(sign), other, words(after)]);
+        }
+        tree
+    }
+
+    /// A list of up to seven values, some of them NULL, written with IN or as a chain of comparisons.
+    fn in_list(&mut self, column: &Tree, letter: char) -> Tree {
+        let is_text = letter == 't' && ["t", "n", "dt", "j"].iter().any(|name| column.names(name));
+        let item = |maker: &mut Self| match (maker.random.random_range(0..14), is_text) {
+            (0, _) => words("NULL"),
+            (1, false) => words("NULLIF(1, 1)"),
+            (1, true) => words("NULLIF('a', 'a')"),
+            (_, false) => words(maker.random.random_range(-1..9).to_string()),
+            (_, true) => words(maker.pick(&["''", "'a'", "'A'", "'b'", "'abc'", "'x'", "'1'"])),
+        };
+        let items: Vec<Tree> = (0..self.random.random_range(2..8)).map(|_| item(self)).collect();
+        let (sign, separator) = match self.random.random_range(0..10) {
+            0 => (" = ", " OR "),
+            1 => (" <> ", " AND "),
+            kind => {
+                let sign = if kind % 2 == 0 { " IN (" } else { " NOT IN (" };
+                return value("", vec![words("("), column.clone(), words(sign), list(", ", items), words("))")]);
+            }
+        };
+        let compared = items.into_iter().map(|item| node("", vec![column.clone(), words(sign), item]));
+        value("", vec![words("("), list(separator, compared.collect()), words(")")])
     }
 
     /// A small table under an alias of its own, for a subquery.

@@ -4,6 +4,7 @@
 
 mod conditions;
 mod from;
+mod shadowing;
 mod values;
 
 use rand::Rng;
@@ -12,7 +13,7 @@ use rand::seq::IndexedRandom;
 
 use super::expression::{Scope, leaf};
 use crate::sql_diff::case::{Case, ORDER_BY};
-use crate::sql_diff::tree::{Sort, Tree};
+use crate::sql_diff::tree::{Dialect, Sort, Tree};
 
 /// What a result column can be: keys, small integers, tame doubles, texts and times.
 const ITEM_LETTERS: &[char] = &['k', 'k', 'i', 'i', 'g', 't', 't', 'S', 'B'];
@@ -112,6 +113,7 @@ impl Maker<'_> {
             14..22 => self.with_common_table(&columns),
             22..25 => self.recursive(),
             25..28 => self.fixed(),
+            28..42 => self.shadowing(),
             _ => {
                 let body = self.body(&columns, 2, &Scope::default());
                 self.finished(body, count, ORDER_BY)
@@ -266,8 +268,10 @@ impl Maker<'_> {
 
     fn grouped(&mut self, columns: &[char], from: Tree, condition: Tree, scope: &Scope, depth: usize) -> Body {
         let keys = self.random.random_range(1..=columns.len().min(2));
-        let mut items: Vec<Tree> = columns[..keys].iter().map(|letter| self.key(*letter, scope)).collect();
-        let is_rollup = self.chance(0.12);
+        let mut items: Vec<Tree> = columns[..keys].iter().map(|letter| self.group_key(*letter, scope)).collect();
+        // MariaDB rolls up a repeated key differently from MySQL.
+        let has_repeated_key = keys == 2 && items[0].render(Dialect::Unum) == items[1].render(Dialect::Unum);
+        let is_rollup = !has_repeated_key && self.chance(0.25);
         let by: Vec<Tree> = match self.random.random_range(0..4) {
             0 => (0..keys).map(|position| words((position + 1).to_string())).collect(),
             // MariaDB does not put NULL into a column of a ROLLUP that is grouped by its name.
@@ -285,6 +289,13 @@ impl Maker<'_> {
 
     fn having(&mut self, scope: &Scope, depth: usize) -> Tree {
         let aggregate = self.aggregate('i', scope);
+        // Unum rejects a subquery on the left of ALL, and MariaDB gets `MIN(1) = ANY (…)` wrong.
+        if depth > 0 && !aggregate.constructs().contains(&"outer aggregate") && self.chance(0.15) {
+            let sign = self.pick(&[" > ALL (SELECT ", " <= ALL (SELECT ", " < ANY (SELECT "]);
+            let (table, inner, _) = self.inner_table();
+            let parts = vec![aggregate, words(sign), self.key('k', &inner), words(" FROM "), table, words(")")];
+            return optional("HAVING", vec![words(" HAVING "), value("ANY and ALL", parts)]);
+        }
         let other = match depth > 0 && self.chance(0.3) {
             true => self.scalar_subquery('i', &Scope::default()),
             false => leaf('i', &Scope::default(), self.random),

@@ -32,7 +32,41 @@ impl Maker<'_> {
             .into_iter()
             .map(|slot| self.column_or_literal(if slot == 'x' { letter } else { slot }, scope))
             .collect();
-        filled(form.0, form.1, values)
+        let aggregate = filled(form.0, form.1, values);
+        // For empty input without GROUP BY, MySQL returns NULL instead of evaluating such a subquery. Only
+        // subqueries whose correct result is then NULL are generated.
+        let can_move = aggregate.has_columns() && !form.0.starts_with("COUNT");
+        if can_move && self.chance(0.15) { self.in_subquery_of_its_own(aggregate) } else { aggregate }
+    }
+
+    /// Moves an aggregate into a subquery. It still belongs to the query whose columns it reads.
+    fn in_subquery_of_its_own(&mut self, aggregate: Tree) -> Tree {
+        let alias = self.alias();
+        let (before, after) = match self.random.random_range(0..4) {
+            0 => {
+                // MariaDB can return the value of one row for a subquery without FROM, so it gets the plain aggregate.
+                let open = Tree::Dialects("(SELECT ".into(), "(".into());
+                return value("outer aggregate", vec![open, aggregate, words(")")]);
+            }
+            1 => ("(SELECT ".to_owned(), format!(" FROM cluster_x {alias} WHERE {alias}.k > 1 LIMIT 1)")),
+            2 => (format!("(SELECT IF(MAX({alias}.k) > 0, "), format!(", NULL) FROM cluster_w {alias})")),
+            _ => (format!("(SELECT MAX({alias}.k) FROM cluster_w {alias} WHERE {alias}.k < LENGTH("), "))".to_owned()),
+        };
+        value("outer aggregate", vec![words(before), aggregate, words(after)])
+    }
+
+    /// A column or an expression to group by. Its constants are fixed, because it is repeated in the select list.
+    pub(super) fn group_key(&mut self, letter: char, scope: &Scope) -> Tree {
+        let column = self.key(letter, scope);
+        if !column.has_columns() || self.chance(0.6) {
+            return column;
+        }
+        let (before, after) = match letter {
+            'k' | 'i' => self.pick(&[("(", " + 1)"), ("(", " % 3)"), ("IFNULL(", ", 0)"), ("IF(", " > 2, 1, NULL)")]),
+            't' => self.pick(&[("IFNULL(", ", '-')"), ("COALESCE(", ", 'a')"), ("LEFT(", ", 1)")]),
+            _ => return column,
+        };
+        value("GROUP BY expression", vec![words(before), column, words(after)])
     }
 
     /// A window whose result no order of equal rows can change.
@@ -81,6 +115,7 @@ impl Maker<'_> {
             0..62 => self.column_or_literal(letter, scope),
             62..74 if depth > 0 => self.scalar_subquery(letter, scope),
             74..82 if depth > 0 && letter == 'B' => self.condition(scope, depth - 1),
+            82..92 if letter == 'B' => self.in_lists(scope),
             _ => {
                 let name = self.pick(PLAIN_VALUES);
                 let form = match name {
