@@ -46,6 +46,10 @@ pub(super) enum Grammar {
     Account(AccountGrammar),
     /// The variables of the session.
     Set,
+    /// Expressions whose results are discarded.
+    Do,
+    /// SQL-level prepared statements, which are rejected.
+    Prepare,
     /// `START TRANSACTION`.
     Transaction,
     /// `KILL`.
@@ -129,6 +133,8 @@ pub static HEADS: &[Head] = &[
     Head { words: &["ADMIN SHOW SLOW"], usage: "ADMIN SHOW SLOW RECENT n, ADMIN SHOW SLOW TOP [INTERNAL \\| ALL] n", about: "Lists the latest or slowest queries of all nodes in TiDB's format.", grammar: Grammar::ShowSlow },
     sql(&["USE"], "USE s", "Sets the default schema. The Unum client preserves it across failover."),
     Head { words: &["SET"], usage: "SET name = value, SET @name = value, SET NAMES …", about: "Sets session or user variables. The Unum client preserves them across failover. To change server settings, use `SET CONFIG` instead of `SET GLOBAL`.", grammar: Grammar::Set },
+    Head { words: &["PREPARE", "EXECUTE", "DEALLOCATE PREPARE"], usage: "", about: "", grammar: Grammar::Prepare },
+    Head { words: &["DO"], usage: "DO expression", about: "Evaluates expressions and discards the results.", grammar: Grammar::Do },
     Head { words: &["START TRANSACTION"], usage: "START TRANSACTION WITH CONSISTENT SNAPSHOT", about: "On a MySQL connection, reads one revision until the transaction ends. See [Snapshot transactions](#snapshot-transactions).", grammar: Grammar::Transaction },
     sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Ends a snapshot transaction. Otherwise returns a warning and has no effect."),
     sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),
