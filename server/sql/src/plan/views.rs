@@ -131,7 +131,7 @@ impl Expansion {
         let statement = DfStatement::Statement(Box::new(statement));
         let plan = session.statement_to_plan(statement).await.and_then(group_keys::unmark);
         let plan = plan.map_err(|error| errors::explain(error, &select.statement, &session))?;
-        let result = named(plan.schema().as_arrow(), &select.column_names);
+        let result = named(plan.schema().as_arrow(), &select.column_names, &[]);
         project(plan, &result, &definition.columns).map(Arc::new)
     }
 }
