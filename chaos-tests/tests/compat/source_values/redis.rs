@@ -27,6 +27,9 @@ async fn values_and_a_dead_replica() -> anyhow::Result<()> {
         .await;
     monitor.client.query("SET CONFIG 'n' lazyfree-lazy-expire = false").await?;
     monitor.expect("SELECT state FROM config_change_nodes", "applied").await;
+    let rates = "SELECT exec_count, exec_per_second, p99_latency > 0 AS has_p99 FROM cluster_statements_summary \
+        WHERE node_id = 'n' AND digest = 'mset'";
+    monitor.expect(rates, "1 0 1").await;
     let idle = "SELECT lag_s FROM cluster_replication r JOIN cluster_status s ON s.node_id = r.node_id \
         WHERE name = 'master_last_io_seconds_ago' AND number > 1";
     monitor.expect(idle, "0").await;

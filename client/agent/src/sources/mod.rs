@@ -36,10 +36,10 @@ use unum_host::Program;
 pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
-pub(crate) use self::rows::now_us;
-pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub use self::config::Updated;
 pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;
+pub(crate) use self::rows::now_us;
+pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub use self::source::{Cluster, Lasting, Missing, Reading, Settled, Source, Wanted};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 

@@ -132,7 +132,7 @@ impl Statements {
 
 /// Whether the text is safe to put between quotes in a statement.
 fn is_digest(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.|:".contains(&byte))
 }
 
 /// Half of the rows go to the recently most expensive statements, and the rest to the highest totals.

@@ -143,7 +143,11 @@ impl Planner {
         let plan = |(physical, batch_rows): (Arc<dyn ExecutionPlan>, usize), parameters| {
             Arc::new(Plan {
                 batch_rows,
-                schema: named(&views::with_spelling(&physical.schema(), columns.as_deref()), &select.column_names, &local_times),
+                schema: named(
+                    &views::with_spelling(&physical.schema(), columns.as_deref()),
+                    &select.column_names,
+                    &local_times,
+                ),
                 origins: Arc::clone(&origins),
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),

@@ -36,11 +36,11 @@ use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 use self::session::{Flavor, Session, is_forbidden, is_refusal, rows, told};
 use self::slow::SlowQueries;
 use self::status::Status;
+use super::config::{Updated, set_by_update};
 use super::digest::Digests;
 use super::redact::Dialect;
 use super::samples::Samples;
 use super::source::{Missing, Reading, Settled, Source, Wanted};
-use super::config::{Updated, set_by_update};
 use super::spec::SourceSpec;
 use super::statements::Statements;
 

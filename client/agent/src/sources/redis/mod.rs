@@ -4,12 +4,11 @@
 //! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`). `SET CONFIG` also needs
 //! `+config|set +config|rewrite`, and latency events need `+latency|latest`.
 
+mod kill;
 mod settings;
 mod status;
 
 use std::time::{Duration, Instant};
-
-mod kill;
 
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{
@@ -25,9 +24,11 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 pub(crate) use self::settings::is_read_at_startup_only;
 use super::config::{Updated, set_by_update};
-use super::rows::Rows;
+use super::redact::Dialect;
+use super::rows::{Named, Rows};
 use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::{SourceSpec, Tls};
+use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};
 
 /// An idle primary pings its replicas every 10 s by default, so a shorter silence is no lag.
@@ -42,6 +43,7 @@ pub(super) struct Redis {
     info: ConnectionInfo,
     spec: SourceSpec,
     counters: Mutex<Counters>,
+    statements: Mutex<Statements>,
     connection: Mutex<Option<MultiplexedConnection>>,
     /// When latency events were last refused, and what to report about it.
     latency_refusal: Mutex<Option<(Instant, Option<Missing>)>>,
@@ -59,6 +61,7 @@ impl Redis {
             info,
             spec: spec.clone(),
             counters: Mutex::new(Counters::new(Names::Redis)),
+            statements: Mutex::default(),
             connection: Mutex::new(None),
             latency_refusal: Mutex::new(None),
         })
@@ -166,6 +169,7 @@ impl Source for Redis {
         let (mut connection, info) = match open.zip(known) {
             Some(known) => known,
             None => {
+                self.counters.lock().await.restart();
                 let mut connection = self.open().await?;
                 let info = text(&mut connection, &ask).await.map_err(|e| match self.remedy(&e) {
                     remedy if remedy.is_empty() => told(&e),
@@ -183,7 +187,14 @@ impl Source for Redis {
                     Err(error) => Err(error),
                 },
                 "replication" => Ok(Some(info.replication())),
-                "statements_summary" => Ok(Some(info.commands())),
+                "statements_summary" => {
+                    let (commands, statements) = (info.commands(), &mut *self.statements.lock().await);
+                    let poll = statements.poll(&commands, self.spec.rows_max, Instant::now());
+                    // Command names contain no literals.
+                    let (table, polled) = poll.finish(commands, Dialect::MySql, false);
+                    *statements = polled;
+                    Ok(Some(table))
+                }
                 "processlist" => {
                     let list = text(&mut connection, &["CLIENT", "LIST"]).await;
                     list.map(|list| {
@@ -303,25 +314,28 @@ impl<'a> Info<'a> {
     }
 
     /// Commands, as others have statements.
-    fn commands(&self) -> TableSnapshot {
-        let mut table = Rows::of(&schemas::statements_summary::TABLE);
-        for (name, said) in &self.0 {
-            let Some(command) = name.strip_prefix("cmdstat_") else { continue };
-            let of = |name: &str| {
-                let mut pairs = said.split(',').filter_map(|pair| pair.split_once('='));
-                pairs.find(|(own, _)| *own == name).and_then(|(_, value)| value.parse::<f64>().ok()).unwrap_or(0.0)
-            };
-            table.add([
-                ("stmt_type", command.split('|').next().unwrap_or_default().to_uppercase().into()),
-                ("digest", command.into()),
-                ("digest_text", command.to_uppercase().replace('|', " ").into()),
-                ("exec_count", of("calls").into()),
-                ("sum_errors", (of("failed_calls") + of("rejected_calls")).into()),
-                ("sum_latency", (of("usec") * 1000.0).into()),
-                ("avg_latency", (of("usec_per_call") * 1000.0).into()),
-            ]);
-        }
-        table.snapshot()
+    fn commands(&self) -> Vec<Named> {
+        let field = |fields: &str, name: &str| {
+            let mut pairs = fields.split(',').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(own, _)| *own == name).and_then(|(_, value)| value.parse::<f64>().ok())
+        };
+        let row = |(name, fields): &(&str, &str)| {
+            let command = name.strip_prefix("cmdstat_")?;
+            let of = |name: &str| field(fields, name).unwrap_or(0.0);
+            let p99 = self.get(&format!("latency_percentiles_usec_{command}")).and_then(|fields| field(fields, "p99"));
+            let cells = [
+                ("stmt_type", command.split('|').next().unwrap_or_default().to_uppercase()),
+                ("digest", command.to_owned()),
+                ("digest_text", command.to_uppercase().replace('|', " ")),
+                ("exec_count", of("calls").to_string()),
+                ("sum_errors", (of("failed_calls") + of("rejected_calls")).to_string()),
+                ("sum_latency", (of("usec") * 1000.0).to_string()),
+                ("avg_latency", (of("usec_per_call") * 1000.0).to_string()),
+                ("p99_latency", p99.map(|micros| (micros * 1000.0).to_string()).unwrap_or_default()),
+            ];
+            Some(cells.map(|(name, value)| (name.to_owned(), value.into())).to_vec())
+        };
+        self.0.iter().filter_map(row).collect()
     }
 }
 
