@@ -220,6 +220,7 @@ impl<'a> Binder<'a> {
             modifiers.push(GroupByWithModifier::Rollup);
         }
         let is_rollup = !modifiers.is_empty();
+        let mut rolled_up: Vec<Output> = Vec::new();
         for key in keys {
             unnest(key);
             let scope = self.scope();
@@ -231,6 +232,14 @@ impl<'a> Binder<'a> {
                 },
                 _ => None,
             };
+            // MySQL rolls up two equal result columns separately, but later passes cannot tell them apart.
+            if let Some(output) = output.filter(|_| is_rollup) {
+                if rolled_up.iter().any(|other| other.expr == output.expr && other.position != output.position) {
+                    let why = "WITH ROLLUP cannot group by two result columns with the same expression; list it once";
+                    return Err(Error::Invalid(why.to_owned()));
+                }
+                rolled_up.push(output.clone());
+            }
             match (output.cloned(), position(key)) {
                 // A bare number would be read as a position. Under ROLLUP the result column must be the same
                 // expression as the key, to become NULL in totals.
