@@ -38,7 +38,9 @@ async fn the_sql_tests_pass_on_three_replicas() -> anyhow::Result<()> {
         (own.rows().next()?.get::<i64>("n").ok()? == 3).then_some(())
     })
     .await?;
-    for (node, tables) in harness::nodes() {
+    for (mut node, tables) in harness::nodes() {
+        // The nodes push once, and must stay up however long the files take.
+        node.ttl_ms = 3_600_000;
         client.publisher(node).push_whole(tables).await?;
     }
     for file in harness::files() {

@@ -146,7 +146,6 @@ impl RowWriter {
         let is_split_by = |delimiter: char| text.split(delimiter).filter(|piece| !piece.is_empty()).count() > 1;
         let is_misleading = (is_header && text.contains([',', ';', '|', '\t']))
             || (is_alone && !is_tsv && [';', '|', '\t'].into_iter().any(is_split_by))
-            || (is_alone && is_header && !is_tsv && text.contains(' '))
             || (is_alone && text.starts_with('(') && text.contains(" row"));
         if !(is_special || is_misleading || text.is_empty() || text.starts_with(PADDING) || text.ends_with(PADDING)) {
             return out.extend_from_slice(text.as_bytes());

@@ -2,7 +2,8 @@
 
 usage: commands.py HOST PORT
 """
-import struct, sys
+import struct
+import sys
 
 try:
     import pymysql
@@ -80,6 +81,6 @@ assert error_of(lambda: fetch(second, 1)) == 1421
 # The replica's cursors hold at most 256 MiB, and closing one frees its share.
 large = "SELECT REPEAT('x', 1000000) FROM information_schema.columns LIMIT 50"
 statements = [prepare(large) for _ in range(6)]
-assert [error_of(lambda: open_cursor(statement)) for statement in statements] == [None] * 5 + [1041]
+assert [error_of(lambda statement=statement: open_cursor(statement)) for statement in statements] == [None] * 5 + [1041]
 connection._execute_command(COMMAND.COM_STMT_CLOSE, statements[0])
 open_cursor(statements[5])
