@@ -234,6 +234,11 @@ impl Subject {
             }
         };
         let Some(server) = server else { return Ok(None) };
+        let postgres_version: Option<u32> =
+            if kind == Kind::Postgres { Some(server.ask("SHOW server_version_num")?.parse()?) } else { None };
+        let is_before = |version: u32| postgres_version.is_some_and(|own| own < version);
+        let exists = |case: &&Case| case.0 != "max_slot_wal_keep_size" || !is_before(130_000);
+        let cases: &'static [Case] = cases.iter().filter(exists).copied().collect::<Vec<_>>().leak();
         let mut expected = Vec::new();
         for (key, _, native) in cases {
             let before = show(kind, &server, key)?;
@@ -248,6 +253,10 @@ impl Subject {
             set_natively(kind, &server, key, &before).await?;
         }
         let (scheme, file) = match kind {
+            Kind::Postgres if is_before(150_000) => {
+                server.ask("CREATE ROLE unum LOGIN SUPERUSER")?;
+                ("postgres", None)
+            }
             Kind::Postgres => {
                 let keys: Vec<_> = cases.iter().map(|(key, ..)| *key).chain(["geqo_threshold"]).collect();
                 server.ask(&format!(
@@ -458,7 +467,10 @@ impl Subject {
 
     async fn positions_have_no_history(&mut self, key: &str, value: &str) -> anyhow::Result<()> {
         self.publish().await?;
-        self.monitor.expect(&format!("SELECT value FROM cluster_config WHERE `key` = '{key}'"), value).await;
+        // MySQL 9 also has GTIDs of its own.
+        let published =
+            format!("SELECT INSTR(value, '{value}') > 0 AS has_it FROM cluster_config WHERE `key` = '{key}'");
+        self.monitor.expect(&published, "1").await;
         self.monitor
             .expect("SELECT `key` FROM config_history WHERE `key` LIKE 'gtid%pos' OR `key` = 'gtid_executed'", "")
             .await;
@@ -515,6 +527,8 @@ impl Subject {
                     })
                 }
                 (ConfigOutcome::Rejected(_), dynamic) if result.settled.lasting == Lasting::OnlyInFile => !dynamic,
+                // The agent lists it as read-only, but early MySQL 8.0 releases can set it.
+                (ConfigOutcome::Applied, false) => entry.key == "ssl_fips_mode",
                 // The test starts PostgreSQL with `-F`.
                 (ConfigOutcome::Rejected(why), _) if entry.key == "fsync" => why.contains("command line"),
                 // The server's own client cannot set it either.

@@ -20,7 +20,11 @@ async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
     // The replica may exit before it replies.
     let reply = removed.change(Change::RemoveMember { id: 3.into(), force: false }).await;
     assert!(cluster.wait_until_ended(3).await.is_ok(), "{reply:?}");
-    until("the node is dropped", async || client.query("DROP NODE IF EXISTS unum_3").await.ok()).await?;
+    let mut last_error = None;
+    let drop_node =
+        async || client.query("DROP NODE IF EXISTS unum_3").await.map_err(|error| last_error = Some(error)).ok();
+    let dropped = until("the node is dropped", drop_node).await;
+    assert!(dropped.is_ok(), "{reply:?}\n{last_error:?}\n{}\n{}", cluster.log(1), cluster.log(2));
     let result = client.query(ROLES).await?;
     assert_eq!(result.rows().count(), 80);
     assert!(!result.warnings.concat().contains("unum_3"), "{:?}", result.warnings);
