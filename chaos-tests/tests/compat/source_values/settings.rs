@@ -45,7 +45,7 @@ const POSTGRES: &[Case] = &[
     ("log_disconnections", "yes", "yes"),
     ("client_min_messages", "info", "info"),
     ("log_file_mode", "0640", "'0640'"),
-    ("timezone", "asia/tokyo", "'asia/tokyo'"),
+    ("timezone", "jst-9", "'jst-9'"),
     ("datestyle", "dmy,iso", "'dmy,iso'"),
     ("search_path", "public,pg_catalog", "public,pg_catalog"),
 ];
