@@ -45,9 +45,10 @@ impl PerDatabase {
             row.push(("schema_name".into(), schema.into()));
             row
         }));
-        let rank = |row: &Named| number(row, self.rank).unwrap_or(-1.0);
-        self.rows.sort_by(|a, b| rank(b).total_cmp(&rank(a)));
-        self.rows.truncate(most);
+        let ranked = self.rows.drain(..).map(|row| (number(&row, self.rank).unwrap_or(-1.0), row));
+        let mut ranked: Vec<_> = ranked.collect();
+        ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
+        self.rows.extend(ranked.into_iter().take(most).map(|(_, row)| row));
     }
 }
 

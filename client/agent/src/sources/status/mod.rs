@@ -3,14 +3,14 @@
 mod names;
 
 use std::collections::HashMap;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current::STATUS;
 
 use self::names::Meaning;
 pub(super) use self::names::Names;
-use super::rows::Rows;
+use super::rows::{Rows, now_us};
 
 /// A status variable.
 #[derive(Debug, Clone)]
@@ -82,6 +82,6 @@ impl Counters {
 
 /// The start time of a server that reports this uptime in seconds, by the agent's clock.
 pub(super) fn started_at_us(uptime_s: &str) -> Option<i64> {
-    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs();
+    let now_s = u64::try_from(now_us()).ok()? / 1_000_000;
     (now_s.checked_sub(uptime_s.parse().ok()?)? * 1_000_000).try_into().ok()
 }
