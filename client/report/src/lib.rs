@@ -1,0 +1,1 @@
+//! Unum's workload report.

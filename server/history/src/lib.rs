@@ -1,0 +1,1 @@
+//! Unum's sample history, stored as Parquet files.
