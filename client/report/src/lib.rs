@@ -1,1 +1,100 @@
-//! Unum's workload report.
+//! Unum's workload report: what the monitored databases did in a range of history samples, and what went wrong.
+//!
+//! [`collect`] runs SQL through the [`Sql`] trait and builds a [`Report`], which [`render`] writes as HTML, Markdown or
+//! JSON. The server aggregates, and every list has a row limit, so a report's size does not grow with the fleet.
+//!
+//! A query that is denied or fails marks its own table or check. It does not fail the report.
+
+mod context;
+mod events;
+mod findings;
+pub mod model;
+mod nodes;
+mod range;
+mod render;
+mod sections;
+mod sql;
+mod time;
+mod units;
+
+use unum_sdk::Error;
+
+use self::context::Context;
+pub use self::model::Report;
+pub use self::nodes::Nodes;
+pub use self::render::{Format, RenderError, render};
+pub use self::sql::{Cell, Failure, Record, Rows, Sql};
+pub use self::time::{TimeError, Timestamp, When};
+
+/// What to report on.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// Start of the range.
+    pub from: Timestamp,
+    /// End of the range.
+    pub to: Timestamp,
+    /// The nodes to include.
+    pub nodes: Nodes,
+    /// The range to compare with.
+    pub reference: Reference,
+}
+
+/// The range that shows normal behavior.
+#[derive(Debug, Clone)]
+pub enum Reference {
+    /// The hour before the range or, if history has no earlier samples, the first quarter of the range.
+    Preceding,
+    /// A start and an end.
+    Range(Timestamp, Timestamp),
+    /// The name of a baseline.
+    Baseline(String),
+}
+
+/// The step that [`collect`] is starting.
+#[derive(Debug, Clone, Copy)]
+pub struct Progress {
+    /// Its number, from 1.
+    pub step: usize,
+    /// The number of steps.
+    pub steps: usize,
+    /// Its title.
+    pub title: &'static str,
+}
+
+/// Queries the history and builds a report.
+///
+/// # Errors
+/// [`Error::Refused`] if a range has fewer than two samples, or a baseline or a selected node does not exist. Any error
+/// of a [`Failure::Fatal`] query.
+pub async fn collect(
+    sql: &dyn Sql,
+    request: &Request,
+    progress: &mut (dyn FnMut(Progress) + Send),
+) -> Result<Report, Error> {
+    let mut step = 0;
+    let mut start = |title| {
+        step += 1;
+        progress(Progress { step, steps: sections::ALL.len() + 2, title });
+    };
+    start("Samples");
+    let context = Context::open(sql, request).await?;
+    let mut sections = Vec::new();
+    for kind in sections::ALL {
+        start(kind.title());
+        sections.push(kind.collect(&context).await?);
+    }
+    start("Findings");
+    let summary = findings::collect(&context, &sections).await?;
+    Ok(Report {
+        range: context.range,
+        reference: context.reference,
+        reference_origin: context.reference_origin,
+        node_filter: request.nodes.names(),
+        gaps: context.gaps,
+        caveats: [context.caveats, summary.caveats].concat(),
+        findings: summary.findings,
+        omitted_findings: summary.omitted,
+        changes: summary.changes,
+        sections,
+    })
+}

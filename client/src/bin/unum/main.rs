@@ -15,6 +15,7 @@ mod pid1;
 mod push;
 mod push_input;
 mod push_log;
+mod report;
 mod setup;
 mod sql;
 mod token;
@@ -49,6 +50,7 @@ struct Cli {
 enum Command {
     /// Run SQL interactively, or from -e, -f or standard input.
     Sql(sql::SqlArgs),
+    Report(report::ReportArgs),
     /// Generate the CA, certificates, replica configuration and admin profile for a new cluster.
     Setup(setup::SetupArgs),
     /// Bootstrap a new cluster. Run it once, after starting the replicas with the same --initial-cluster.
@@ -159,6 +161,7 @@ async fn start(program: Program) -> ExitCode {
     }
     let result = match command {
         Command::Sql(args) => sql::run(args).await,
+        Command::Report(args) => report::run(args).await,
         Command::Agent(args) => agent::run(args, &program).await.map(done),
         Command::Push(args) => push::run(args, &program).await.map(done),
         Command::Bench(args) => bench::run(args, &program).await.map(done),

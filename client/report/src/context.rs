@@ -1,0 +1,224 @@
+//! What all sections share: the resolved ranges, the node filter, and running a query for a table or a check.
+
+use unum_sdk::Error;
+
+use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
+use crate::range::{Sample, Samples};
+use crate::sql::quote;
+use crate::units::{counted, seconds};
+use crate::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
+
+/// The length of the default reference.
+const REFERENCE_S: f64 = 3600.0;
+
+/// The most rows in a table of the report.
+pub(crate) const ROWS_MAX: usize = 20;
+
+/// The most characters of a statement.
+pub(crate) const STATEMENT_CHARS_MAX: usize = 600;
+
+/// The most gaps that charts show.
+const GAPS_MAX: usize = 100;
+
+/// The most warnings of one query.
+const WARNINGS_MAX: usize = 3;
+
+/// The select-list expression for a node's name.
+pub(crate) const NODE: &str = "CONCAT(node_type, '/', node_id)";
+
+pub(crate) struct Context<'a> {
+    sql: &'a dyn Sql,
+    pub(crate) nodes: &'a Nodes,
+    /// The samples of the range and of the hour before it.
+    pub(crate) samples: Samples,
+    pub(crate) range: Range,
+    pub(crate) reference: Range,
+    pub(crate) reference_origin: String,
+    pub(crate) gaps: Vec<Gap>,
+    pub(crate) caveats: Vec<Caveat>,
+}
+
+/// The fixed parts of a table.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) id: &'static str,
+    pub(crate) title: &'static str,
+    pub(crate) note: &'static str,
+    pub(crate) columns: &'static [Column],
+}
+
+impl Layout {
+    pub(crate) fn with(self, source: Source, mut rows: Vec<Record>) -> Table {
+        let Self { id, title, note, columns } = self;
+        let is_truncated = rows.len() > ROWS_MAX;
+        rows.truncate(ROWS_MAX);
+        Table { id, title, note, source, columns, rows, is_truncated }
+    }
+}
+
+impl Caveat {
+    pub(crate) fn no_data(subject: &str, message: String) -> Self {
+        Self { subject: subject.into(), status: Status::NoData, message }
+    }
+}
+
+/// Runs a query without which there is no report.
+async fn required(sql: &dyn Sql, query: &str) -> Result<Vec<Record>, Error> {
+    sql.select(query).await.map(|rows| rows.records).map_err(|failure| match failure {
+        Failure::Denied(message) => Error::NotPermitted(message),
+        Failure::UnknownTable(_) => {
+            Error::Refused("this cluster has no history; upgrade its replicas and run `unum upgrade finalize`".into())
+        }
+        Failure::Failed(message) => Error::Refused(format!("cannot list the history samples: {message}")),
+        Failure::Fatal(error) => error,
+    })
+}
+
+/// The range for two times, with the samples from an hour before it.
+async fn resolve(sql: &dyn Sql, from: Timestamp, to: Timestamp, reach_s: f64) -> Result<(Range, Samples), Error> {
+    if from >= to {
+        return Err(Error::Refused(format!("the start {from} is not before the end {to}; swap or correct them")));
+    }
+    let readable = "FROM information_schema.history_samples WHERE NOT is_lost";
+    let (earliest, latest) = (from.plus(-REFERENCE_S - reach_s).literal(), to.plus(reach_s).literal());
+    let query =
+        format!("SELECT sample_id, sampled_at {readable} AND sampled_at BETWEEN {earliest} AND {latest} ORDER BY 1");
+    let sample = |row: &Record| Some(Sample { id: row.count("sample_id"), at: row.time("sampled_at")? });
+    let samples = Samples(required(sql, &query).await?.iter().filter_map(sample).collect());
+    if let Some(range) = samples.covering(from, to, reach_s) {
+        return Ok((range, samples));
+    }
+    let all = required(sql, &format!("SELECT MIN(sampled_at) AS oldest, MAX(sampled_at) AS newest {readable}")).await?;
+    let remedy = match all.first().and_then(|row| row.time("oldest").zip(row.time("newest"))) {
+        Some((oldest, newest)) if oldest < newest => format!("choose a range between {oldest} and {newest}"),
+        _ => "wait for the next sample or run CREATE SAMPLE".into(),
+    };
+    Err(Error::Refused(format!("history has fewer than two samples from {from} to {to}; {remedy}")))
+}
+
+async fn baseline(sql: &dyn Sql, name: &str) -> Result<Range, Error> {
+    let query = format!(
+        "SELECT first_sample_id, last_sample_id, started_at, ended_at FROM information_schema.history_baselines \
+         WHERE name = {}",
+        quote(name)
+    );
+    let range = |row: &Record| {
+        let sample = |id, at| Some(Sample { id: row.count(id), at: row.time(at)? });
+        Some(Range::between(sample("first_sample_id", "started_at")?, sample("last_sample_id", "ended_at")?))
+    };
+    required(sql, &query).await?.first().and_then(range).ok_or_else(|| {
+        Error::Refused(format!("baseline {name:?} does not exist; information_schema.history_baselines lists them"))
+    })
+}
+
+fn default_reference(samples: &Samples, range: &Range) -> (Range, &'static str) {
+    let first = Sample { id: range.first_sample, at: range.from };
+    let earliest = samples.before(range, REFERENCE_S);
+    if earliest != first {
+        return (Range::between(earliest, first), "the time before the range");
+    }
+    let within = samples.within(range);
+    let end = within.get((within.len() / 4).max(1)).map_or(*range, |end| Range::between(first, *end));
+    (end, "the start of the range, because there are no earlier samples")
+}
+
+impl<'a> Context<'a> {
+    /// Resolves the request's ranges and checks its node filter.
+    pub(crate) async fn open(sql: &'a dyn Sql, request: &'a Request) -> Result<Self, Error> {
+        let policy = required(sql, "SELECT interval_s FROM information_schema.history_policy").await?;
+        let reach_s = 2.0 * policy.first().and_then(|row| row.number("interval_s")).unwrap_or_default();
+        let (range, samples) = resolve(sql, request.from, request.to, reach_s).await?;
+        let (reference, reference_origin) = match &request.reference {
+            Reference::Preceding => {
+                let (reference, origin) = default_reference(&samples, &range);
+                (reference, origin.into())
+            }
+            Reference::Range(from, to) => (resolve(sql, *from, *to, reach_s).await?.0, "as requested".into()),
+            Reference::Baseline(name) => (baseline(sql, name).await?, format!("baseline {name}")),
+        };
+        let gaps = required(sql, &format!("{} LIMIT {GAPS_MAX}", gaps_sql(&range))).await?;
+        let gap = |row: &Record| Some(Gap { from: row.time("started_at")?, to: row.time("ended_at")? });
+        let gaps: Vec<Gap> = gaps.iter().filter_map(gap).collect();
+
+        let mut caveats = Vec::new();
+        for (missing_s, end) in [(range.from.since(request.from), "first"), (request.to.since(range.to), "last")] {
+            if missing_s > reach_s {
+                let message = format!("the {end} {} of the requested range have no samples", seconds(missing_s));
+                caveats.push(Caveat::no_data("Range", message));
+            }
+        }
+        if !gaps.is_empty() {
+            let total_s = gaps.iter().map(|gap| gap.to.since(gap.from)).sum();
+            let message =
+                format!("{} without samples, {} in total", counted(gaps.len() as u64, "gap"), seconds(total_s));
+            caveats.push(Caveat::no_data("Range", message));
+        }
+        if reference == range {
+            caveats.push(Caveat::no_data("Regressions", "there is no other range to compare with".into()));
+        }
+        let context = Self { sql, nodes: &request.nodes, samples, range, reference, reference_origin, gaps, caveats };
+        context.check_nodes().await?;
+        Ok(context)
+    }
+
+    /// Refuses a name that matches no node, so that a typing error does not produce a clean report.
+    async fn check_nodes(&self) -> Result<(), Error> {
+        let names = self.nodes.names();
+        if names.is_empty() {
+            return Ok(());
+        }
+        let (range, nodes) = (self.range.condition(), self.nodes.condition_on("id"));
+        let query = format!(
+            "SELECT DISTINCT node_type, CONCAT(node_type, '/', id) AS node FROM history.nodes WHERE {range} AND {nodes}"
+        );
+        let (source, rows) = self.run(query).await?;
+        let is_known =
+            |name: &str| rows.iter().any(|row| [row.text("node"), row.text("node_type")].contains(&Some(name)));
+        match names.iter().find(|name| source.status == Status::Ok && !is_known(name)) {
+            Some(name) => Err(Error::Refused(format!(
+                "no node matches {name:?} in this range; specify TYPE or TYPE/ID as `unum node list` shows them"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Runs a query. Only a failure that would repeat for every query is an error.
+    pub(crate) async fn run(&self, sql: String) -> Result<(Source, Vec<Record>), Error> {
+        let (status, message, Rows { records, mut warnings }) = match self.sql.select(&sql).await {
+            Ok(rows) => (Status::Ok, None, rows),
+            Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
+            Err(Failure::UnknownTable(message)) => (Status::NoData, Some(message), Rows::default()),
+            Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
+            Err(Failure::Fatal(error)) => return Err(error),
+        };
+        warnings.truncate(WARNINGS_MAX);
+        Ok((Source { sql, status, message, warnings }, records))
+    }
+
+    /// Runs an ordered query for its first rows.
+    pub(crate) async fn table(&self, layout: Layout, sql: String) -> Result<Table, Error> {
+        let (source, rows) = self.run(format!("{sql} LIMIT {}", ROWS_MAX + 1)).await?;
+        Ok(layout.with(source, rows))
+    }
+
+    /// Adds columns of the reference, prefixed with `reference_`, to a query of the range. `keys` must not be NULL.
+    pub(crate) fn compare(&self, query: impl Fn(&Range) -> String, keys: &[&str], columns: &[&str]) -> String {
+        let on: Vec<_> = keys.iter().map(|key| format!("c.{key} = r.{key}")).collect();
+        let added: Vec<_> = columns.iter().map(|column| format!("r.{column} AS reference_{column}")).collect();
+        format!(
+            "WITH c AS (\n  {}\n), r AS (\n  {}\n)\nSELECT c.*, {}\nFROM c LEFT JOIN r ON {}",
+            query(&self.range),
+            query(&self.reference),
+            added.join(", "),
+            on.join(" AND ")
+        )
+    }
+}
+
+pub(crate) fn gaps_sql(range: &Range) -> String {
+    format!(
+        "SELECT started_at, ended_at, seconds, reason FROM information_schema.history_gaps
+WHERE previous_sample_id >= {} AND next_sample_id <= {} ORDER BY seconds DESC",
+        range.first_sample, range.last_sample
+    )
+}

@@ -1,0 +1,277 @@
+//! The contents of a report. JSON output is this model; HTML and Markdown are rendered from it.
+//!
+//! Durations are in seconds. Strings can contain anything that a node pushed.
+
+use serde::Serialize;
+
+use crate::{Record, Timestamp};
+
+/// A complete report.
+#[derive(Debug, Clone, Serialize)]
+pub struct Report {
+    /// The samples that the report covers.
+    pub range: Range,
+    /// The samples that it compares with.
+    pub reference: Range,
+    /// How the reference was chosen.
+    pub reference_origin: String,
+    /// The selected nodes and node types; empty for all nodes.
+    pub node_filter: Vec<String>,
+    /// Parts of the range without samples.
+    pub gaps: Vec<Gap>,
+    /// Reasons why the findings may be incomplete.
+    pub caveats: Vec<Caveat>,
+    /// Problems, the one that cost the most database time first.
+    pub findings: Vec<Finding>,
+    /// The number of further findings that were left out.
+    pub omitted_findings: usize,
+    /// The latest changes in the range.
+    pub changes: Vec<Change>,
+    /// The details.
+    pub sections: Vec<Section>,
+}
+
+impl Report {
+    /// Whether any table, chart or check has this status.
+    pub fn has(&self, status: Status) -> bool {
+        let tables = self.sections.iter().flat_map(|section| &section.tables).map(|table| table.source.status);
+        let charts = self.sections.iter().flat_map(|section| &section.charts).map(|chart| chart.source.status);
+        let checks = self.caveats.iter().map(|caveat| caveat.status);
+        tables.chain(charts).chain(checks).any(|own| own == status)
+    }
+}
+
+/// The intervals between two samples.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Range {
+    /// ID of the sample at the start.
+    pub first_sample: u64,
+    /// ID of the sample at the end.
+    pub last_sample: u64,
+    /// Time of the first sample.
+    pub from: Timestamp,
+    /// Time of the last sample.
+    pub to: Timestamp,
+    /// The length.
+    pub seconds: f64,
+}
+
+/// A time without samples.
+#[derive(Debug, Clone, Serialize)]
+pub struct Gap {
+    /// Time of the sample before it.
+    pub from: Timestamp,
+    /// Time of the sample after it.
+    pub to: Timestamp,
+}
+
+/// The outcome of a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    /// It succeeded.
+    Ok,
+    /// History does not have the data.
+    NoData,
+    /// The reader may not see the data.
+    Withheld,
+    /// It failed.
+    Failed,
+}
+
+/// The query behind a table or chart.
+#[derive(Debug, Clone, Serialize)]
+pub struct Source {
+    /// Its text.
+    pub sql: String,
+    /// Its outcome.
+    pub status: Status,
+    /// The reason for any status but `ok`.
+    pub message: Option<String>,
+    /// The server's warnings.
+    pub warnings: Vec<String>,
+}
+
+/// Something that the report could not check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Caveat {
+    /// What is affected.
+    pub subject: String,
+    /// The kind of reason.
+    pub status: Status,
+    /// The reason.
+    pub message: String,
+}
+
+/// A problem.
+#[derive(Debug, Clone, Serialize)]
+pub struct Finding {
+    /// One of `slower_statement`, `new_statement`, `frequent_statement`, `lock_waits`, `waits`, `node_down`,
+    /// `replication` and `failing_statement`.
+    pub kind: &'static str,
+    /// The most affected node, as `type/id`.
+    pub node: String,
+    /// The number of further nodes with the same problem.
+    pub other_nodes: u64,
+    /// One sentence.
+    pub summary: String,
+    /// The statement that it is about.
+    pub statement: Option<String>,
+    /// The digest of that statement.
+    pub digest: Option<String>,
+    /// Supporting facts.
+    pub details: Vec<Detail>,
+    /// The database time that it cost on all affected nodes, if that is known.
+    pub db_time_s: Option<f64>,
+    /// The part of `node`'s database time in the range that it cost, in percent.
+    pub db_time_percent: Option<f64>,
+    /// Whether the cost may be higher, because counters were reset or missing.
+    pub is_lower_bound: bool,
+    /// The first affected interval on `node`.
+    pub onset: Range,
+    /// Time of the last sample that shows it.
+    pub last_seen: Timestamp,
+    /// The query that found it.
+    pub sql: String,
+    /// Changes on `node` shortly before the onset. They coincide in time; they need not be the cause.
+    pub changes: Vec<Change>,
+}
+
+/// A fact that supports a finding.
+#[derive(Debug, Clone, Serialize)]
+pub struct Detail {
+    /// The fact.
+    pub text: String,
+    /// A statement that the text introduces.
+    pub statement: Option<String>,
+    /// The query that shows it.
+    pub sql: String,
+}
+
+/// Something that changed on a node.
+#[derive(Debug, Clone, Serialize)]
+pub struct Change {
+    /// One of `setting`, `schema`, `restart`, `version` and `new_statement`.
+    pub kind: &'static str,
+    /// The node, as `type/id`.
+    pub node: String,
+    /// The number of further nodes with the same change.
+    pub other_nodes: u64,
+    /// When it happened or, unless `is_time_exact`, the time of the first sample that shows it.
+    pub time: Timestamp,
+    /// See `time`.
+    pub is_time_exact: bool,
+    /// What changed.
+    pub text: String,
+    /// A statement that the text introduces.
+    pub statement: Option<String>,
+    /// The query that shows it.
+    pub sql: String,
+}
+
+/// A topic.
+#[derive(Debug, Clone, Serialize)]
+pub struct Section {
+    /// A stable identifier.
+    pub id: &'static str,
+    /// The heading.
+    pub title: &'static str,
+    /// Its charts.
+    pub charts: Vec<Chart>,
+    /// Its tables.
+    pub tables: Vec<Table>,
+}
+
+/// The first rows of a query.
+#[derive(Debug, Clone, Serialize)]
+pub struct Table {
+    /// A stable identifier.
+    pub id: &'static str,
+    /// The heading.
+    pub title: &'static str,
+    /// How to read it.
+    pub note: &'static str,
+    /// The query.
+    #[serde(flatten)]
+    pub source: Source,
+    /// The columns to display. Rows can have more.
+    pub columns: &'static [Column],
+    /// The rows. If a row's `is_lower_bound` is 1, so are its sums and rates.
+    pub rows: Vec<Record>,
+    /// Whether the query has more rows.
+    pub is_truncated: bool,
+}
+
+/// A displayed column.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct Column {
+    /// The key in each row.
+    pub name: &'static str,
+    /// The heading.
+    pub label: &'static str,
+    /// How to display it.
+    pub unit: Unit,
+    /// Whether it is a sum or rate of counters in the range, to which a row's `is_lower_bound` applies.
+    pub is_sum: bool,
+}
+
+impl Column {
+    pub(crate) const fn new(name: &'static str, label: &'static str, unit: Unit) -> Self {
+        Self { name, label, unit, is_sum: false }
+    }
+
+    pub(crate) const fn sum(name: &'static str, label: &'static str, unit: Unit) -> Self {
+        Self { name, label, unit, is_sum: true }
+    }
+}
+
+/// The kind of a column's values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unit {
+    /// A string or an identifier.
+    Text,
+    /// A node. If the row has `nodes`, it stands for that many.
+    Node,
+    /// Statement text.
+    Statement,
+    /// A count or a rate.
+    Number,
+    /// A duration.
+    Seconds,
+    /// A percentage.
+    Percent,
+    /// A timestamp.
+    Time,
+}
+
+/// Values over time.
+#[derive(Debug, Clone, Serialize)]
+pub struct Chart {
+    /// A stable identifier.
+    pub id: &'static str,
+    /// The heading, with the unit.
+    pub title: &'static str,
+    /// The query.
+    #[serde(flatten)]
+    pub source: Source,
+    /// Whether the series add up.
+    pub is_stacked: bool,
+    /// The boundaries of the time buckets: one more than each series has values.
+    pub times: Vec<Timestamp>,
+    /// The series.
+    pub series: Vec<Series>,
+}
+
+/// One quantity in a chart.
+#[derive(Debug, Clone, Serialize)]
+pub struct Series {
+    /// Its name.
+    pub name: String,
+    /// A value per bucket; none if nothing was recorded.
+    pub values: Vec<Option<f64>>,
+    /// The highest value.
+    pub peak: f64,
+    /// The end of the bucket with the highest value.
+    pub peak_at: Timestamp,
+}

@@ -1,0 +1,52 @@
+//! The node filter, as an SQL condition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::sql::{quote, quote_all};
+
+/// A set of nodes: all nodes of some types, and single nodes. The empty filter selects every node.
+#[derive(Debug, Clone, Default)]
+pub struct Nodes {
+    types: BTreeSet<String>,
+    ids_by_type: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Nodes {
+    /// Selects nodes by name. Each name is `type/id`, or a type for all nodes of that type.
+    pub fn named<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> Self {
+        let mut nodes = Self::default();
+        for name in names {
+            match name.as_ref().split_once('/') {
+                Some((node_type, id)) => nodes.ids_by_type.entry(node_type.into()).or_default().insert(id.into()),
+                None => nodes.types.insert(name.as_ref().into()),
+            };
+        }
+        nodes
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        let single = self.ids_by_type.iter().flat_map(|(of, ids)| ids.iter().map(move |id| format!("{of}/{id}")));
+        self.types.iter().cloned().chain(single).collect()
+    }
+
+    /// The condition on `node_type` and `node_id`.
+    pub(crate) fn condition(&self) -> String {
+        self.condition_on("node_id")
+    }
+
+    /// The condition for workload tables. Unless they are named, it omits Unum's replicas: their statements are the
+    /// queries of earlier reports.
+    pub(crate) fn databases(&self) -> String {
+        if self.names().is_empty() { "node_type <> 'unum'".into() } else { self.condition() }
+    }
+
+    /// The condition on `node_type` and the given column of node IDs.
+    pub(crate) fn condition_on(&self, id_column: &str) -> String {
+        let types = self.types.iter().map(|of| format!("node_type = {}", quote(of)));
+        let single = self.ids_by_type.iter().map(|(of, ids)| {
+            format!("node_type = {} AND {id_column} IN ({})", quote(of), quote_all(ids.iter().map(String::as_str)))
+        });
+        let terms: Vec<_> = types.chain(single).collect();
+        if terms.is_empty() { "TRUE".into() } else { format!("({})", terms.join(" OR ")) }
+    }
+}

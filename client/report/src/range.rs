@@ -1,0 +1,96 @@
+//! Chooses the samples that stand for a range of time.
+
+use crate::Timestamp;
+use crate::model::Range;
+
+/// A readable history sample.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sample {
+    pub(crate) id: u64,
+    pub(crate) at: Timestamp,
+}
+
+/// Readable samples in the order of their IDs.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Samples(pub(crate) Vec<Sample>);
+
+impl Range {
+    pub(crate) fn between(first: Sample, last: Sample) -> Self {
+        let seconds = last.at.since(first.at);
+        Self { first_sample: first.id, last_sample: last.id, from: first.at, to: last.at, seconds }
+    }
+
+    /// A call of `deltas`, `readings` or `changes` for this range.
+    pub(crate) fn call(&self, function: &str, table: &str) -> String {
+        format!("{function}('{table}', {}, {})", self.first_sample, self.last_sample)
+    }
+
+    /// A condition for the samples of this range in a history table.
+    pub(crate) fn condition(&self) -> String {
+        format!("sample_id BETWEEN {} AND {}", self.first_sample, self.last_sample)
+    }
+
+    /// A query for the seconds of this range that the readings of a table cover, per node.
+    pub(crate) fn covered(&self, table: &str, nodes: &str) -> String {
+        format!(
+            "SELECT node_type, node_id, SUM(interval_s) AS covered_s FROM {}
+    WHERE {nodes} AND interval_s > 0 GROUP BY node_type, node_id",
+            self.call("readings", table)
+        )
+    }
+}
+
+impl Samples {
+    /// The smallest range that covers the times. A boundary sample that is more than `reach_s` outside is not used.
+    pub(crate) fn covering(&self, from: Timestamp, to: Timestamp, reach_s: f64) -> Option<Range> {
+        let before = self.0.iter().rfind(|sample| (from.plus(-reach_s)..=from).contains(&sample.at));
+        let first = before.or_else(|| self.0.iter().find(|sample| (from..to).contains(&sample.at)))?;
+        let after = self.0.iter().find(|sample| (to..=to.plus(reach_s)).contains(&sample.at));
+        let last = after.or_else(|| self.0.iter().rfind(|sample| (from..to).contains(&sample.at)))?;
+        (first.id < last.id).then(|| Range::between(*first, *last))
+    }
+
+    pub(crate) fn within(&self, range: &Range) -> &[Sample] {
+        let start = self.0.partition_point(|sample| sample.id < range.first_sample);
+        &self.0[start..self.0.partition_point(|sample| sample.id <= range.last_sample).max(start)]
+    }
+
+    /// The last sample with at most this ID.
+    pub(crate) fn at_or_before(&self, id: u64) -> Option<Sample> {
+        self.0.iter().rfind(|sample| sample.id <= id).copied()
+    }
+
+    pub(crate) fn after(&self, id: u64) -> Option<Sample> {
+        self.0.iter().find(|sample| sample.id > id).copied()
+    }
+
+    /// The earliest sample at most `seconds` before the range, or its first sample.
+    pub(crate) fn before(&self, range: &Range, seconds: f64) -> Sample {
+        let is_near = |sample: &&Sample| sample.id < range.first_sample && sample.at >= range.from.plus(-seconds);
+        self.0.iter().find(is_near).copied().unwrap_or(Sample { id: range.first_sample, at: range.from })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_extends_to_nearby_samples_but_not_across_a_gap() {
+        let at = |second: i64| Timestamp(second * 1_000_000);
+        let samples = (1..).zip([0, 60, 120, 180, 3600, 3660]).map(|(id, second)| Sample { id, at: at(second) });
+        let samples = Samples(samples.collect());
+        for (from, to, expected) in [
+            (60, 120, Some((2, 3))),
+            (70, 80, Some((2, 3))),
+            (-999, 130, Some((1, 4))),
+            (130, 2000, Some((3, 4))),
+            (2000, 9999, Some((5, 6))),
+            (1000, 2000, None),
+            (3670, 9999, None),
+        ] {
+            let range = samples.covering(at(from), at(to), 120.0);
+            assert_eq!(range.map(|range| (range.first_sample, range.last_sample)), expected, "{from} to {to}");
+        }
+    }
+}

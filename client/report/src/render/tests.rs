@@ -1,0 +1,120 @@
+//! Rendering of reports with failed queries, and with hostile text in every field that comes from a node.
+
+use async_trait::async_trait;
+use chrono::FixedOffset;
+use unum_sdk::Error;
+
+use crate::model::{Change, Detail, Finding, Series, Status};
+use crate::{Cell, Failure, Format, Nodes, Record, Reference, Report, Request, Rows, Sql, Timestamp, collect, render};
+
+const HOSTILE: &str = "\"></pre></svg><script>x</script>\n\n```\n# [a](//b) | \u{1b}[2J\u{202e}";
+
+/// 2026-03-01 02:00:00 UTC.
+const START: Timestamp = Timestamp(1_772_330_400_000_000);
+
+/// A history with a sample each minute for an hour. All other queries fail.
+struct Failing(Failure);
+
+#[async_trait]
+impl Sql for Failing {
+    async fn select(&self, sql: &str) -> Result<Rows, Failure> {
+        let sample = |minute: i32| {
+            let time = Cell::Time(START.plus(f64::from(minute * 60)));
+            Record([("sample_id".into(), Cell::Integer((minute + 1).into())), ("sampled_at".into(), time)].into())
+        };
+        match sql {
+            _ if sql.starts_with("SELECT sample_id, sampled_at") => {
+                Ok(Rows { records: (0..=60).map(sample).collect(), warnings: Vec::new() })
+            }
+            _ if sql.contains("history_policy") || sql.contains("history_gaps") => Ok(Rows::default()),
+            _ => Err(self.0.clone()),
+        }
+    }
+}
+
+async fn report(failure: Failure) -> Result<Report, Error> {
+    let nodes = Nodes::named([HOSTILE]);
+    let request = Request { from: START, to: START.plus(3600.0), nodes, reference: Reference::Preceding };
+    collect(&Failing(failure), &request, &mut |_| {}).await
+}
+
+fn rendered(report: &Report, format: Format) -> String {
+    render(report, format, FixedOffset::east_opt(3600).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn missing_results_never_look_healthy() {
+    for (failure, status, label) in [
+        (Failure::Denied("why".into()), Status::Withheld, "Withheld"),
+        (Failure::Failed("why".into()), Status::Failed, "Failed"),
+        (Failure::UnknownTable("why".into()), Status::NoData, "No data"),
+    ] {
+        let report = report(failure).await.unwrap();
+        assert!(report.has(status));
+        for format in [Format::Html, Format::Markdown] {
+            let text = rendered(&report, format).replace("**", "").replace("<b>", "").replace("</b>", "");
+            assert!(text.contains("No findings in what could be checked."), "{text}");
+            assert!(text.contains(&format!("{label} (Regressed statements): why")), "{text}");
+            assert!(text.contains("2026-03-01 03:00:00 +01:00 to 2026-03-01 04:00:00 +01:00"), "{text}");
+            // Only the table of gaps has a result.
+            assert_eq!(text.matches("None.").count(), 1, "{text}");
+        }
+    }
+    assert!(report(Failure::Fatal(Error::Refused("gone".into()))).await.is_err());
+}
+
+#[tokio::test]
+async fn text_from_nodes_stays_text() {
+    let text = || HOSTILE.to_owned();
+    let mut report = report(Failure::Failed(text())).await.unwrap();
+    for section in &mut report.sections {
+        for table in &mut section.tables {
+            let cells = table.columns.iter().map(|column| match column.unit {
+                crate::model::Unit::Time => (column.name.into(), Cell::Time(Timestamp(i64::MAX))),
+                _ => (column.name.into(), Cell::Text(text())),
+            });
+            (table.rows, table.source.warnings) = (vec![Record(cells.collect())], vec![text()]);
+        }
+        for chart in &mut section.charts {
+            let values = vec![Some(f64::MAX); chart.times.len() - 1];
+            chart.series = vec![Series { name: text(), values, peak: f64::MAX, peak_at: START }; 2];
+        }
+    }
+    let (kind, time, statement) = ("setting", START, Some(text()));
+    let change =
+        Change { kind, node: text(), other_nodes: 1, time, is_time_exact: true, text: text(), statement, sql: text() };
+    report.changes.push(change.clone());
+    report.findings.push(Finding {
+        kind,
+        node: text(),
+        other_nodes: 1,
+        summary: text(),
+        statement: Some(text()),
+        digest: Some(text()),
+        details: vec![Detail { text: text(), statement: Some(text()), sql: text() }],
+        db_time_s: Some(1.0),
+        db_time_percent: Some(1.0),
+        is_lower_bound: true,
+        onset: report.range,
+        last_seen: START,
+        sql: text(),
+        changes: vec![change],
+    });
+
+    let (html, markdown) = (rendered(&report, Format::Html), rendered(&report, Format::Markdown));
+    assert!(html.contains("&lt;script&gt;") && !html.contains("<script"));
+    assert_eq!([html.matches("<svg").count(), html.matches("</svg>").count()], [3, 3]);
+    assert!(![&html, &markdown].iter().any(|text| text.contains(['\u{1b}', '\u{202e}'])));
+    // Outside fenced code, which only a fence of the same length ends, no tag or link is unescaped.
+    let mut fence = None;
+    for line in markdown.lines() {
+        match fence {
+            Some(open) => fence = fence.filter(|_| !line.starts_with(open)),
+            None if line.starts_with("```") => fence = line.strip_suffix("sql"),
+            None => assert!(!line.contains("<script>") && !line.contains("[a]("), "{line}"),
+        }
+    }
+    assert_eq!(fence, None);
+    let json: serde_json::Value = serde_json::from_str(&rendered(&report, Format::Json)).unwrap();
+    assert_eq!(json["findings"][0]["statement"], HOSTILE);
+}

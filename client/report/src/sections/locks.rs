@@ -1,0 +1,75 @@
+//! Blocking sessions and long transactions, as the samples caught them.
+
+use unum_sdk::Error;
+
+use crate::Nodes;
+use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
+use crate::model::Unit::{Node, Number, Seconds, Statement, Text, Time};
+use crate::model::{Column, Range, Table};
+
+/// Shorter transactions are not listed.
+const TRANSACTION_MIN_S: u32 = 10;
+
+const HOLDERS: Layout = Layout {
+    id: "lock_holders",
+    title: "Lock holders",
+    note: "Sessions that blocked others when a sample was taken and were not waiting themselves. Waits that began and \
+           ended between two samples appear only in the database time by wait.",
+    columns: &[
+        Column::new("node", "Node", Node),
+        Column::new("blocking_id", "Session", Text),
+        Column::new("object", "Object", Text),
+        Column::new("waiters", "Sessions blocked", Number),
+        Column::new("longest_s", "Longest wait", Seconds),
+        Column::new("seen_at", "First seen at", Time),
+        Column::new("waiting_statement", "Waiting statement", Statement),
+    ],
+};
+
+const TRANSACTIONS: Layout = Layout {
+    id: "long_transactions",
+    title: "Long transactions",
+    note: "Transactions that were at least 10 seconds old when a sample was taken.",
+    columns: &[
+        Column::new("node", "Node", Node),
+        Column::new("session_id", "Session", Text),
+        Column::new("user_name", "User", Text),
+        Column::new("age_s", "Greatest age", Seconds),
+        Column::new("seen_at", "Last seen at", Time),
+        Column::new("statement", "Statement", Statement),
+    ],
+};
+
+/// The sessions at the heads of the wait chains.
+pub(crate) fn holders_sql(range: &Range, nodes: &Nodes) -> String {
+    format!(
+        "WITH waits AS (
+  SELECT {NODE} AS node, sample_id, sampled_at, waiting_id, blocking_id, object, seconds,
+    LEFT(waiting_query, {STATEMENT_CHARS_MAX}) AS waiting_query, LEFT(blocking_query, {STATEMENT_CHARS_MAX}) AS blocking_query
+  FROM history.lock_waits WHERE {} AND {} AND status = 'up'
+)
+SELECT w.node, w.blocking_id, MIN(w.object) AS object, COUNT(DISTINCT w.waiting_id) AS waiters, MAX(w.seconds) AS longest_s,
+  MIN(w.sampled_at) AS seen_at, MAX(w.sample_id) AS last_sample, MIN(w.waiting_query) AS waiting_statement,
+  MIN(w.blocking_query) AS blocking_statement
+FROM waits w
+WHERE NOT EXISTS (SELECT 1 FROM waits b WHERE b.node = w.node AND b.sample_id = w.sample_id AND b.waiting_id = w.blocking_id)
+GROUP BY w.node, w.blocking_id ORDER BY longest_s DESC, waiters DESC",
+        range.condition(),
+        nodes.databases()
+    )
+}
+
+pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
+    let transactions = format!(
+        "SELECT {NODE} AS node, session_id, MIN(`user`) AS user_name, MAX(seconds) AS age_s,
+  MAX(sampled_at) AS seen_at, MIN(LEFT(query, {STATEMENT_CHARS_MAX})) AS statement
+FROM history.transactions WHERE {} AND {} AND status = 'up' AND seconds >= {TRANSACTION_MIN_S}
+GROUP BY node_type, node_id, session_id ORDER BY age_s DESC",
+        context.range.condition(),
+        context.nodes.databases()
+    );
+    Ok(vec![
+        context.table(HOLDERS, holders_sql(&context.range, context.nodes)).await?,
+        context.table(TRANSACTIONS, transactions).await?,
+    ])
+}

@@ -1,0 +1,64 @@
+//! The sections after the first page. Each table or chart is one query.
+
+mod chart;
+mod coverage;
+mod hosts;
+mod load;
+pub(crate) mod locks;
+pub(crate) mod regressions;
+mod statements;
+
+use unum_sdk::Error;
+
+pub(crate) use self::coverage::{OUTAGES, SOURCES};
+pub(crate) use self::hosts::{LAG_MAX_S, REPLICATION};
+pub(crate) use self::statements::ERRORS;
+use crate::context::Context;
+use crate::events;
+use crate::model::Section;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Kind {
+    Load,
+    Statements,
+    Locks,
+    Hosts,
+    Changes,
+    Coverage,
+}
+
+pub(crate) const ALL: [Kind; 6] =
+    [Kind::Load, Kind::Statements, Kind::Locks, Kind::Hosts, Kind::Changes, Kind::Coverage];
+
+impl Kind {
+    pub(crate) fn title(self) -> &'static str {
+        match self {
+            Self::Load => "Load",
+            Self::Statements => "Statements",
+            Self::Locks => "Locks and transactions",
+            Self::Hosts => "Hosts and replication",
+            Self::Changes => "Changes and events",
+            Self::Coverage => "Coverage",
+        }
+    }
+
+    pub(crate) async fn collect(self, context: &Context<'_>) -> Result<Section, Error> {
+        let (range, nodes) = (&context.range, context.nodes);
+        let (id, charts, tables) = match self {
+            Self::Load => ("load", load::charts(context).await?, load::tables(context).await?),
+            Self::Statements => ("statements", Vec::new(), statements::tables(context).await?),
+            Self::Locks => ("locks", Vec::new(), locks::tables(context).await?),
+            Self::Hosts => ("hosts", hosts::charts(context).await?, hosts::tables(context).await?),
+            Self::Changes => {
+                let tables = vec![
+                    context.table(events::SETTINGS, events::settings_sql(range, nodes)).await?,
+                    context.table(events::SCHEMA, events::schema_sql(range, nodes)).await?,
+                    context.table(events::RESTARTS, events::restarts_sql(range, nodes)).await?,
+                ];
+                ("changes", Vec::new(), tables)
+            }
+            Self::Coverage => ("coverage", Vec::new(), coverage::tables(context).await?),
+        };
+        Ok(Section { id, title: self.title(), charts, tables })
+    }
+}

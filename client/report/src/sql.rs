@@ -1,0 +1,168 @@
+//! The interface through which the report runs SQL, and its implementation for the SDK's client.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use serde::Serialize;
+use unum_sdk::{Client, Error, ErrorCode, Found, FromValue, ValueRef};
+
+use crate::Timestamp;
+
+/// Runs queries with the reader's privileges, in a session with the default `sql_mode` and the time zone UTC.
+#[async_trait]
+pub trait Sql: Sync {
+    /// Runs one `SELECT`.
+    async fn select(&self, sql: &str) -> Result<Rows, Failure>;
+}
+
+/// The result of a query.
+#[derive(Debug, Clone, Default)]
+pub struct Rows {
+    /// The rows, in order.
+    pub records: Vec<Record>,
+    /// The server's warnings.
+    pub warnings: Vec<String>,
+}
+
+/// Why a query has no result.
+#[derive(Debug, Clone)]
+pub enum Failure {
+    /// The reader lacks a privilege.
+    Denied(String),
+    /// No sample has the table.
+    UnknownTable(String),
+    /// This query failed; others may succeed.
+    Failed(String),
+    /// No further query can succeed.
+    Fatal(Error),
+}
+
+/// A value of a result.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum Cell {
+    /// NULL.
+    Null,
+    /// An integer, or a Boolean as 0 or 1.
+    Integer(i64),
+    /// Any other number.
+    Number(f64),
+    /// A timestamp.
+    Time(Timestamp),
+    /// A string.
+    Text(String),
+}
+
+/// A row: its values by column name.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Record(pub BTreeMap<String, Cell>);
+
+impl Record {
+    pub(crate) fn number(&self, column: &str) -> Option<f64> {
+        match self.0.get(column)? {
+            Cell::Integer(value) => Some(*value as f64),
+            Cell::Number(value) => Some(*value),
+            _ => None,
+        }
+    }
+
+    /// A count or an ID; 0 for NULL.
+    pub(crate) fn count(&self, column: &str) -> u64 {
+        match self.0.get(column) {
+            Some(Cell::Integer(value)) => u64::try_from(*value).unwrap_or_default(),
+            _ => self.number(column).unwrap_or_default() as u64,
+        }
+    }
+
+    pub(crate) fn text(&self, column: &str) -> Option<&str> {
+        match self.0.get(column)? {
+            Cell::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn time(&self, column: &str) -> Option<Timestamp> {
+        match self.0.get(column)? {
+            Cell::Time(time) => Some(*time),
+            _ => None,
+        }
+    }
+
+    /// The column `node`, which holds `type/id`.
+    pub(crate) fn node(&self) -> String {
+        self.text("node").unwrap_or_default().to_owned()
+    }
+}
+
+impl FromValue for Cell {
+    fn from_value(value: Found<'_>) -> Option<Self> {
+        match value {
+            Found::Plain(ValueRef::Bool(value)) => Some(Self::Integer(value.into())),
+            Found::Plain(ValueRef::Timestamp(micros)) => Some(Self::Time(Timestamp(micros))),
+            Found::Plain(ValueRef::UInt64(value)) => {
+                Some(i64::try_from(value).map_or(Self::Number(value as f64), Self::Integer))
+            }
+            _ => i64::from_value(value)
+                .map(Self::Integer)
+                .or_else(|| f64::from_value(value).map(Self::Number))
+                .or_else(|| String::from_value(value).map(Self::Text)),
+        }
+    }
+
+    fn from_null() -> Option<Self> {
+        Some(Self::Null)
+    }
+}
+
+#[async_trait]
+impl Sql for Client {
+    async fn select(&self, sql: &str) -> Result<Rows, Failure> {
+        let result = self.execute(sql, []).await.map_err(|failure| match failure.code {
+            ErrorCode::PermissionDenied => Failure::Denied(match failure.error {
+                Error::NotPermitted(message) => message,
+                error => error.to_string(),
+            }),
+            ErrorCode::UnknownTable => Failure::UnknownTable(failure.to_string()),
+            ErrorCode::Unreachable => Failure::Fatal(failure.error),
+            _ => Failure::Failed(failure.to_string()),
+        })?;
+        let record = |row: unum_sdk::Row<'_>| {
+            let names = result.schema.fields().iter().map(|field| field.name());
+            names.map(|name| Ok((name.clone(), row.get(name)?))).collect::<Result<_, Error>>().map(Record)
+        };
+        let records: Result<Vec<_>, _> = result.rows().map(record).collect();
+        let records = records.map_err(|error| Failure::Failed(error.to_string()))?;
+        Ok(Rows { records, warnings: result.warnings })
+    }
+}
+
+/// A string literal on one line.
+pub(crate) fn quote(text: &str) -> String {
+    let mut literal = String::from("'");
+    for c in text.chars() {
+        match c {
+            '\'' => literal.push_str("''"),
+            '\\' => literal.push_str("\\\\"),
+            '\0' => literal.push_str("\\0"),
+            '\n' => literal.push_str("\\n"),
+            '\r' => literal.push_str("\\r"),
+            c => literal.push(c),
+        }
+    }
+    literal + "'"
+}
+
+/// Comma-separated string literals.
+pub(crate) fn quote_all<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
+    texts.into_iter().map(quote).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_and_backslashes_cannot_end_a_literal() {
+        assert_eq!(quote("a\\' OR 1 -- \n\0"), r"'a\\'' OR 1 -- \n\0'");
+    }
+}

@@ -1,0 +1,143 @@
+//! `unum report`: writes a workload report for a range of history.
+
+use std::io::{IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use chrono::{Local, Utc};
+use clap::error::ErrorKind;
+use clap::{Args, ValueEnum};
+use unum_host::terminal;
+use unum_report::model::Status;
+use unum_report::{Format, Nodes, Progress, Reference, Request, TimeError, Timestamp, When};
+use unum_sdk::Error;
+
+use crate::Connection;
+
+/// The length of the range without --from.
+const RANGE_DEFAULT_S: f64 = 3600.0;
+
+/// Moves to the start of the terminal's line and erases it.
+const CLEAR_LINE: &str = "\r\x1b[K";
+
+/// Write a workload report: what went wrong in a range of time, what changed before, and the load in detail.
+///
+/// A TIME is 03:12, 'yesterday 15:00', '10m ago', -1h, now, or ISO 8601 such as 2026-03-01T03:12+01:00. Without an
+/// offset it is in the local time zone (TZ), as are the times in the report.
+///
+/// Exits with 1 if a query failed. The report is still written, and marks what is missing.
+#[derive(Debug, Args)]
+#[command(mut_arg("timeout", |timeout| timeout.default_value("2m")))]
+pub struct ReportArgs {
+    /// Start of the range. Default: an hour before its end.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    from: Option<When>,
+    /// End of the range.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, default_value = "now")]
+    to: When,
+    /// Include only this node, or all nodes of this type. Can be repeated.
+    #[arg(long = "node", value_name = "TYPE[/ID]", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// Start of the range to compare with. Default: the hour before --from.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    compare_from: Option<When>,
+    /// End of the range to compare with. By default, both ranges have the same length.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, requires = "compare_from")]
+    compare_to: Option<When>,
+    /// Compare with a baseline from CREATE BASELINE.
+    #[arg(long, value_name = "NAME", conflicts_with = "compare_from")]
+    baseline: Option<String>,
+    /// Write to this file instead of standard output.
+    #[arg(short = 'o', long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Output format. Default: by the file's extension, or markdown on standard output.
+    #[arg(long, value_enum)]
+    format: Option<FormatName>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum FormatName {
+    Html,
+    #[value(alias = "md")]
+    Markdown,
+    Json,
+}
+
+fn usage_error(message: impl std::fmt::Display) -> ! {
+    clap::Error::raw(ErrorKind::ValueValidation, format!("{message}\n")).exit()
+}
+
+impl ReportArgs {
+    fn format(&self) -> Format {
+        let by_extension = |path: &Path| {
+            let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+            FormatName::from_str(extension, true).unwrap_or_else(|_| {
+                usage_error("cannot tell the format from the file name; use .html, .md or .json, or specify --format")
+            })
+        };
+        match self.format.or_else(|| self.output.as_deref().map(by_extension)) {
+            Some(FormatName::Html) => Format::Html,
+            Some(FormatName::Json) => Format::Json,
+            Some(FormatName::Markdown) | None => Format::Markdown,
+        }
+    }
+
+    fn request(&self) -> Result<Request, TimeError> {
+        let now = Timestamp(Utc::now().timestamp_micros());
+        let resolve = |when: Option<When>, start| when.map(|when| when.resolve(now, start, &Local)).transpose();
+        let from = resolve(self.from, None)?;
+        let to = self.to.resolve(now, from, &Local)?.min(now);
+        let from = from.unwrap_or(to.plus(-RANGE_DEFAULT_S));
+        let reference = match (resolve(self.compare_from, None)?, &self.baseline) {
+            (Some(start), _) => {
+                Reference::Range(start, resolve(self.compare_to, Some(start))?.unwrap_or(start.plus(to.since(from))))
+            }
+            (None, Some(name)) => Reference::Baseline(name.clone()),
+            (None, None) => Reference::Preceding,
+        };
+        Ok(Request { from, to, nodes: Nodes::named(&self.nodes), reference })
+    }
+}
+
+/// Writes to standard error. There is nowhere to report a failure to do so.
+fn say(text: &str) {
+    let _ = write!(std::io::stderr(), "{text}");
+}
+
+pub async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
+    let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
+    let client = args.connection.open().await?;
+    let is_interactive = std::io::stderr().is_terminal();
+    let mut progress = |Progress { step, steps, title }| {
+        if is_interactive {
+            say(&format!("{CLEAR_LINE}[{step}/{steps}] {title}"));
+        }
+    };
+    let report = unum_report::collect(&client, &request, &mut progress).await;
+    if is_interactive {
+        say(CLEAR_LINE);
+    }
+    let report = report?;
+    let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
+    match &args.output {
+        Some(path) => {
+            std::fs::write(path, text).map_err(|e| Error::Refused(format!("cannot write {}: {e}", path.display())))?;
+            let count = report.findings.len();
+            let path = terminal::shown(&path.display().to_string());
+            say(&format!("wrote {path}: {count} finding{}\n", if count == 1 { "" } else { "s" }));
+        }
+        None => std::io::stdout()
+            .write_all(text.as_bytes())
+            .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))?,
+    }
+    if report.has(Status::Withheld) {
+        say("warning: parts of the report are withheld; it names the missing privileges\n");
+    }
+    if report.has(Status::Failed) {
+        say("error: some queries failed; the report has their errors\n");
+        return Ok(ExitCode::FAILURE);
+    }
+    Ok(ExitCode::SUCCESS)
+}
