@@ -4,6 +4,7 @@
 //! - `sled/` is the database (`sled.N/` after defragmentation).
 //! - `high-water` is the high-water mark.
 //! - `store-key` is the wrapped key of an encrypted directory.
+//! - `history/` belongs to `unum_history`.
 //!
 //! The identity is written once. A directory is rejected if it belongs to another cluster or replica, or if this build
 //! does not support its format.
@@ -88,6 +89,7 @@ pub struct DataDir {
     /// Where the log is, and all else.
     pub store: Store,
     path: PathBuf,
+    store_key: Option<StoreKey>,
     identity: Option<Identity>,
     place: Place,
     /// Held until the directory is closed.
@@ -132,15 +134,15 @@ impl DataDir {
         let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
         let lock = lock(path)?;
         let (opened, key_file) = (path.to_owned(), key_file.map(Path::to_owned));
-        let engine = move || -> Result<Arc<dyn Engine>, Error> {
+        let engine = move || -> Result<(Arc<dyn Engine>, Option<StoreKey>), Error> {
             let store_key = store_key(&opened, key_file.as_deref())?;
             let engine = SledEngine::open(&opened)?;
             Ok(match store_key {
-                Some(store_key) => Arc::new(EncryptedEngine::new(engine, store_key)),
-                None => Arc::new(engine),
+                Some(store_key) => (Arc::new(EncryptedEngine::new(engine, store_key.clone())), Some(store_key)),
+                None => (Arc::new(engine), None),
             })
         };
-        let engine = tokio::task::spawn_blocking(engine)
+        let (engine, store_key) = tokio::task::spawn_blocking(engine)
             .await
             .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
         let store = Store::start(engine)?;
@@ -149,7 +151,17 @@ impl DataDir {
         let made = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let made_ns = made.map_or(0, |made| u64::try_from(made.as_nanos()).unwrap_or(0));
         let place = Place { inode: file.ino(), made_ns };
-        Ok(Self { store, path: path.to_owned(), identity, place, _lock: lock })
+        Ok(Self { store, path: path.to_owned(), store_key, identity, place, _lock: lock })
+    }
+
+    /// The directory's path.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The data encryption key, if the directory is encrypted.
+    pub fn store_key(&self) -> Option<&StoreKey> {
+        self.store_key.as_ref()
     }
 
     /// Whose directory it is; none if it is new.

@@ -10,8 +10,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use ring::rand::{Random, SystemRandom};
 
 use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
@@ -51,10 +50,7 @@ struct ValueKey {
 
 impl ValueKey {
     fn of(store_key: &StoreKey, salt: [u8; SALT_BYTES]) -> Self {
-        let secret = Salt::new(HKDF_SHA256, &salt).extract(store_key.bytes());
-        let made = secret.expand(&[b"unum store v1"], &AES_256_GCM).map(UnboundKey::from);
-        let key = LessSafeKey::new(made.expect("a key is far shorter than what HKDF makes"));
-        Self { salt, key, used: AtomicU32::new(0) }
+        Self { salt, key: store_key.derive(b"unum store v1", &salt), used: AtomicU32::new(0) }
     }
 
     fn drawn(store_key: &StoreKey) -> Self {

@@ -30,5 +30,6 @@ pub use engine::{Engine, Error, Pairs, Tree};
 pub use high_water::peek as peek_high_water;
 pub use memory::MemoryEngine;
 pub use store::{Durability, Store};
+pub use store_key::StoreKey;
 
 pub use self::sled::SledEngine;

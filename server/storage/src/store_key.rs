@@ -12,6 +12,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use ring::hkdf::{HKDF_SHA256, Salt};
 
 use crate::Error;
 
@@ -168,8 +169,11 @@ impl StoreKey {
         written().map_err(|e| Error::Io(format!("{}: {e}", path.display())))
     }
 
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.0
+    /// Derives an AES-256-GCM key with HKDF-SHA256. Keys for different purposes or salts are independent.
+    pub fn derive(&self, purpose: &[u8], salt: &[u8]) -> LessSafeKey {
+        let secret = Salt::new(HKDF_SHA256, salt).extract(&self.0);
+        let key = secret.expand(&[purpose], &AES_256_GCM).map(UnboundKey::from);
+        LessSafeKey::new(key.expect("a key is far shorter than the output limit of HKDF"))
     }
 }
 
