@@ -1,1 +1,47 @@
-//! Unum's sample history, stored as Parquet files.
+//! The history files of one replica: samples of the catalog, stored as Parquet.
+//!
+//! A [`Writer`] stores each sample as one file with the rows that changed. [`Store::seal`] merges the samples of a
+//! finished block into one file of row versions. [`Store::scan`] reads a table over many samples, and
+//! [`Store::records`] rebuilds the catalog records of one. Missing or corrupt data is always an [`Error`].
+//!
+//! The layers of a file, from the bottom:
+//!
+//! - `frames`: checksums or encryption for every 64 KiB.
+//! - `file` and `manifest`: the samples of a [`Unit`], and one section per table version.
+//! - `section` and `index`: three series of records (readings, rows and changes), and each node's place in them.
+//! - `chunk` and `columns`: up to 8,192 records of a series as a Parquet file.
+//!
+//! All calls block. This crate has no threads and is independent of Raft, the network and SQL; the caller decides
+//! which samples exist and when to seal, fetch and delete. `docs/design/history.md` gives the reasons for the format.
+
+mod chunk;
+mod columns;
+mod cursor;
+mod diff;
+mod error;
+mod file;
+mod frames;
+mod index;
+mod manifest;
+mod merge;
+mod nodes;
+mod purge;
+mod records;
+mod scan;
+mod seal;
+mod section;
+mod store;
+mod transfer;
+mod units;
+mod writer;
+
+pub use columns::{Reading, Version};
+pub use error::{Error, Result};
+pub use file::UnitInfo;
+pub use manifest::{SampleRef, Unit};
+pub use nodes::{node_columns, node_of, nodes_table};
+pub use scan::{NodeFilter, NodeHistory, Scan, ScanRequest};
+pub use store::{DIRECTORY, Store, Usage};
+pub use transfer::{Download, PinnedUnit};
+pub use unum_storage::StoreKey;
+pub use writer::Writer;

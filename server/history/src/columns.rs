@@ -1,0 +1,254 @@
+//! The records of a section's series and their Parquet columns.
+//!
+//! The names of internal columns start with `$`, which a pushed column cannot.
+
+use std::sync::{Arc, LazyLock};
+
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, TimestampMicrosecondArray, UInt64Array};
+use arrow::compute::concat;
+use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
+use unum_catalog::{Came, NodeStatus, columnar};
+use unum_proto::model::{Column, DataType, TableSchema, Value, ValueRef};
+
+use crate::diff::RowHash;
+use crate::{Error, Result};
+
+type Definition = (&'static str, DataType);
+
+const LIFETIME: [Definition; 2] = [("$first_sample", DataType::UInt64), ("$last_sample", DataType::UInt64)];
+
+/// NULL except in the rows of an append-only table.
+const PROVENANCE: [Definition; 3] =
+    [("$collected_at", DataType::Timestamp), ("$received_at", DataType::Timestamp), ("$revision", DataType::UInt64)];
+
+/// The columns of the rows series before the table's own.
+pub(crate) const INTERNAL_ROW_COLUMNS: usize = LIFETIME.len() + PROVENANCE.len();
+
+pub(crate) static READING_FIELDS: LazyLock<Fields> = LazyLock::new(|| {
+    let own = [("$sample", DataType::UInt64), ("$status", DataType::Text), ("$rows", DataType::UInt64)];
+    fields(own.into_iter().chain(PROVENANCE))
+});
+
+pub(crate) static CHANGE_FIELDS: LazyLock<Fields> = LazyLock::new(|| {
+    fields([("$hash_high", DataType::UInt64), ("$hash_low", DataType::UInt64), ("$is_added", DataType::Bool)])
+});
+
+/// The fields of the rows series, with some of the table's columns. The lifetime is NULL in the file of a sample.
+pub(crate) fn row_fields<'a>(columns: impl IntoIterator<Item = &'a Column>) -> Fields {
+    let mut definitions: Vec<(&str, DataType)> = LIFETIME.into_iter().chain(PROVENANCE).collect();
+    definitions.extend(columns.into_iter().map(|column| (column.name.as_str(), column.data_type)));
+    fields(definitions)
+}
+
+fn fields<'a>(definitions: impl IntoIterator<Item = (&'a str, DataType)>) -> Fields {
+    definitions.into_iter().map(|(name, data_type)| columnar::field(name, data_type, "")).collect()
+}
+
+/// An item that is buffered until its chunk is written.
+pub(crate) trait Encode: Sized {
+    /// Builds one array per field of the series.
+    fn columns(items: &[Self], schema: &TableSchema) -> Result<Vec<ArrayRef>>;
+}
+
+/// The state of one node's table at one sample. It tells an empty table from an absent node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reading {
+    /// The sample's ID.
+    pub sample: u64,
+    /// The status that `cluster_T` showed for the node's rows.
+    pub status: NodeStatus,
+    /// When the rows were last collected and received, and the revision at which they became visible.
+    pub came: Came,
+    /// The number of rows.
+    pub rows: u64,
+}
+
+impl Encode for Reading {
+    fn columns(items: &[Self], _: &TableSchema) -> Result<Vec<ArrayRef>> {
+        let mut columns = vec![
+            unsigned(items.iter().map(|reading| Some(reading.sample))),
+            columnar::build(DataType::Text, items.iter().map(|reading| ValueRef::Text(reading.status.as_str()))),
+            unsigned(items.iter().map(|reading| Some(reading.rows))),
+        ];
+        columns.extend(provenance_columns(items.iter().map(|reading| Some(reading.came))));
+        Ok(columns)
+    }
+}
+
+impl Reading {
+    pub(crate) fn decode(columns: &[ArrayRef], row: usize) -> Option<Self> {
+        let ValueRef::Text(status) = value(&columns[1], row) else { return None };
+        Some(Self {
+            sample: unsigned_at(&columns[0], row)?,
+            status: parse_status(status)?,
+            rows: unsigned_at(&columns[2], row)?,
+            came: provenance_at(&columns[3..], row)?,
+        })
+    }
+}
+
+pub(crate) fn parse_status(text: &str) -> Option<NodeStatus> {
+    let all = [NodeStatus::Up, NodeStatus::Stale, NodeStatus::Down, NodeStatus::Removed];
+    all.into_iter().find(|status| status.as_str() == text)
+}
+
+/// A row that a sample adds or removes. Additions correspond, in order, to the records of the rows series.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Change {
+    pub(crate) hash: RowHash,
+    pub(crate) is_added: bool,
+}
+
+impl Encode for Change {
+    fn columns(items: &[Self], _: &TableSchema) -> Result<Vec<ArrayRef>> {
+        Ok(vec![
+            unsigned(items.iter().map(|change| Some((change.hash >> 64) as u64))),
+            unsigned(items.iter().map(|change| Some(change.hash as u64))),
+            Arc::new(items.iter().map(|change| Some(change.is_added)).collect::<BooleanArray>()),
+        ])
+    }
+}
+
+impl Change {
+    pub(crate) fn decode(columns: &[ArrayRef], row: usize) -> Option<Self> {
+        let ValueRef::Bool(is_added) = value(&columns[2], row) else { return None };
+        let (high, low) = (unsigned_at(&columns[0], row)?, unsigned_at(&columns[1], row)?);
+        Some(Self { hash: (RowHash::from(high) << 64) | RowHash::from(low), is_added })
+    }
+}
+
+/// A row of the sampled state.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StateRow<'a> {
+    /// May be shorter than the schema, and may have narrower types.
+    pub(crate) values: &'a [Value],
+    /// Set in an append-only table, whose rows keep the provenance of their own push.
+    pub(crate) came: Option<Came>,
+}
+
+impl Encode for StateRow<'_> {
+    fn columns(items: &[Self], schema: &TableSchema) -> Result<Vec<ArrayRef>> {
+        let no_lifetime = unsigned(items.iter().map(|_| None));
+        let mut columns = vec![no_lifetime; LIFETIME.len()];
+        columns.extend(provenance_columns(items.iter().map(|row| row.came)));
+        columns.extend(schema.columns.iter().enumerate().map(|(position, column)| {
+            let cells = items.iter().map(|row| row.values.get(position).map_or(ValueRef::Null, ValueRef::from));
+            columnar::build(column.data_type, cells)
+        }));
+        Ok(columns)
+    }
+}
+
+/// The samples in which one row was present. A duplicate row is a separate version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Version {
+    /// The first of the requested samples that has the row.
+    pub first_sample: u64,
+    /// The last one, inclusive.
+    pub last_sample: u64,
+    /// The provenance of a row in an append-only table. Other rows have that of each sample's [`Reading`].
+    pub came: Option<Came>,
+}
+
+/// The internal columns of the rows series in a sealed block.
+pub(crate) fn version_columns(versions: &[Version]) -> Vec<ArrayRef> {
+    let mut columns = vec![
+        unsigned(versions.iter().map(|version| Some(version.first_sample))),
+        unsigned(versions.iter().map(|version| Some(version.last_sample))),
+    ];
+    columns.extend(provenance_columns(versions.iter().map(|version| version.came)));
+    columns
+}
+
+/// The first and last sample of a record of the rows series in a sealed block.
+pub(crate) fn row_lifetime(columns: &[ArrayRef], row: usize) -> Option<(u64, u64)> {
+    Some((unsigned_at(&columns[0], row)?, unsigned_at(&columns[1], row)?))
+}
+
+/// The provenance of a record of the rows series.
+pub(crate) fn row_provenance(columns: &[ArrayRef], row: usize) -> Option<Came> {
+    provenance_at(&columns[LIFETIME.len()..], row)
+}
+
+/// Consecutive records that are already in columns.
+impl Encode for Vec<ArrayRef> {
+    fn columns(items: &[Self], _: &TableSchema) -> Result<Vec<ArrayRef>> {
+        concatenate(items)
+    }
+}
+
+/// Concatenates slices that have the same columns.
+pub(crate) fn concatenate(slices: &[Vec<ArrayRef>]) -> Result<Vec<ArrayRef>> {
+    let column = |at: usize| concat(&slices.iter().map(|slice| slice[at].as_ref()).collect::<Vec<&dyn Array>>());
+    (0..slices.first().map_or(0, Vec::len)).map(|at| column(at).map_err(Error::encoding)).collect()
+}
+
+/// The Arrow memory of a cell, without the contents of a string.
+pub(crate) const CELL_BYTES: usize = 8;
+
+/// The approximate Arrow memory of the cells in some slices.
+pub(crate) fn memory_bytes(columns: &[ArrayRef]) -> usize {
+    let contents = |offsets: &[i32]| (offsets[offsets.len() - 1] - offsets[0]) as usize;
+    let strings = |column: &ArrayRef| match column.data_type() {
+        ArrowType::Utf8 => contents(column.as_string::<i32>().value_offsets()),
+        ArrowType::Binary => contents(column.as_binary::<i32>().value_offsets()),
+        _ => 0,
+    };
+    columns.iter().map(|column| CELL_BYTES * column.len() + strings(column)).sum()
+}
+
+/// One cell of a column that has the type of a table column, or the null type.
+pub(crate) fn value(column: &ArrayRef, row: usize) -> ValueRef<'_> {
+    if column.is_null(row) {
+        return ValueRef::Null;
+    }
+    match column.data_type() {
+        ArrowType::Boolean => ValueRef::Bool(column.as_boolean().value(row)),
+        ArrowType::Int64 => ValueRef::Int64(column.as_primitive::<Int64Type>().value(row)),
+        ArrowType::UInt64 => ValueRef::UInt64(column.as_primitive::<UInt64Type>().value(row)),
+        ArrowType::Float64 => ValueRef::Float64(column.as_primitive::<Float64Type>().value(row)),
+        ArrowType::Utf8 => ValueRef::Text(column.as_string::<i32>().value(row)),
+        ArrowType::Binary => ValueRef::Bytes(column.as_binary::<i32>().value(row)),
+        ArrowType::Timestamp(..) => ValueRef::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row)),
+        _ => ValueRef::Null,
+    }
+}
+
+pub(crate) fn to_owned(value: ValueRef<'_>) -> Value {
+    match value {
+        ValueRef::Null => Value::Null,
+        ValueRef::Bool(value) => Value::Bool(value),
+        ValueRef::Int64(value) => Value::Int64(value),
+        ValueRef::UInt64(value) => Value::UInt64(value),
+        ValueRef::Float64(value) => Value::Float64(value),
+        ValueRef::Text(value) => Value::Text(value.to_owned()),
+        ValueRef::Bytes(value) => Value::Bytes(value.to_owned()),
+        ValueRef::Timestamp(value) => Value::Timestamp(value),
+    }
+}
+
+fn unsigned(values: impl Iterator<Item = Option<u64>>) -> ArrayRef {
+    Arc::new(values.collect::<UInt64Array>())
+}
+
+fn unsigned_at(column: &ArrayRef, row: usize) -> Option<u64> {
+    column.is_valid(row).then(|| column.as_primitive::<UInt64Type>().value(row))
+}
+
+fn provenance_columns(rows: impl Iterator<Item = Option<Came>> + Clone) -> [ArrayRef; 3] {
+    let times = |time: fn(Came) -> i64| -> ArrayRef {
+        Arc::new(rows.clone().map(|came| came.map(time)).collect::<TimestampMicrosecondArray>())
+    };
+    let revisions = unsigned(rows.clone().map(|came| came.map(|came| came.revision)));
+    [times(|came| came.collected_at_us), times(|came| came.received_at_us), revisions]
+}
+
+fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Came> {
+    let time =
+        |column: &ArrayRef| column.is_valid(row).then(|| column.as_primitive::<TimestampMicrosecondType>().value(row));
+    Some(Came {
+        collected_at_us: time(&columns[0])?,
+        received_at_us: time(&columns[1])?,
+        revision: unsigned_at(&columns[2], row)?,
+    })
+}

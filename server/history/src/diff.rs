@@ -1,0 +1,80 @@
+//! Row identity, and the multiset difference between two samples of a node's table.
+
+use unum_catalog::columnar;
+use unum_proto::model::{TableSchema, Value};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::columns::StateRow;
+use crate::{Error, Result};
+
+/// Identifies a row within one node and table version. Deltas remove rows by it, so it is part of the file format.
+pub(crate) type RowHash = u128;
+
+/// Hashes a row as it is stored: with the schema's types, and with absent values equal to NULL.
+///
+/// # Errors
+/// If the schema cannot hold the row without loss, which the catalog rules out.
+pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec<u8>) -> Result<RowHash> {
+    buffer.clear();
+    buffer.push(row.came.is_some().into());
+    if let Some(came) = row.came {
+        buffer.extend(came.collected_at_us.to_le_bytes());
+        buffer.extend(came.received_at_us.to_le_bytes());
+        buffer.extend(came.revision.to_le_bytes());
+    }
+    for (position, value) in row.values.iter().enumerate() {
+        let Some(pushed_type) = value.data_type() else { continue };
+        let Some(column) = schema.columns.get(position).filter(|column| value.fits(column.data_type)) else {
+            return Err(Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)));
+        };
+        buffer.extend((position as u16).to_le_bytes());
+        match pushed_type == column.data_type {
+            true => append(buffer, value),
+            false => append(buffer, &columnar::converted(value.clone(), column.data_type)),
+        }
+    }
+    Ok(xxh3_128(buffer))
+}
+
+fn append(buffer: &mut Vec<u8>, value: &Value) {
+    let mut with_length = |bytes: &[u8]| {
+        buffer.extend((bytes.len() as u32).to_le_bytes());
+        buffer.extend_from_slice(bytes);
+    };
+    match value {
+        Value::Null => {}
+        Value::Text(text) => with_length(text.as_bytes()),
+        Value::Bytes(bytes) => with_length(bytes),
+        Value::Bool(value) => buffer.push((*value).into()),
+        Value::Int64(value) | Value::Timestamp(value) => buffer.extend(value.to_le_bytes()),
+        Value::UInt64(value) => buffer.extend(value.to_le_bytes()),
+        Value::Float64(value) => buffer.extend(value.to_le_bytes()),
+    }
+}
+
+/// The difference between two multisets of rows.
+#[derive(Debug)]
+pub(crate) struct Difference {
+    /// The positions of the current rows that have no equal among the previous ones, ascending.
+    pub(crate) added: Vec<usize>,
+    pub(crate) removed: Vec<RowHash>,
+    /// The current rows, sorted for the next comparison.
+    pub(crate) sorted: Vec<RowHash>,
+}
+
+/// Compares the current rows with the sorted previous ones.
+pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Difference {
+    let mut order: Vec<usize> = (0..current.len()).collect();
+    order.sort_unstable_by_key(|position| (current[*position], *position));
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let mut previous = previous.iter().copied().peekable();
+    for &position in &order {
+        removed.extend(std::iter::from_fn(|| previous.next_if(|hash| *hash < current[position])));
+        if previous.next_if_eq(&current[position]).is_none() {
+            added.push(position);
+        }
+    }
+    removed.extend(previous);
+    added.sort_unstable();
+    Difference { added, removed, sorted: order.iter().map(|position| current[*position]).collect() }
+}

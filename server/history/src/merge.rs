@@ -1,0 +1,273 @@
+//! Reads the readings and row versions of a span, one node at a time.
+//!
+//! A sealed block stores row versions. For an open block they are computed in two passes per node. The first replays
+//! the hashes of added and removed rows to find each row's last sample; the second reads the requested columns. Queries
+//! and sealing share this merge. Its memory is one chunk per sample and series, and about 100 bytes per version of the
+//! current node.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BooleanArray};
+use arrow::compute::FilterBuilder;
+use unum_catalog::KnownSchema;
+use unum_proto::model::{Column, NodeKey};
+
+use crate::columns::{
+    CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, Version, row_fields, row_lifetime,
+    row_provenance,
+};
+use crate::cursor::Cursor;
+use crate::diff::RowHash;
+use crate::index::Index;
+use crate::units::{Source, Span};
+use crate::{Error, NodeFilter, Result, Store};
+
+/// Some row versions of one node.
+#[derive(Debug)]
+pub(crate) struct Slice {
+    pub(crate) versions: Vec<Version>,
+    /// The reader's columns.
+    pub(crate) columns: Vec<ArrayRef>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SpanReader {
+    pub(crate) schema: Arc<KnownSchema>,
+    pub(crate) samples: Arc<[u64]>,
+    /// The requested columns that the schema has.
+    pub(crate) columns: Vec<Column>,
+    /// The selected nodes that have not been read, in descending order.
+    nodes: Vec<NodeKey>,
+    parts: Vec<Part>,
+}
+
+#[derive(Debug)]
+struct Part {
+    source: Source,
+    index: Arc<Index>,
+    readings: Cursor,
+    rows: Cursor,
+    changes: Cursor,
+}
+
+impl Part {
+    fn position_of(&self, node: &NodeKey) -> Option<usize> {
+        self.index.nodes.binary_search(node).ok()
+    }
+}
+
+impl SpanReader {
+    /// Opens a span to read some columns, or all if `columns` is `None`.
+    pub(crate) fn open(store: &Store, span: Span, columns: Option<&[String]>, filter: &NodeFilter) -> Result<Self> {
+        let indexes = span.sources.iter().map(|source| store.indexes().get(&source.file, source.position));
+        let indexes = indexes.collect::<Result<Vec<_>>>()?;
+        let schema = Arc::clone(&indexes[0].schema);
+        let is_requested = |column: &&Column| columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()));
+        let columns: Vec<Column> = schema.columns.iter().filter(is_requested).cloned().collect();
+        let fields = row_fields(&columns);
+
+        let mut nodes = BTreeSet::new();
+        let mut previous: &[NodeKey] = &[];
+        for index in &indexes {
+            if index.nodes != previous {
+                let selected = index.nodes.iter().filter(|node| filter.as_ref().is_none_or(|accepts| accepts(node)));
+                nodes.extend(selected.cloned());
+            }
+            previous = &index.nodes;
+        }
+        let parts = span.sources.into_iter().zip(&indexes).map(|(source, index)| {
+            let last = nodes.last().and_then(|last| index.nodes.partition_point(|node| node <= last).checked_sub(1));
+            let section = (&source.file, source.position);
+            Part {
+                readings: Cursor::new(section, index, |index| &index.readings, &READING_FIELDS, last),
+                rows: Cursor::new(section, index, |index| &index.rows, &fields, last),
+                changes: Cursor::new(section, index, |index| &index.changes, &CHANGE_FIELDS, last),
+                index: Arc::clone(index),
+                source,
+            }
+        });
+        let parts = parts.collect();
+        Ok(Self { schema, samples: span.samples.into(), columns, nodes: nodes.into_iter().rev().collect(), parts })
+    }
+
+    /// Returns the next node that has readings in the requested samples.
+    pub(crate) fn next_node(&mut self) -> Result<Option<(NodeKey, Vec<Reading>)>> {
+        while let Some(node) = self.nodes.pop() {
+            let readings = self.readings(&node)?;
+            if !readings.is_empty() {
+                return Ok(Some((node, readings)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn readings(&mut self, node: &NodeKey) -> Result<Vec<Reading>> {
+        let mut readings: Vec<Reading> = Vec::new();
+        for part in &mut self.parts {
+            let section = part.source.section();
+            let is_requested = clip(&self.samples, section.first_sample, section.last_sample).is_some();
+            let Some(position) = part.position_of(node).filter(|_| is_requested) else { continue };
+            part.readings.visit(position, |columns, rows| {
+                for row in rows {
+                    let reading = Reading::decode(columns, row)
+                        .filter(|reading| readings.last().is_none_or(|last| last.sample < reading.sample))
+                        .ok_or_else(|| part.source.file.corrupt(format!("invalid reading of node {node}")))?;
+                    if self.samples.binary_search(&reading.sample).is_ok() {
+                        readings.push(reading);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(readings)
+    }
+
+    /// Passes the row versions of the node last returned by [`Self::next_node`] to `emit`, at most one chunk at a time.
+    /// Afterwards it checks them against the row counts of the readings.
+    pub(crate) fn versions(
+        &mut self,
+        node: &NodeKey,
+        readings: &[Reading],
+        mut emit: impl FnMut(Slice) -> Result<()>,
+    ) -> Result<()> {
+        let is_sealed = self.parts[0].source.is_sealed();
+        let mut last_samples = if is_sealed { Vec::new() } else { self.replay(node)? }.into_iter();
+        // For each sample, its number of rows minus that of the previous sample.
+        let mut growth = vec![0_i64; self.samples.len() + 1];
+        for part in &mut self.parts {
+            let Some(position) = part.position_of(node) else { continue };
+            let (file, sample) = (&part.source.file, part.source.section().first_sample);
+            part.rows.visit(position, |columns, rows| {
+                let mut versions = Vec::with_capacity(rows.len());
+                let mut is_selected = Vec::with_capacity(rows.len());
+                for row in rows.clone() {
+                    let lifetime = match is_sealed {
+                        true => row_lifetime(columns, row).map(Some),
+                        false => last_samples.next().map(|last| last.map(|last| (sample, last))),
+                    };
+                    let lifetime = lifetime.ok_or_else(|| file.corrupt(format!("invalid row of node {node}")))?;
+                    let clipped = lifetime.and_then(|(first, last)| clip(&self.samples, first, last));
+                    is_selected.push(clipped.is_some());
+                    if let Some((first, last)) = clipped {
+                        growth[first] += 1;
+                        growth[last + 1] -= 1;
+                        let (first_sample, last_sample) = (self.samples[first], self.samples[last]);
+                        versions.push(Version { first_sample, last_sample, came: row_provenance(columns, row) });
+                    }
+                }
+                if versions.is_empty() {
+                    return Ok(());
+                }
+                let filter = FilterBuilder::new(&BooleanArray::from(is_selected)).build();
+                let own = columns[INTERNAL_ROW_COLUMNS..].iter();
+                let own = own.map(|column| filter.filter(&column.slice(rows.start, rows.len())));
+                emit(Slice { versions, columns: own.collect::<Result<_, _>>().map_err(Error::encoding)? })
+            })?;
+        }
+        self.check_counts(node, readings, &growth)
+    }
+
+    fn check_counts(&self, node: &NodeKey, readings: &[Reading], growth: &[i64]) -> Result<()> {
+        let mut readings = readings.iter().peekable();
+        let mut rows = 0;
+        for (sample, growth) in self.samples.iter().zip(growth) {
+            rows += growth;
+            let expected = readings.next_if(|reading| reading.sample == *sample).map_or(0, |reading| reading.rows);
+            if u64::try_from(rows) != Ok(expected) {
+                let part = self.parts.iter().find(|part| part.source.section().covers(*sample));
+                let file = &part.unwrap_or(&self.parts[0]).source.file;
+                return Err(
+                    file.corrupt(format!("node {node} has {rows} rows in sample {sample}, expected {expected}"))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the last sample of each stored row of a node in an open block, in the order of the parts.
+    fn replay(&mut self, node: &NodeKey) -> Result<Vec<Option<u64>>> {
+        let mut replay = Replay::default();
+        for part in &mut self.parts {
+            let (file, section) = (&part.source.file, part.source.section());
+            let (sample, position) = (section.first_sample, part.position_of(node));
+            // A complete section repeats the rows that continue, and an absent node has none.
+            let mut unconfirmed = LiveRows::new();
+            if section.is_complete || position.is_none() {
+                unconfirmed = std::mem::take(&mut replay.live);
+            }
+            if let Some(position) = position {
+                let invalid = || file.corrupt(format!("invalid changes of node {node}"));
+                let before = replay.rows.len();
+                part.changes.visit(position, |columns, mut rows| {
+                    rows.try_for_each(|row| replay.apply(sample, Change::decode(columns, row)?, &mut unconfirmed))
+                        .ok_or_else(invalid)
+                })?;
+                if (replay.rows.len() - before) as u64 != part.rows.count(position) {
+                    return Err(invalid());
+                }
+            }
+            replay.end_all(unconfirmed, sample);
+        }
+        Ok(replay.rows.into_iter().map(|row| row.last_sample).collect())
+    }
+}
+
+/// The positions of the first and last of the ascending `samples` that lie within `first..=last`.
+fn clip(samples: &[u64], first: u64, last: u64) -> Option<(usize, usize)> {
+    let start = samples.partition_point(|sample| *sample < first);
+    let end = samples.partition_point(|sample| *sample <= last);
+    (start < end).then(|| (start, end - 1))
+}
+
+/// For each hash, the head of a linked list of the present rows in [`Replay::rows`].
+type LiveRows = HashMap<RowHash, usize>;
+
+/// The lifetimes of one node's stored rows.
+#[derive(Default)]
+struct Replay {
+    rows: Vec<ReplayedRow>,
+    live: LiveRows,
+}
+
+struct ReplayedRow {
+    /// `u64::MAX` while the row is present. `None` if it only repeats an earlier row.
+    last_sample: Option<u64>,
+    /// Another present row with the same hash.
+    duplicate: Option<usize>,
+}
+
+impl Replay {
+    /// Returns `None` if the change removes a row that is not present.
+    fn apply(&mut self, sample: u64, change: Change, unconfirmed: &mut LiveRows) -> Option<()> {
+        if !change.is_added {
+            let row = pop(&mut self.live, &self.rows, change.hash)?;
+            self.rows[row].last_sample = Some(sample.saturating_sub(1));
+            return Some(());
+        }
+        let continued = pop(unconfirmed, &self.rows, change.hash);
+        let row = continued.unwrap_or(self.rows.len());
+        self.rows.push(ReplayedRow { last_sample: continued.is_none().then_some(u64::MAX), duplicate: None });
+        self.rows[row].duplicate = self.live.insert(change.hash, row);
+        Some(())
+    }
+
+    /// Ends rows just before a sample.
+    fn end_all(&mut self, rows: LiveRows, sample: u64) {
+        for head in rows.into_values() {
+            let mut next = Some(head);
+            while let Some(row) = next {
+                self.rows[row].last_sample = Some(sample.saturating_sub(1));
+                next = self.rows[row].duplicate;
+            }
+        }
+    }
+}
+
+fn pop(live: &mut LiveRows, rows: &[ReplayedRow], hash: RowHash) -> Option<usize> {
+    let row = live.remove(&hash)?;
+    if let Some(duplicate) = rows[row].duplicate {
+        live.insert(hash, duplicate);
+    }
+    Some(row)
+}

@@ -1,0 +1,179 @@
+//! Scans: the readings and row versions of a table over some samples.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, NullArray};
+use unum_catalog::{KnownSchema, columnar};
+use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
+
+use crate::columns::{self, Reading, Version};
+use crate::merge::SpanReader;
+use crate::units::Span;
+use crate::{Error, Result, SampleRef, Store};
+
+const NODE_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
+
+/// The capacity of an Arrow string array.
+const NODE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// Selects nodes; `None` selects all.
+pub type NodeFilter = Option<Arc<dyn Fn(&NodeKey) -> bool + Send + Sync>>;
+
+/// What a scan reads.
+#[derive(Clone)]
+pub struct ScanRequest {
+    /// A pushed table, or [`nodes_table`](crate::nodes_table).
+    pub table: TableName,
+    /// Ascending by ID. They can skip IDs and span blocks, and each must contain the table.
+    pub samples: Vec<SampleRef>,
+    /// The names of the columns to read.
+    pub columns: Vec<String>,
+    /// The nodes to read.
+    pub nodes: NodeFilter,
+    /// Whether to read row versions in addition to readings.
+    pub with_rows: bool,
+    /// The memory limit of one [`NodeHistory`].
+    pub node_bytes_max: usize,
+}
+
+impl ScanRequest {
+    /// Requests the row versions of all nodes, without any columns.
+    pub fn new(table: TableName, samples: Vec<SampleRef>) -> Self {
+        Self { table, samples, columns: Vec::new(), nodes: None, with_rows: true, node_bytes_max: NODE_BYTES_DEFAULT }
+    }
+}
+
+impl fmt::Debug for ScanRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut request = f.debug_struct("ScanRequest");
+        request.field("table", &self.table).field("samples", &self.samples.len()).field("columns", &self.columns);
+        request.finish_non_exhaustive()
+    }
+}
+
+/// One node's table over a span: the requested samples of one block that share a schema version.
+#[derive(Debug, Clone)]
+pub struct NodeHistory {
+    /// The node.
+    pub node: NodeKey,
+    /// The table's schema in this span.
+    pub schema: Arc<KnownSchema>,
+    /// The IDs of the span's samples.
+    pub samples: Arc<[u64]>,
+    /// Ascending, and not empty. There is none for a sample in which the node did not have the table.
+    pub readings: Vec<Reading>,
+    /// In no particular order. A row that continues in the next span, or after skipped samples, can be two versions.
+    pub versions: Vec<Version>,
+    /// The requested columns, with one value per version. A column that the schema lacks is a `NullArray`.
+    pub columns: Vec<ArrayRef>,
+}
+
+impl NodeHistory {
+    /// The value at a position of `columns` and of `versions`.
+    pub fn value(&self, column: usize, version: usize) -> ValueRef<'_> {
+        columns::value(&self.columns[column], version)
+    }
+
+    /// The requested columns of a version.
+    pub fn row(&self, version: usize) -> Row {
+        (0..self.columns.len()).map(|column| columns::to_owned(self.value(column, version))).collect()
+    }
+}
+
+/// An iterator over spans and, within each, over nodes in ascending order. It ends after an error.
+///
+/// Sealing, purging and deletion do not affect it: its files stay on disk until it has read them.
+#[derive(Debug)]
+pub struct Scan {
+    store: Store,
+    request: ScanRequest,
+    spans: std::vec::IntoIter<Span>,
+    reader: Option<SpanReader>,
+}
+
+impl Store {
+    /// Starts a scan. Does no I/O.
+    ///
+    /// # Errors
+    /// If a sample is missing or does not contain the table.
+    pub fn scan(&self, request: ScanRequest) -> Result<Scan> {
+        let spans = self.units().plan(&request.table, &request.samples)?;
+        Ok(Scan { store: self.clone(), request, spans: spans.into_iter(), reader: None })
+    }
+
+    /// Returns, in ascending order, every node that has a table in any of the samples. It may include nodes that have
+    /// the table only in other samples of the same blocks.
+    ///
+    /// # Errors
+    /// If a sample is missing, is corrupt or does not contain the table.
+    pub fn nodes(&self, table: &TableName, samples: &[SampleRef]) -> Result<Vec<NodeKey>> {
+        let spans = self.units().plan(table, samples)?;
+        let mut nodes = BTreeSet::new();
+        for source in spans.iter().flat_map(|span| &span.sources) {
+            nodes.extend(self.indexes().get(&source.file, source.position)?.nodes.iter().cloned());
+        }
+        Ok(nodes.into_iter().collect())
+    }
+}
+
+impl Scan {
+    fn read_next(&mut self) -> Result<Option<NodeHistory>> {
+        loop {
+            if let Some(reader) = &mut self.reader
+                && let Some((node, readings)) = reader.next_node()?
+            {
+                return read_node(reader, &self.request, node, readings).map(Some);
+            }
+            self.reader = None;
+            let Some(span) = self.spans.next() else { return Ok(None) };
+            self.reader = Some(SpanReader::open(&self.store, span, Some(&self.request.columns), &self.request.nodes)?);
+        }
+    }
+}
+
+impl Iterator for Scan {
+    type Item = Result<NodeHistory>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let result = self.read_next();
+        if result.is_err() {
+            (self.spans, self.reader) = Default::default();
+        }
+        result.transpose()
+    }
+}
+
+fn read_node(
+    reader: &mut SpanReader,
+    request: &ScanRequest,
+    node: NodeKey,
+    readings: Vec<Reading>,
+) -> Result<NodeHistory> {
+    let limit = request.node_bytes_max.min(NODE_BYTES_MAX);
+    let (mut versions, mut slices, mut bytes) = (Vec::new(), Vec::new(), 0);
+    if request.with_rows {
+        reader.versions(&node, &readings, |slice| {
+            bytes += columns::memory_bytes(&slice.columns) + size_of_val(slice.versions.as_slice());
+            if bytes > limit {
+                return Err(Error::TooLarge { table: request.table.clone(), limit });
+            }
+            versions.extend(slice.versions);
+            slices.push(slice.columns);
+            Ok(())
+        })?;
+    }
+    let stored = match slices.is_empty() {
+        true => reader.columns.iter().map(|column| columnar::build(column.data_type, std::iter::empty())).collect(),
+        false => columns::concatenate(&slices)?,
+    };
+    let columns = request.columns.iter().map(|name| -> ArrayRef {
+        match reader.columns.iter().position(|column| column.name.as_str() == name) {
+            Some(position) => Arc::clone(&stored[position]),
+            None => Arc::new(NullArray::new(versions.len())),
+        }
+    });
+    let (schema, samples, columns) = (Arc::clone(&reader.schema), Arc::clone(&reader.samples), columns.collect());
+    Ok(NodeHistory { node, schema, samples, readings, versions, columns })
+}
