@@ -8,6 +8,7 @@ mod flight;
 mod http;
 mod languages;
 mod mysql;
+mod report;
 mod snapshot_transactions;
 mod source_values;
 mod sources;

@@ -66,7 +66,7 @@ impl Caveat {
 async fn required(sql: &dyn Sql, query: &str) -> Result<Vec<Record>, Error> {
     sql.select(query).await.map(|rows| rows.records).map_err(|failure| match failure {
         Failure::Denied(message) => Error::NotPermitted(message),
-        Failure::UnknownTable(_) => {
+        Failure::Missing(_) => {
             Error::Refused("this cluster has no history; upgrade its replicas and run `unum upgrade finalize`".into())
         }
         Failure::Failed(message) => Error::Refused(format!("cannot list the history samples: {message}")),
@@ -187,7 +187,7 @@ impl<'a> Context<'a> {
         let (status, message, Rows { records, mut warnings }) = match self.sql.select(&sql).await {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
-            Err(Failure::UnknownTable(message)) => (Status::NoData, Some(message), Rows::default()),
+            Err(Failure::Missing(message)) => (Status::NoData, Some(message), Rows::default()),
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
             Err(Failure::Fatal(error)) => return Err(error),
         };
@@ -201,17 +201,31 @@ impl<'a> Context<'a> {
         Ok(layout.with(source, rows))
     }
 
-    /// Adds columns of the reference, prefixed with `reference_`, to a query of the range. `keys` must not be NULL.
-    pub(crate) fn compare(&self, query: impl Fn(&Range) -> String, keys: &[&str], columns: &[&str]) -> String {
-        let on: Vec<_> = keys.iter().map(|key| format!("c.{key} = r.{key}")).collect();
-        let added: Vec<_> = columns.iter().map(|column| format!("r.{column} AS reference_{column}")).collect();
-        format!(
-            "WITH c AS (\n  {}\n), r AS (\n  {}\n)\nSELECT c.*, {}\nFROM c LEFT JOIN r ON {}",
-            query(&self.range),
-            query(&self.reference),
-            added.join(", "),
-            on.join(" AND ")
-        )
+    /// Runs a query for the range as `c` and for the reference as `r`, and joins them on `keys`, which must not be
+    /// NULL. Each of the layout's columns named `reference_x` is the column `x` of the reference.
+    pub(crate) async fn compared(
+        &self,
+        layout: Layout,
+        query: impl Fn(&Range) -> String,
+        keys: &[&str],
+        order: &str,
+    ) -> Result<Table, Error> {
+        let on = keys.iter().map(|key| format!("c.{key} = r.{key}")).collect::<Vec<_>>().join(" AND ");
+        let names = layout.columns.iter().filter_map(|column| column.name.strip_prefix("reference_"));
+        let added = names.map(|name| format!("r.{name} AS reference_{name}")).collect::<Vec<_>>().join(", ");
+        let current = query(&self.range);
+        let joined = |reference: &str| {
+            format!(
+                "WITH c AS (\n  {current}\n), r AS (\n  {reference}\n)\nSELECT c.*, {added}\n\
+                 FROM c LEFT JOIN r ON {on}\nORDER BY {order}"
+            )
+        };
+        let table = self.table(layout, joined(&query(&self.reference))).await?;
+        if table.source.status != Status::NoData {
+            return Ok(table);
+        }
+        // The reference may predate the first push of the table.
+        self.table(layout, joined("SELECT * FROM c WHERE FALSE")).await
     }
 }
 

@@ -29,8 +29,8 @@ pub struct Rows {
 pub enum Failure {
     /// The reader lacks a privilege.
     Denied(String),
-    /// No sample has the table.
-    UnknownTable(String),
+    /// A table or column does not exist, because no node has published it.
+    Missing(String),
     /// This query failed; others may succeed.
     Failed(String),
     /// No further query can succeed.
@@ -122,7 +122,7 @@ impl Sql for Client {
                 Error::NotPermitted(message) => message,
                 error => error.to_string(),
             }),
-            ErrorCode::UnknownTable => Failure::UnknownTable(failure.to_string()),
+            ErrorCode::UnknownTable | ErrorCode::UnknownColumn => Failure::Missing(failure.to_string()),
             ErrorCode::Unreachable => Failure::Fatal(failure.error),
             _ => Failure::Failed(failure.to_string()),
         })?;

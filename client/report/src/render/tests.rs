@@ -47,7 +47,7 @@ async fn missing_results_never_look_healthy() {
     for (failure, status, label) in [
         (Failure::Denied("why".into()), Status::Withheld, "Withheld"),
         (Failure::Failed("why".into()), Status::Failed, "Failed"),
-        (Failure::UnknownTable("why".into()), Status::NoData, "No data"),
+        (Failure::Missing("why".into()), Status::NoData, "No data"),
     ] {
         let report = report(failure).await.unwrap();
         assert!(report.has(status));

@@ -68,7 +68,6 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
             range.condition()
         )
     };
-    let hosts = context.compare(hosts, &["node"], &["cpu", "process_cpu"]);
     let is_behind = format!("is_running IS FALSE OR lag_s >= {LAG_MAX_S}");
     let replication = format!(
         "SELECT {NODE} AS node, channel, MAX(peer) AS peer, MAX(lag_s) AS peak_lag_s,
@@ -81,7 +80,7 @@ GROUP BY node_type, node_id, channel ORDER BY stopped_samples DESC, peak_lag_s D
         context.range.condition()
     );
     Ok(vec![
-        context.table(HOSTS, format!("{hosts}\nORDER BY c.peak_cpu DESC, c.node")).await?,
+        context.compared(HOSTS, hosts, &["node"], "c.peak_cpu DESC, c.node").await?,
         context.table(REPLICATION, replication).await?,
     ])
 }

@@ -114,8 +114,9 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     SUM(db_time_s) AS db_time_s, 100 * SUM(db_time_s) / SUM(SUM(db_time_s)) OVER () AS percent,
     SUM(db_time_s / covered_s) AS sessions, MAX(is_lower_bound) AS is_lower_bound
   {}
-  GROUP BY 1, 2",
-            from(range, "session_samples", "db_time_s > 0")
+  GROUP BY 1, 2 HAVING SUM(db_time_s) > 0",
+            // An agent drops a row only after it has been idle, so nothing is lost with it.
+            from(range, "session_samples", "delta_kind <> 'vanished'")
         )
     };
     let profile = |range: &Range| {
@@ -127,13 +128,10 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
             from(range, "status", &format!("metric IN ({REQUESTS},\n      {COUNTERS})"))
         )
     };
-    let by_node = context.compare(by_node, &["node"], &["sessions", "requests_per_second"]);
-    let waits = context.compare(waits, &["wait_class", "event"], &["sessions"]);
-    let profile = context.compare(profile, &["node_type", "metric"], &["per_second"]);
-    let growth = "(c.per_second + 1) / (COALESCE(r.per_second, 0) + 1)";
+    let growth = "(c.per_second + 1) / (COALESCE(r.per_second, 0) + 1) DESC, c.metric";
     Ok(vec![
-        context.table(NODES, format!("{by_node}\nORDER BY c.db_time_s DESC, c.requests_per_second DESC")).await?,
-        context.table(WAITS, format!("{waits}\nORDER BY c.db_time_s DESC, c.event")).await?,
-        context.table(PROFILE, format!("{profile}\nORDER BY {growth} DESC, c.metric")).await?,
+        context.compared(NODES, by_node, &["node"], "c.db_time_s DESC, c.requests_per_second DESC").await?,
+        context.compared(WAITS, waits, &["wait_class", "event"], "c.db_time_s DESC, c.event").await?,
+        context.compared(PROFILE, profile, &["node_type", "metric"], growth).await?,
     ])
 }

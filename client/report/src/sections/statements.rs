@@ -76,7 +76,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     Ok(vec![
         top(context).await?,
         context.table(REGRESSIONS, regressions::sql(context)).await?,
-        context.table(ERRORS, errors_sql(context)).await?,
+        failing(context).await?,
         context.table(SLOW, slow_sql(context)).await?,
         context.table(TOTALS, totals_sql(context)).await?,
     ])
@@ -114,11 +114,10 @@ GROUP BY 1 ORDER BY SUM(sum_latency / 1e9) DESC LIMIT {}",
             range.call("deltas", "statements_summary"),
         )
     };
-    let compared = context.compare(details, &["digest"], &["per_second", "latency_s"]);
-    context.table(TOP, format!("{compared}\nORDER BY c.db_time_s DESC")).await
+    context.compared(TOP, details, &["digest"], "c.db_time_s DESC").await
 }
 
-fn errors_sql(context: &Context<'_>) -> String {
+async fn failing(context: &Context<'_>) -> Result<Table, Error> {
     let nodes = context.nodes.databases();
     let errors = |range: &Range| {
         format!(
@@ -135,8 +134,7 @@ fn errors_sql(context: &Context<'_>) -> String {
             range.call("deltas", "statements_summary"),
         )
     };
-    let compared = context.compare(errors, &["node", "digest"], &["per_second"]);
-    format!("{compared}\nORDER BY c.per_second - COALESCE(r.per_second, 0) DESC")
+    context.compared(ERRORS, errors, &["node", "digest"], "c.per_second - COALESCE(r.per_second, 0) DESC").await
 }
 
 /// PostgreSQL lists a running statement again in each sample, so entries are counted by session and start time.
