@@ -4,12 +4,13 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "unum/v1/access.proto",
     "unum/v1/admin.proto",
     "unum/v1/config.proto",
     "unum/v1/data.proto",
     "unum/v1/founding.proto",
+    "unum/v1/history.proto",
     "unum/v1/ingest.proto",
     "unum/v1/query.proto",
     "unum/v1/replica.proto",
@@ -29,6 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".unum.v1.QueryReply.arrow_stream")
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;
-    tonic_prost_build::configure().compile_fds(protox::compile(["unum/storage/catalog.proto"], ["proto"])?)?;
+    let stored = ["unum/storage/catalog.proto", "unum/storage/history.proto"];
+    tonic_prost_build::configure().compile_fds(protox::compile(stored, ["proto"])?)?;
     Ok(())
 }

@@ -236,6 +236,7 @@ impl Transition<'_> {
             Kind::CreateView(create) => self.create_view(create)?,
             Kind::DropViews(drop) => self.drop_views(&drop)?,
             Kind::Kill(target) => self.request_kill(target),
+            Kind::History(change) => self.change_history(change)?,
         }
         self.remember_change(change_key);
         Ok(Changed::Made)

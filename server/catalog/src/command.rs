@@ -214,6 +214,14 @@ pub enum Command {
         /// The request and its next state.
         step: stored::KillStep,
     },
+    /// The leader takes a sample, expires blocks or declares samples lost.
+    #[serde(skip)]
+    StepHistory {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The decision.
+        step: stored::history_step::Kind,
+    },
 }
 
 impl Command {
@@ -235,6 +243,7 @@ impl Command {
             | Self::SetLevel { at_us, .. }
             | Self::StoredChange { at_us, .. }
             | Self::StepKill { at_us, .. }
+            | Self::StepHistory { at_us, .. }
             | Self::Release { at_us, .. } => *at_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
         }
@@ -339,6 +348,7 @@ impl Command {
             | Self::SetLevel { at_us: at, .. }
             | Self::StoredChange { at_us: at, .. }
             | Self::StepKill { at_us: at, .. }
+            | Self::StepHistory { at_us: at, .. }
             | Self::Release { at_us: at, .. } => *at = now_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
         }
@@ -361,6 +371,9 @@ impl Command {
             }
             Self::StoredChange { change: ChangeKind::Kill(_), .. } | Self::StepKill { .. } => {
                 current.require(FeatureLevel::V2, crate::kills::FEATURE)
+            }
+            Self::StoredChange { change: ChangeKind::History(_), .. } | Self::StepHistory { .. } => {
+                current.require(FeatureLevel::V2, crate::history::FEATURE)
             }
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
             // Levels are raised one at a time.
@@ -495,6 +508,9 @@ impl Command {
                 (VERSION_PROTOBUF, Kind::DetailedReports(reports))
             }
             Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
+            Self::StepHistory { step, .. } => {
+                (VERSION_PROTOBUF, Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }))
+            }
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
@@ -531,6 +547,9 @@ impl Command {
                 }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
+            (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None) => {
+                Self::StepHistory { at_us, step }
+            }
             _ => return Err(DecodeError::Malformed(format!("not a command of feature level {level}"))),
         })
     }

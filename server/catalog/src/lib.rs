@@ -11,6 +11,7 @@
 //! - [`config`] has node configuration changes and their progress.
 //! - [`rbac`] has users, roles and privileges.
 //! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
+//! - [`history`] has the index of samples.
 //! - [`columnar`] has lazily built Arrow views of tables.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::records`].
@@ -25,6 +26,7 @@ mod compatibility;
 mod compression;
 pub mod config;
 pub mod format_1;
+pub mod history;
 mod invariants;
 pub mod kills;
 #[cfg(test)]

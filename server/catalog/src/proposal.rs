@@ -131,6 +131,11 @@ impl Proposal<Result<Changed, String>> {
         Self { command: Command::StepKill { at_us, step }, read: read_changed }
     }
 
+    /// See [`Command::StepHistory`]; [`Changed::Nothing`] if the step was outdated.
+    pub fn step_history(at_us: i64, step: stored::history_step::Kind) -> Self {
+        Self { command: Command::StepHistory { at_us, step }, read: read_changed }
+    }
+
     /// See [`Command::SetLevel`].
     pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
         Self { command: Command::SetLevel { at_us, level }, read: read_changed }

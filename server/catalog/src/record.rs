@@ -10,6 +10,7 @@ use unum_proto::model::{ChangeId, NodeDescription, NodeKey, TableName, UserName,
 use unum_proto::stored::{Kill, Level, Refusals, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
+use crate::history::{HistoryKey, HistoryRecord};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::state_hash::Hashed;
 use crate::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Unused};
@@ -37,6 +38,7 @@ const LEVEL: u8 = b'l';
 const REFUSALS: u8 = b'q';
 const VIEW: u8 = b'v';
 const KILL: u8 = b'z';
+pub(crate) const HISTORY: u8 = b'h';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
@@ -79,6 +81,8 @@ pub enum RecordKey {
     View(TableName),
     /// The kill request that was created at a revision.
     Kill(u64),
+    /// A part of the history index.
+    History(HistoryKey),
 }
 
 /// A record, as it is read.
@@ -118,6 +122,8 @@ pub enum Record {
     View(View),
     /// See [`RecordKey::Kill`].
     Kill(Kill),
+    /// See [`RecordKey::History`].
+    History(HistoryRecord),
 }
 
 /// A record of a state.
@@ -157,6 +163,8 @@ pub enum RecordRef<'a> {
     View(&'a View),
     /// See [`RecordKey::Kill`].
     Kill(&'a Kill),
+    /// See [`RecordKey::History`].
+    History(HistoryRecord),
 }
 
 /// Why bytes are not a record.
@@ -321,6 +329,7 @@ impl RecordKey {
             Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
             Self::View(name) => key(VIEW, name.as_str().as_bytes()),
             Self::Kill(id) => key(KILL, &id.to_be_bytes()),
+            Self::History(history) => key(HISTORY, &history.name()),
         }
     }
 }
@@ -345,6 +354,7 @@ impl RecordRef<'_> {
             (_, Self::Refusals(refusals)) => encode_message(*refusals),
             (_, Self::View(view)) => encode_message(*view),
             (_, Self::Kill(kill)) => encode_message(*kill),
+            (_, Self::History(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
             // The key is in the record, too: it cannot be read back from its bytes.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
@@ -440,6 +450,11 @@ impl Record {
             KILL => {
                 let id = u64::from_be_bytes(name.try_into().map_err(|_| corrupt("its key has no revision"))?);
                 (RecordKey::Kill(id), Self::Kill(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            HISTORY => {
+                let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or_else(|| corrupt("invalid format version"))?;
+                let (key, record) = HistoryRecord::read(name, body).map_err(|why| corrupt(&why))?;
+                (RecordKey::History(key), Self::History(record))
             }
             _ => return Err(corrupt("unknown record kind")),
         })
@@ -558,6 +573,7 @@ impl RecordRef<'_> {
             Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
             Self::View(view) => Record::View((*view).clone()),
             Self::Kill(kill) => Record::Kill((*kill).clone()),
+            Self::History(record) => Record::History(record.clone()),
         }
     }
 }

@@ -51,6 +51,7 @@ impl State {
             RecordKey::Refusals(node) => RecordRef::Refusals(self.refusals.get(node)?.value()),
             RecordKey::View(name) => RecordRef::View(self.views.get(name)?.value()),
             RecordKey::Kill(id) => RecordRef::Kill(self.kills.get(id)?.value()),
+            RecordKey::History(key) => RecordRef::History(self.history.get(key)?),
         })
     }
 
@@ -100,7 +101,8 @@ impl State {
         let views =
             self.views.iter().map(|(name, view)| (RecordKey::View(name.clone()), RecordRef::View(view.value())));
         let kills = self.kills.iter().map(|(id, kill)| (RecordKey::Kill(*id), RecordRef::Kill(kill.value())));
-        let of_level_2 = level.chain(refusals).chain(views).chain(kills);
+        let history = self.history.records().map(|(key, record)| (RecordKey::History(key), RecordRef::History(record)));
+        let of_level_2 = level.chain(refusals).chain(views).chain(kills).chain(history);
         of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_level_2)
     }
 
@@ -192,6 +194,11 @@ impl State {
                     put(&mut state.views, name, |name| Hashed::view(name, view))
                 }
                 (RecordKey::Kill(id), Record::Kill(kill)) => put(&mut state.kills, id, |id| Hashed::kill(*id, kill)),
+                (RecordKey::History(key), Record::History(record)) if record.belongs_to(&key) => {
+                    let added = record.part(&key);
+                    state.history.insert(key, record);
+                    added
+                }
                 (key, _) => return Err(format!("the record kind does not match its key {key:?}")),
             };
             state.whole += added;

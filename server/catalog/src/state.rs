@@ -16,6 +16,7 @@ use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, Setting};
+use crate::history::History;
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::schema::KnownSchema;
@@ -62,6 +63,8 @@ pub struct State {
     pub(super) views: OrdMap<TableName, Arc<Hashed<View>>>,
     /// From level 2 on, the latest kill requests by the revision that created them.
     pub(super) kills: OrdMap<u64, Arc<Hashed<Kill>>>,
+    /// From level 2 on, the index of samples.
+    pub(super) history: History,
 }
 
 /// What the catalog thinks of a node. Replicated, never computed by a reader.

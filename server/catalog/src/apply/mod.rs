@@ -14,6 +14,7 @@
 //! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
 //! - `crate::config`: applies node configuration changes.
 //! - `crate::views` and `crate::kills`: apply view definitions and the steps of kill requests.
+//! - `crate::history`: records samples and expires them.
 
 mod alter_table;
 mod audit;
@@ -118,6 +119,7 @@ impl State {
                 Outcome::Changed(transition.stored_change(change_key, change))
             }
             Command::StepKill { step, .. } => Outcome::Changed(Ok(transition.step_kill(step))),
+            Command::StepHistory { step, .. } => Outcome::Changed(Ok(transition.step_history(step))),
             Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
         };
         if let Some(entry) = entry {
