@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use unum_catalog::State;
 
 use crate::health::progress::ProgressTable;
+use crate::pending_samples::PendingSamples;
 use crate::types::StoredMembership;
 
 /// The newest applied state, and word of every newer one.
@@ -17,6 +18,7 @@ pub struct AppliedState {
     config: watch::Sender<()>,
     membership: ArcSwap<StoredMembership>,
     progress: ProgressTable,
+    samples: PendingSamples,
 }
 
 impl AppliedState {
@@ -31,6 +33,7 @@ impl AppliedState {
             config,
             membership: ArcSwap::from_pointee(membership),
             progress,
+            samples: PendingSamples::default(),
         }
     }
 
@@ -47,6 +50,11 @@ impl AppliedState {
     /// How far all replicas are.
     pub fn progress(&self) -> &ProgressTable {
         &self.progress
+    }
+
+    /// The applied samples that have not been written yet. A sample is queued before its state is published.
+    pub fn samples(&self) -> &PendingSamples {
+        &self.samples
     }
 
     /// Returns once entry `index` is applied here.

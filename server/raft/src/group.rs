@@ -28,6 +28,7 @@ use crate::health::progress::Progress;
 use crate::log::compaction;
 use crate::log::store::{LogStore, LogUsage};
 use crate::membership::{Members, Voters};
+use crate::pending_samples::PendingSamples;
 use crate::read::barrier::ReadBarrier;
 use crate::read::read_index::{Leader, Rounds, Route};
 use crate::read::{follower_fast_path, read_index};
@@ -292,6 +293,11 @@ impl Group {
     /// The newest state of this replica, without a barrier.
     pub fn state_reader(&self) -> StateReader {
         StateReader(Arc::clone(&self.newest))
+    }
+
+    /// The applied samples that the history writer has not finished.
+    pub fn pending_samples(&self) -> &PendingSamples {
+        self.newest.samples()
     }
 
     /// The group as it is decided: a change has been made when the group would keep it without any of its members. Where this replica knows no

@@ -6,6 +6,7 @@
 //! - `propose` submits commands locally or forwards them to the leader.
 //! - `log` stores the log and the vote, and schedules compaction.
 //! - `state_machine` applies committed entries.
+//! - [`PendingSamples`] hands the state at each sample marker to the history writer.
 //! - `snapshot` serializes the state and persists the latest snapshot for the next start.
 //! - `membership` adds, promotes and removes members, and transfers leadership.
 //! - `recovery` handles rolled-back data directories and restores from backups.
@@ -26,6 +27,7 @@ mod group;
 mod health;
 mod log;
 mod membership;
+mod pending_samples;
 mod propose;
 mod read;
 mod recovery;
@@ -49,6 +51,7 @@ pub use log::compaction::Bounds as CompactionBounds;
 pub use log::fingerprint::Fingerprint;
 pub use membership::eviction::{Stop, StopReason};
 pub use membership::{Member, Members, Role, listed};
+pub use pending_samples::PendingSamples;
 pub use read::barrier::{ReadBarrier, RoundError, RoundSource};
 pub use read::read_index::{Leader, Route};
 pub use recovery::durable_state::DurableState;

@@ -99,6 +99,9 @@ impl StateMachine {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
                 }
+                if self.state.history().latest().is_some_and(|sample| sample.revision == log_id.index) {
+                    self.newest.samples().push(self.state.clone());
+                }
                 return Ok((Reply(Some(applied.outcome)), applied.wanted_changed));
             }
         }
@@ -171,6 +174,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             state: self.state.clone(),
             meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
             saved: self.saved.clone(),
+            samples: self.newest.samples().clone(),
             scratch: self.scratch.clone(),
         }
     }

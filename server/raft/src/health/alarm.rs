@@ -37,11 +37,15 @@ pub enum AlarmKind {
     PeerLatency,
     /// No member has a key for signing certificates.
     NoSigner,
+    /// The latest samples were not written to this replica's disk: how many in a row.
+    HistorySkipped,
+    /// This replica has lacked the files of some samples for a while: how many.
+    HistoryIncomplete,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -55,6 +59,8 @@ impl AlarmKind {
         Self::DuplicateReplica,
         Self::PeerLatency,
         Self::NoSigner,
+        Self::HistorySkipped,
+        Self::HistoryIncomplete,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -73,6 +79,8 @@ impl AlarmKind {
             Self::DuplicateReplica => "duplicate_replica",
             Self::PeerLatency => "peer_latency",
             Self::NoSigner => "no_signer",
+            Self::HistorySkipped => "history_skipped",
+            Self::HistoryIncomplete => "history_incomplete",
         }
     }
 }
@@ -152,6 +160,16 @@ impl fmt::Display for Alarm {
                 f,
                 "no member can sign certificates, so agents cannot enroll or renew; reissue a replica's certificates \
                  with `unum cert issue`"
+            ),
+            AlarmKind::HistorySkipped => write!(
+                f,
+                "the last {value} history samples were not written because the disk is nearly full or failing; free \
+                 disk space or check the log"
+            ),
+            AlarmKind::HistoryIncomplete => write!(
+                f,
+                "this replica lacks the files of {value} history samples, so it cannot answer queries that need them; \
+                 it copies them from other members once they are reachable and its disk has space"
             ),
             AlarmKind::CertificateEnds if value == 0 => {
                 write!(f, "a certificate of this replica has expired or expires within an hour; run `unum cert issue`")

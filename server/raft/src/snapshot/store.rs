@@ -8,6 +8,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::State;
@@ -17,10 +18,14 @@ use unum_storage::{Batch, Durability, Error, Store, Tree, format, keys};
 use super::format::{Content, RaftSnapshot, Shipped};
 use crate::log::codec;
 use crate::log::codec::Saved;
+use crate::pending_samples::PendingSamples;
 use crate::types::{SnapshotMeta, TypeConfig};
 
 /// Bytes of a piece. The log waits for one at the most.
 const PIECE_BYTES: usize = 64 * 1024;
+
+/// How long saving a snapshot waits for the history samples that it covers.
+const SAMPLES_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Where a replica keeps its newest raft snapshot. Clones keep the same one.
 #[derive(Debug, Clone)]
@@ -140,6 +145,7 @@ pub struct Builder {
     pub(crate) state: State,
     pub(crate) meta: SnapshotMeta,
     pub(crate) saved: SavedSnapshot,
+    pub(crate) samples: PendingSamples,
     pub(crate) scratch: PathBuf,
 }
 
@@ -149,9 +155,13 @@ impl openraft::RaftSnapshotBuilder<TypeConfig> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<Shipped> {
         // Readers have newer ones by now: it goes as soon as it is written.
         let (state, scratch) = (std::mem::take(&mut self.state), self.scratch.clone());
+        let revision = state.revision;
         let content = tokio::task::spawn_blocking(move || Content::of(&state, &scratch));
         let content = content.await.map_err(io::Error::other)??;
         let snapshot = RaftSnapshot { meta: self.meta.clone(), content: Arc::new(content) };
+        if tokio::time::timeout(SAMPLES_WAIT_MAX, self.samples.wait_through(revision)).await.is_err() {
+            tracing::warn!(revision, "saving a Raft snapshot before the history samples that it covers are written");
+        }
         // Raft may purge the log up to here as soon as this returns.
         self.saved.keep(snapshot.clone()).await.map_err(io::Error::other)?;
         Ok(snapshot.ship())

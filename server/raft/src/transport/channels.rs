@@ -29,7 +29,7 @@ pub enum Purpose {
     Heartbeat,
     /// Log entries.
     Log,
-    /// Raft snapshots.
+    /// Raft snapshots and history files.
     Snapshot,
     /// What replicas ask each other besides: ReadIndex, relayed pushes and proposals, progress, KILL.
     Leader,

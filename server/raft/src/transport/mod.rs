@@ -19,6 +19,7 @@ mod codec;
 mod compatibility;
 mod dialer;
 pub mod error;
+mod history;
 pub mod inbound;
 pub(crate) mod leader_check;
 mod network;
@@ -31,6 +32,7 @@ pub(crate) mod validate;
 
 pub use bootstrap_client::{FounderClient, Founding};
 pub use channels::{Channels, To};
+pub use history::{HistoryFile, Inventory};
 pub use network::Network;
 pub use peer_client::{Kill, PeerClient, PeerError, Report, ReportAnswer, stores_from_wire, stores_to_wire};
 pub use store_ids::{Peers, wiped};

@@ -90,9 +90,9 @@ pub struct Kill<'a> {
 /// What one replica asks others, most of it whoever leads.
 #[derive(Debug, Clone)]
 pub struct PeerClient {
-    cluster_id: ClusterId,
-    me: ReplicaId,
-    channels: Channels,
+    pub(super) cluster_id: ClusterId,
+    pub(super) me: ReplicaId,
+    pub(super) channels: Channels,
 }
 
 impl PeerClient {
@@ -360,6 +360,8 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::DuplicateReplica, wire::alarm::Kind::DuplicateReplica),
     (AlarmKind::PeerLatency, wire::alarm::Kind::PeerLatency),
     (AlarmKind::NoSigner, wire::alarm::Kind::NoSigner),
+    (AlarmKind::HistorySkipped, wire::alarm::Kind::HistorySkipped),
+    (AlarmKind::HistoryIncomplete, wire::alarm::Kind::HistoryIncomplete),
 ];
 
 impl From<Alarm> for wire::Alarm {

@@ -1,0 +1,83 @@
+//! The client for listing and reading another replica's history files.
+
+use std::time::Duration;
+
+use tonic::transport::Channel;
+use unum_proto::wire;
+use unum_proto::wire::history_transfer_client::HistoryTransferClient;
+
+use super::channels::{Purpose, To};
+use super::peer_client::{PeerClient, PeerError, in_time};
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The history files that a replica has of some blocks.
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    /// The replica has applied all samples up to this one, and has finished writing or skipped them.
+    pub settled_through: u64,
+    /// Its intact files.
+    pub files: Vec<HistoryFile>,
+}
+
+/// A history file on a replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HistoryFile {
+    /// Whether `id` is a sealed block or a single sample.
+    pub is_block: bool,
+    /// The block or sample.
+    pub id: u64,
+    /// The samples that it contains.
+    pub samples: Vec<u64>,
+    /// The sample to which its changes apply, unless it is complete.
+    pub base: Option<u64>,
+    /// Its decrypted size.
+    pub bytes: u64,
+    /// Identifies its content.
+    pub digest: u64,
+}
+
+impl PeerClient {
+    fn history_client(
+        &self,
+        to: To<'_>,
+        purpose: Purpose,
+    ) -> Result<(HistoryTransferClient<Channel>, String), PeerError> {
+        let channel = self.channels.channel(to, purpose);
+        let (channel, addr) = channel.map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))?;
+        Ok((HistoryTransferClient::new(channel), addr))
+    }
+
+    /// Lists a member's files of these blocks.
+    pub async fn list_history(&self, to: To<'_>, blocks: Vec<u64>) -> Result<Inventory, PeerError> {
+        let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
+        let request = wire::ListHistoryRequest { cluster_id, from, to: to.replica.into(), blocks };
+        let (mut client, addr) = self.history_client(to, Purpose::Leader)?;
+        let reply = in_time(&addr, LIST_TIMEOUT, client.list(request)).await?;
+        Ok(Inventory {
+            settled_through: reply.settled_through,
+            files: reply.files.into_iter().map(Into::into).collect(),
+        })
+    }
+
+    /// Reads the next part of a member's file. It is empty at the end.
+    pub async fn read_history(&self, to: To<'_>, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, PeerError> {
+        let (cluster_id, from, file) = (self.cluster_id.get(), self.me.into(), Some(file.clone().into()));
+        let request = wire::ReadHistoryRequest { cluster_id, from, to: to.replica.into(), file, offset };
+        let (mut client, addr) = self.history_client(to, Purpose::Snapshot)?;
+        Ok(in_time(&addr, READ_TIMEOUT, client.read(request)).await?.data)
+    }
+}
+
+impl From<HistoryFile> for wire::HistoryFile {
+    fn from(HistoryFile { is_block, id, samples, base, bytes, digest }: HistoryFile) -> Self {
+        Self { is_block, id, samples, base, bytes, digest }
+    }
+}
+
+impl From<wire::HistoryFile> for HistoryFile {
+    fn from(wire::HistoryFile { is_block, id, samples, base, bytes, digest }: wire::HistoryFile) -> Self {
+        Self { is_block, id, samples, base, bytes, digest }
+    }
+}
