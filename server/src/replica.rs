@@ -31,6 +31,7 @@ use crate::service::auth::login::LogInService;
 use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::BackupService;
 use crate::service::cluster::upgrade::UpgradeService;
+use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
 use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, table_gc, upload_gc};
 use crate::service::mutation::replica_settings::Own;
@@ -164,6 +165,9 @@ impl Replica {
         }
         let disk = DiskSpace::new(&options.data_dir, options.tunables.disk_reserve_bytes.clone());
         let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
+        let (key, reserve) = (data_dir.store_key().cloned(), options.tunables.disk_reserve_bytes.clone());
+        let history = HistoryService::open(group.clone(), &options.data_dir, key, reserve, disk.clone()).await;
+        let history = history.context("cannot open the history directory")?;
 
         let tasks = TaskGroup::default();
         if let Some(certificates) = options.certificates.clone() {
@@ -183,6 +187,7 @@ impl Replica {
         tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
         tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
         tasks.spawn("narrowing", narrowing::run(group.clone(), disk.clone()));
+        history.start(&tasks);
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         tasks.spawn("ingest", run_ingest);
         let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());
@@ -193,7 +198,7 @@ impl Replica {
         });
         let audit = AuditLog::new(copy.transpose()?);
         let logs = (queries.clone(), audit.clone());
-        let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads);
+        let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads, history.clone());
         tasks.spawn("queries", query.oversee());
 
         let admin = AdminService::new(group.clone(), audit.clone());
@@ -202,7 +207,7 @@ impl Replica {
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
         tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
-        let backups = BackupService::new(group.clone(), options.data_dir.clone());
+        let backups = BackupService::new(group.clone(), options.data_dir.clone(), history.clone());
         let log_ins = LogInService::new(group.clone(), audit.clone(), options.certificates.clone());
         let enrolments = EnrolmentService::new(group.clone(), audit.clone(), options.certificates.clone());
         let enrolments = std::sync::Arc::new(enrolments);
@@ -226,6 +231,7 @@ impl Replica {
             admin,
             upgrades,
             backups,
+            history,
             config,
             log_ins,
             enrolments,

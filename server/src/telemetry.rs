@@ -66,6 +66,8 @@ const METRICS: &[(&str, &str)] = &[
     ("unum_disk_used_bytes", "Size of the data directory, in bytes"),
     ("unum_disk_written_bytes_total", "Bytes written to disk by the process, as reported by the kernel"),
     ("unum_has_leader", "1 if this replica knows the current leader, otherwise 0"),
+    ("unum_history_fetched_bytes_total", "Bytes of history files copied from other replicas"),
+    ("unum_history_write_seconds", "Time to write one history sample, in seconds"),
     ("unum_illegal_entries_total", "Raft log entries ignored because they held an invalid command"),
     ("unum_lag_entries", "Raft log entries by which this replica lags the leader"),
     ("unum_leader_changes_total", "Leader changes observed by this replica"),

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 /// How a backup begins.
 const MAGIC: &[u8; 8] = b"unumbak1";
 
+/// The first bytes of the data of a backup that includes history files.
+pub const HISTORY_MAGIC: &[u8; 8] = b"unumhis1";
+
 /// The largest block.
 const BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
 

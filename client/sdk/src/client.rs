@@ -268,8 +268,21 @@ impl Client {
     /// Fails if no replica starts the backup in time, with [`Error::Protocol`] if the transfer is interrupted, and with
     /// [`Error::Refused`] if writing fails. Partial output is not a valid backup.
     pub async fn backup<W: Write>(&self, stale: bool, to: W) -> Result<(Header, W), Error> {
-        let attempt =
-            |endpoint: Endpoint, time: Time| async move { transport::backup(&endpoint, stale, time.share).await };
+        self.save_backup(stale, false, to).await
+    }
+
+    /// Like [`Client::backup`], and includes the files of all history samples.
+    ///
+    /// # Errors
+    /// As for [`Client::backup`]. A replica that lacks some of the files does not start the backup.
+    pub async fn backup_with_history<W: Write>(&self, stale: bool, to: W) -> Result<(Header, W), Error> {
+        self.save_backup(stale, true, to).await
+    }
+
+    async fn save_backup<W: Write>(&self, stale: bool, history: bool, to: W) -> Result<(Header, W), Error> {
+        let attempt = |endpoint: Endpoint, time: Time| async move {
+            transport::backup(&endpoint, stale, history, time.share).await
+        };
         let mut backup = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
         let failed = |error: std::io::Error| Error::Refused(format!("the backup cannot be written: {error}"));
         let mut writer = Writer::begin(to, &backup.header).map_err(failed)?;

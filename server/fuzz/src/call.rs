@@ -193,7 +193,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ),
         call("Access/Renew", vec![wire::RenewRequest { public_key: vec![4; 65] }.encode_to_vec()]),
         call("Admin/Status", vec![Vec::new()]),
-        call("Admin/Backup", vec![wire::BackupRequest { stale: true }.encode_to_vec()]),
+        call("Admin/Backup", vec![wire::BackupRequest { stale: true, history: true }.encode_to_vec()]),
         call("Admin/Change", vec![change(wire::change_request::Change::MemberAdd(add)).encode_to_vec()]),
         call(
             "Admin/Change",

@@ -10,6 +10,7 @@ use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use unum_common::disk::DiskSpace;
+use unum_common::tasks::TaskGroup;
 use unum_proto::model::ClusterId;
 use unum_raft::Group;
 use unum_server::config::settings::{go_together, would_take};
@@ -24,6 +25,7 @@ use unum_server::service::auth::login::LogInService;
 use unum_server::service::cluster::admin::AdminService;
 use unum_server::service::cluster::backup::BackupService;
 use unum_server::service::cluster::upgrade::UpgradeService;
+use unum_server::service::history::HistoryService;
 use unum_server::service::ingest::IngestService;
 use unum_server::service::mutation::replica_settings::Own;
 use unum_server::service::node_config::ConfigService;
@@ -61,19 +63,25 @@ impl Served {
             tokio::spawn(task);
         }
         let disk = DiskSpace::new(&options.data_dir, options.tunables.disk_reserve_bytes.clone());
+        let (data_dir, history_tasks) = (tempfile::tempdir().expect("a directory"), TaskGroup::default());
+        let reserve = options.tunables.disk_reserve_bytes.clone();
+        let history = HistoryService::open(group.clone(), data_dir.path(), None, reserve, disk.clone()).await;
+        let history = history.expect("an empty directory opens");
+        history.start(&history_tasks);
         let (ingest, run) = IngestService::new(group.clone(), disk, options.tunables.limits.clone());
         tokio::spawn(run);
         let threads = Threads::new().expect("threads");
         let audit = AuditLog::new(None);
         let logs = (QueryLog::new(1.into(), options.tunables.query_log.clone()), audit.clone());
         let own = Own { node: options.own_node(), would_take, go_together };
-        let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone());
+        let query =
+            QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone(), history.clone());
         tokio::spawn(query.oversee());
         let log_ins = LogInService::new(group.clone(), audit.clone(), None);
         let enrolments = std::sync::Arc::new(EnrolmentService::new(group.clone(), audit.clone(), None));
         let admin = AdminService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
-        let backups = BackupService::new(group.clone(), std::env::temp_dir());
+        let backups = BackupService::new(group.clone(), std::env::temp_dir(), history.clone());
         let doorkeeper =
             Authenticator { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };
@@ -84,6 +92,7 @@ impl Served {
             query,
             admin,
             backups,
+            history,
             config,
             log_ins,
             enrolments,
@@ -104,6 +113,12 @@ impl Served {
             peers: channel(&peers),
             mysql: mysql.addr(),
         };
+        let stopping = stop.clone();
+        tokio::spawn(async move {
+            stopping.cancelled().await;
+            history_tasks.stop().await;
+            drop(data_dir);
+        });
         tokio::spawn(mysql::serve(mysql, of_mysql, stop.clone()));
         let (of_peers, stopping) = (services.clone(), stop.clone());
         tokio::spawn(async move { grpc::serve_peers(peers, of_peers, stopping).await.expect("it serves") });

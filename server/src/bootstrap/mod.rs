@@ -4,6 +4,7 @@
 
 pub(crate) mod join;
 pub mod restore;
+mod restore_history;
 
 use std::collections::BTreeMap;
 

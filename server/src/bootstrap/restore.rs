@@ -20,7 +20,9 @@ use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
 use unum_storage::{DataDir, Identity, Tree, keys};
 
+use super::restore_history::HistorySource;
 use crate::config::{Flags, PEER_PORT, parse_members};
+use crate::service::history::archive;
 
 /// Revisions of a new group go on from the wall clock, so many microseconds each. So they are later than any of the group before, and of one
 /// that was restored before: no group applies ten thousand entries a second for long.
@@ -48,15 +50,16 @@ pub struct NewReplica {
 pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
-    let read = move || -> io::Result<(State, bool)> {
+    let read = move || -> io::Result<(State, bool, Reader<BufReader<File>>)> {
         let mut reader = Reader::begin(BufReader::new(File::open(path)?))?;
         let (revision, was_secured) = (reader.header().revision, reader.header().is_secured);
-        Ok((Content::state_from(&mut reader, revision, &scratch)?, was_secured))
+        let state = Content::state_from(&mut archive::catalog_of(&mut reader)?, revision, &scratch)?;
+        Ok((state, was_secured, reader))
     };
     let read = tokio::task::spawn_blocking(read).await?;
-    let (state, was_secured) = read.with_context(|| format!("cannot restore {}", file.display()))?;
+    let (state, was_secured, reader) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     // The backup's cluster is not fenced: this may be a drill.
-    replica.begin_with(state, was_secured, None, None).await
+    replica.begin_with(state, HistorySource::Backup(Box::new(reader)), was_secured, None, None).await
 }
 
 /// The verified contents of a stopped replica's directory.
@@ -68,6 +71,7 @@ pub(crate) struct Inspected {
     /// Term and index of the last entry.
     last: Option<(u64, u64)>,
     state: State,
+    history: HistorySource,
     is_secured: bool,
     is_left_behind: bool,
     /// For data format 1, the members' client addresses.
@@ -84,9 +88,19 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
     };
     let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
     let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
+    let history = HistorySource::Directory(path.to_owned(), dir.store_key().cloned());
     let inspected = if copy.is_some() {
         let format_1::Imported { state, last, addresses, report } = format_1::read(dir.store.clone()).await?;
-        Inspected { identity, report, last, state, is_secured, is_left_behind, format_1_addresses: Some(addresses) }
+        Inspected {
+            identity,
+            report,
+            last,
+            state,
+            history,
+            is_secured,
+            is_left_behind,
+            format_1_addresses: Some(addresses),
+        }
     } else {
         let contents = Contents::read(identity.replica, identity.store_id, dir.store.clone()).await?;
         let (report, last) =
@@ -96,6 +110,7 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
             report,
             last,
             state: contents.into_state(),
+            history,
             is_secured,
             is_left_behind,
             format_1_addresses: None,
@@ -191,7 +206,7 @@ impl Survey {
         let predecessor = (!best.is_left_behind).then_some(best.identity.cluster_id);
         // An import has no version to roll back to.
         let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
-        replica.begin_with(best.state, self.was_secured, initial_level, predecessor).await
+        replica.begin_with(best.state, best.history, self.was_secured, initial_level, predecessor).await
     }
 }
 
@@ -210,6 +225,7 @@ impl NewReplica {
     async fn begin_with(
         &self,
         state: State,
+        history: HistorySource,
         was_secured: bool,
         initial_level: Option<FeatureLevel>,
         predecessor: Option<ClusterId>,
@@ -237,6 +253,9 @@ impl NewReplica {
         let mut dir = DataDir::open(&unfinished, self.key_file.as_deref()).await?;
         // Whoever has users knows who asks.
         let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
+        let (index, to, key) = (state.history().clone(), unfinished.clone(), dir.store_key().cloned());
+        let samples = tokio::task::spawn_blocking(move || history.install(&index, &to, key.as_ref())).await?;
+        let samples = samples.context("cannot restore the history")?;
         seed(self.id, addr.clone(), dir.store.clone(), state, revision, &unfinished).await?;
         dir.claim(cluster, self.id, &BTreeMap::new(), initial_level).await?;
         if let Some(predecessor) = predecessor {
@@ -250,7 +269,7 @@ impl NewReplica {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         File::open(parent)?.sync_all()?;
         Ok(format!(
-            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n\
+            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}\
              start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",
             self.id,
             self.id,

@@ -8,6 +8,7 @@
 //! - [`node_config`]: delivery of configuration changes and kill requests to nodes.
 //! - [`auth`]: authentication and certificate enrollment.
 //! - [`audit`]: the audit log.
+//! - [`history`]: taking, writing, copying and expiring samples.
 //! - [`cluster`]: bootstrap, membership changes, backup and upgrades.
 //! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
@@ -16,6 +17,7 @@ pub mod auth;
 pub mod builtin_tables;
 pub mod cluster;
 pub(crate) mod error;
+pub mod history;
 pub mod ingest;
 pub mod maintenance;
 pub mod mutation;

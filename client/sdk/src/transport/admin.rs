@@ -102,10 +102,15 @@ pub(crate) struct BackupStream {
 }
 
 /// Asks the replica there for a backup; returns when it begins.
-pub(crate) async fn backup(endpoint: &Endpoint, stale: bool, time: Duration) -> Result<BackupStream, Attempt> {
+pub(crate) async fn backup(
+    endpoint: &Endpoint,
+    stale: bool,
+    history: bool,
+    time: Duration,
+) -> Result<BackupStream, Attempt> {
     let mut client = client(endpoint).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let begin = async {
-        let mut pieces = client.backup(wire::BackupRequest { stale }).await?.into_inner();
+        let mut pieces = client.backup(wire::BackupRequest { stale, history }).await?.into_inner();
         let first = pieces.message().await?;
         Ok((first.map(|first| first.header).unwrap_or_default(), pieces))
     };

@@ -1,12 +1,12 @@
 //! `unum backup`: saves the catalog to a file and verifies backup files.
 
 use std::fs::File;
-use std::io::{BufReader, BufWriter, IsTerminal, Write};
+use std::io::{BufReader, BufWriter, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use unum_sdk::Error;
-use unum_sdk::backup::{Header, Reader};
+use unum_sdk::backup::{HISTORY_MAGIC, Header, Reader};
+use unum_sdk::{Client, Error};
 
 use crate::{Connection, print};
 
@@ -19,6 +19,9 @@ pub enum BackupCommand {
         /// Back up the replica's local state, even without quorum. Recently acknowledged writes may be missing.
         #[arg(long)]
         stale: bool,
+        /// Include the history samples. Without this, a restored cluster reports them as lost.
+        #[arg(long)]
+        history: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -43,17 +46,27 @@ fn described(header: &Header) -> String {
 
 pub async fn run(command: BackupCommand) -> Result<(), Error> {
     match command {
-        BackupCommand::Save { file, stale, connection } => save(&file, stale, &connection).await,
+        BackupCommand::Save { file, stale, history, connection } => save(&file, stale, history, &connection).await,
         BackupCommand::Inspect { file } => {
             let opened = File::open(&file).map_err(failed(&file))?;
             let mut reader = Reader::begin(BufReader::new(opened)).map_err(failed(&file))?;
+            let mut start = Vec::new();
+            reader.by_ref().take(HISTORY_MAGIC.len() as u64).read_to_end(&mut start).map_err(failed(&file))?;
             std::io::copy(&mut reader, &mut std::io::sink()).map_err(failed(&file))?;
-            print(&described(reader.header()))
+            let history = if start == HISTORY_MAGIC { "\nincludes history" } else { "" };
+            print(&format!("{}{history}", described(reader.header())))
         }
     }
 }
 
-async fn save(path: &Path, stale: bool, connection: &Connection) -> Result<(), Error> {
+async fn write<W: Write>(client: &Client, stale: bool, history: bool, to: W) -> Result<(Header, W), Error> {
+    match history {
+        true => client.backup_with_history(stale, to).await,
+        false => client.backup(stale, to).await,
+    }
+}
+
+async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) -> Result<(), Error> {
     let client = connection.builder()?.connect().await?;
     if path == Path::new("-") {
         let out = std::io::stdout();
@@ -62,12 +75,12 @@ async fn save(path: &Path, stale: bool, connection: &Connection) -> Result<(), E
                 "cannot write a backup to a terminal; specify a file or redirect standard output".into(),
             ));
         }
-        return client.backup(stale, BufWriter::new(out)).await.map(drop);
+        return write(&client, stale, history, BufWriter::new(out)).await.map(drop);
     }
     // Under its name there is a whole one, or the one from before.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let file = tempfile::NamedTempFile::new_in(directory).map_err(failed(path))?;
-    let (header, written) = client.backup(stale, BufWriter::new(file)).await?;
+    let (header, written) = write(&client, stale, history, BufWriter::new(file)).await?;
     let mut file = written.into_inner().map_err(|e| failed(path)(e.into_error()))?;
     file.flush().and_then(|()| file.as_file().sync_all()).map_err(failed(path))?;
     file.persist(path).map_err(|e| failed(path)(e.error))?;

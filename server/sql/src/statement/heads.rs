@@ -9,7 +9,7 @@ use unum_catalog::rbac::AccountChange;
 
 use super::configure::Verb;
 use super::show::{self, Show};
-use super::{account, alter_table, drop_node, drop_table, reset_config, revoke_certificates};
+use super::{account, alter_table, drop_node, drop_table, history, reset_config, revoke_certificates};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -58,6 +58,8 @@ pub(super) enum Grammar {
     CreateView,
     /// `DROP VIEW`.
     DropView,
+    /// Statements that change the history.
+    History(history::Grammar),
     /// Which roles the session makes use of.
     Role,
     /// What changes the group.
@@ -147,6 +149,11 @@ pub static HEADS: &[Head] = &[
     change(&["ALTER TABLE"], "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type [CHANGE KEY 'text']", "Drops a pushed column, or changes its type if every value converts without loss.", alter_table::parse),
     Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
     Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
+    Head { words: &["CREATE SAMPLE"], usage: "CREATE SAMPLE [CHANGE KEY 'text']", about: "Takes a history sample now, and returns its ID and time. See [History](HISTORY.md).", grammar: Grammar::History(history::create_sample) },
+    Head { words: &["ALTER HISTORY"], usage: "ALTER HISTORY [ON \\| OFF] [INTERVAL n unit] [RETENTION n unit] [SIZE n unit] [EXCLUDE cluster_t, … \\| EXCLUDE NONE]", about: "Sets how often samples are taken, how long they are kept and which tables they leave out.", grammar: Grammar::History(history::alter) },
+    Head { words: &["PURGE HISTORY"], usage: "PURGE HISTORY OF cluster_t", about: "Deletes a table from all samples, including those of baselines.", grammar: Grammar::History(history::purge) },
+    Head { words: &["CREATE BASELINE"], usage: "CREATE BASELINE b FROM 'time' \\| SAMPLE id TO 'time' \\| SAMPLE id", about: "Names a range of samples and keeps it from expiring.", grammar: Grammar::History(history::create_baseline) },
+    Head { words: &["DROP BASELINE"], usage: "DROP BASELINE [IF EXISTS] b", about: "Drops a baseline. Its samples expire like any others.", grammar: Grammar::History(history::drop_baseline) },
     change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. Restart its agent to add the node again.", drop_node::node),
     change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },

@@ -52,7 +52,8 @@ impl wire::admin_server::Admin for AdminApi {
 
     async fn backup(&self, request: Request<wire::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         let (who, address) = (principal(&request)?, address(&request));
-        let backup = self.backups.take(request.into_inner().stale, &who).await;
+        let wire::BackupRequest { stale, history } = request.into_inner();
+        let backup = self.backups.take(stale, history, &who).await;
         let user = who.user().map(ToString::to_string).unwrap_or_default();
         self.admin.note_backup(user, address, backup.as_ref().err().map(ToString::to_string));
         let backup = backup.map_err(from_backup)?;
@@ -78,7 +79,7 @@ fn from_backup(error: BackupError) -> Status {
     let message = error.to_string();
     match error {
         BackupError::Barrier(error) => Status::new(from_barrier(error).code(), message),
-        BackupError::Busy | BackupError::Disk(_) => Status::unavailable(message),
+        BackupError::Busy | BackupError::History(_) | BackupError::Disk(_) => Status::unavailable(message),
         BackupError::Denied(_) => Status::permission_denied(message),
     }
 }

@@ -184,7 +184,8 @@ mod tests {
             }
         }
         // Those are served where only replicas are.
-        methods.retain(|method| !method.starts_with("/unum.v1.Replica/") && method != "/unum.v1.Founding/Found");
+        let of_peers = ["/unum.v1.Replica/", "/unum.v1.HistoryTransfer/", "/unum.v1.Founding/Found"];
+        methods.retain(|method| !of_peers.iter().any(|prefix| method.starts_with(prefix)));
         let known = |method: &String| METHODS.iter().any(|(known, _)| known == method);
         assert!(methods.len() >= 11, "{methods:?}");
         assert_eq!(methods.into_iter().filter(|method| !known(method)).collect::<Vec<_>>(), Vec::<String>::new());

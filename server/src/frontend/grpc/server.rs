@@ -12,6 +12,7 @@ use unum_proto::wire::access_server::AccessServer;
 use unum_proto::wire::admin_server::AdminServer;
 use unum_proto::wire::config_server::ConfigServer;
 use unum_proto::wire::founding_server::FoundingServer;
+use unum_proto::wire::history_transfer_server::HistoryTransferServer;
 use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::replica_server::ReplicaServer;
@@ -26,6 +27,7 @@ use super::authorization::Authorization;
 use super::bootstrap::{Founded, FoundingApi};
 use super::cluster::OfCluster;
 use super::config::ConfigApi;
+use super::history::HistoryApi;
 use super::ingest::IngestApi;
 use super::limits::{Asks, connections, limited};
 use super::query::QueryApi;
@@ -44,6 +46,7 @@ use crate::service::auth::login::LogInService;
 use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::BackupService;
 use crate::service::cluster::upgrade::UpgradeService;
+use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, KillService};
@@ -70,6 +73,8 @@ pub struct Services {
     pub upgrades: UpgradeService,
     /// Backups.
     pub backups: BackupService,
+    /// History files, for other replicas.
+    pub history: HistoryService,
     /// Configuration of nodes.
     pub config: ConfigService,
     /// Users with a password.
@@ -86,13 +91,15 @@ pub async fn serve_peers(
     services: Services,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let Services { group, ingest, query, admin, backups, revocations, .. } = services;
+    let Services { group, ingest, query, admin, backups, history, revocations, .. } = services;
     let members = MemberAddresses::default();
     let accepted = connections(listener, Asks::Peers, group.replica(), members.clone(), revocations);
     let cluster = OfCluster::new(group.cluster_id());
     let founding = FoundingApi { asks: Asks::Peers, group: Founded::Already(group.cluster_id()) };
     // Before any of them has spoken.
     let look_up = look_up(group.clone(), members.clone());
+    let history = HistoryTransferServer::new(HistoryApi { group: group.clone(), history })
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let replica = ReplicaServer::new(ReplicaApi { group, ingest, query, members })
         .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
@@ -104,6 +111,7 @@ pub async fn serve_peers(
         .layer(MapResponseLayer::new(move |answer| cluster.named(status::of_malformed(answer))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::introduced(request))))
         .add_service(replica)
+        .add_service(history)
         .add_service(admin)
         .add_service(FoundingServer::new(founding))
         .serve_with_incoming_shutdown(accepted, stop.cancelled_owned());
@@ -117,7 +125,7 @@ pub async fn serve(
     services: Services,
     stop: CancellationToken,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let Services { group, ingest, query, admin, upgrades, backups, config, log_ins, enrolments, revocations } =
+    let Services { group, ingest, query, admin, upgrades, backups, config, log_ins, enrolments, revocations, .. } =
         services;
     let accepted = connections(listener, Asks::Clients, group.replica(), MemberAddresses::default(), revocations);
     let group_cluster = group.cluster_id();

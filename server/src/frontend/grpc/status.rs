@@ -88,6 +88,7 @@ pub fn from_query(error: query::Error) -> Status {
         )
         | query::Error::TooMany(_)
         | query::Error::Stopping { .. } => Code::Unavailable,
+        query::Error::Sql(error) if error.is_unavailable() => Code::Unavailable,
         query::Error::Gone | query::Error::ChangeEnded(_) | query::Error::KillUnknown(_) => Code::Cancelled,
         query::Error::ChangeUnknown(_) => Code::Unknown,
         query::Error::Interrupted(_)

@@ -97,6 +97,7 @@ impl From<query::Error> for Problem {
             query::Error::Sql(unum_sql::Error::Denied(_) | unum_sql::Error::ReadsOnly(_)) => StatusCode::FORBIDDEN,
             query::Error::Sql(unum_sql::Error::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
             query::Error::Sql(unum_sql::Error::Unknown(unum_sql::Named::Session, _)) => StatusCode::NOT_FOUND,
+            query::Error::Sql(error) if error.is_unavailable() => StatusCode::SERVICE_UNAVAILABLE,
             query::Error::Sql(_) => StatusCode::BAD_REQUEST,
             query::Error::NoQuery(_) => StatusCode::NOT_FOUND,
             query::Error::Killed(_)

@@ -15,6 +15,7 @@ use unum_raft::{Group, ProposeError, Route};
 use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry, commit_entry};
 use crate::service::auth::principal::granted;
 use crate::service::cluster::peer_monitor::PeerMonitor;
+use crate::service::history::check_removal;
 use crate::service::maintenance::node_gc;
 use crate::service::mutation::catalog::check_node;
 
@@ -167,10 +168,17 @@ async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<St
             format!("replica {id} is at {addr}")
         }
         Change::ReplaceMember { old, new, force } => {
+            if !force {
+                // The client retries while the new member copies the files.
+                check_removal(group, old).await.map_err(ProposeError::Unavailable)?;
+            }
             group.replace(old, new, force).await?;
             format!("replica {new} replaced replica {old} as a voter; the removed id must not be used again")
         }
         Change::RemoveMember { id, force } => {
+            if !force {
+                check_removal(group, id).await.map_err(ProposeError::Refused)?;
+            }
             group.remove(id, force).await?;
             format!("replica {id} is removed; its id must not be used again")
         }

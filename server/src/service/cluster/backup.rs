@@ -13,6 +13,8 @@ use unum_raft::{BarrierError, Content, Group};
 use unum_sdk::backup::Header;
 
 use crate::service::auth::principal::{Ungranted, granted};
+use crate::service::history::HistoryService;
+use crate::service::history::archive::Archive;
 
 /// Backups that are made at one time: each has a file of its own.
 const AT_ONCE_MAX: usize = 2;
@@ -35,6 +37,9 @@ pub enum BackupError {
     /// It is not for whoever asks.
     #[error(transparent)]
     Denied(#[from] Denied),
+    /// The history is incomplete on this replica.
+    #[error("cannot back up the history: {0}; retry later or try another replica")]
+    History(String),
     /// The disk.
     #[error("the backup cannot be written: {0}")]
     Disk(#[from] std::io::Error),
@@ -47,17 +52,18 @@ pub struct BackupService {
     /// Where its files are. They have no name.
     scratch: PathBuf,
     places: Arc<Semaphore>,
+    history: HistoryService,
 }
 
 impl BackupService {
     /// A service of that replica.
-    pub fn new(group: Group, scratch: PathBuf) -> Self {
-        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)) }
+    pub fn new(group: Group, scratch: PathBuf, history: HistoryService) -> Self {
+        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)), history }
     }
 
     /// The catalog as of one revision: with all that was acknowledged before, unless what this replica has is enough.
     /// As much as anybody may have who may back up: everything.
-    pub async fn take(&self, stale: bool, by: &Principal) -> Result<Backup, BackupError> {
+    pub async fn take(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
         let may = |state: &State| state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "back up the catalog");
         granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
             Ungranted::Denied(denied) => denied.into(),
@@ -71,6 +77,14 @@ impl BackupService {
                 state.map_err(BackupError::Barrier)?
             }
         };
+        // Without samples, the backup keeps the format that earlier releases read.
+        let archive = match with_history && state.history().latest().is_some() {
+            true => {
+                let archive = self.history.archive(&state, Instant::now() + BARRIER_TIMEOUT).await;
+                Some(archive.map_err(BackupError::History)?)
+            }
+            false => None,
+        };
         let header = Header {
             cluster: self.group.cluster_id().to_string(),
             revision: state.revision,
@@ -82,7 +96,7 @@ impl BackupService {
             is_secured: *by != Principal::Anybody,
         };
         let source = Source::State(state, self.scratch.clone());
-        Ok(Backup { header, source, place: Arc::new(place) })
+        Ok(Backup { header, source, archive, place: Arc::new(place) })
     }
 }
 
@@ -100,6 +114,8 @@ enum Source {
 pub struct Backup {
     header: Header,
     source: Source,
+    /// The history files, which follow the catalog.
+    archive: Option<Archive>,
     /// Kept by whoever works for it, also when nobody waits any more.
     place: Arc<OwnedSemaphorePermit>,
 }
@@ -122,13 +138,21 @@ impl Backup {
                 drop(place);
                 written
             });
-            self.source = Source::File(Arc::new(written.await.map_err(std::io::Error::other).flatten()?), 0);
+            let content = written.await.map_err(std::io::Error::other).flatten()?;
+            let prefix = self.archive.as_ref().map(|_| Archive::prefix(content.bytes()));
+            self.source = Source::File(Arc::new(content), 0);
+            if prefix.is_some() {
+                return Ok(prefix);
+            }
         }
         let Source::File(content, at) = &mut self.source else { return Ok(None) };
         let (read, from) = (Arc::clone(content), *at);
         let piece = tokio::task::spawn_blocking(move || read.read_at(from, PIECE_BYTES)).await;
         let piece = piece.map_err(std::io::Error::other).flatten()?;
         *at += piece.len() as u64;
-        Ok((!piece.is_empty()).then_some(piece))
+        match &mut self.archive {
+            Some(archive) if piece.is_empty() => archive.next().await,
+            _ => Ok((!piece.is_empty()).then_some(piece)),
+        }
     }
 }

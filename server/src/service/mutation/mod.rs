@@ -4,12 +4,14 @@
 //! - `config`: node configuration.
 //! - `catalog`: all other replicated state.
 //! - `kill`: requests to kill a database session, committed through `catalog`.
+//! - `history`: samples, their policy, baselines and purges, committed through `catalog`.
 //!
 //! They validate the change on a draft of an up-to-date state before writing. An attempt with an unknown outcome can be
 //! found by its change key, so they retry a limited number of times within the statement's deadline.
 
 pub mod catalog;
 pub mod config;
+pub mod history;
 pub mod kill;
 pub mod replica_settings;
 

@@ -1,0 +1,60 @@
+//! The `unum.v1.HistoryTransfer` service, with which replicas copy history files from each other.
+
+use tonic::{Request, Response, Status};
+use unum_proto::wire;
+use unum_raft::Group;
+
+use super::authorization::principal;
+use super::replica::speaks_as;
+use super::status::from_inbound;
+use crate::service::history::{BLOCKS_PER_LIST_MAX, HistoryService};
+
+/// The handler.
+#[derive(Debug)]
+pub(super) struct HistoryApi {
+    pub(super) group: Group,
+    pub(super) history: HistoryService,
+}
+
+impl HistoryApi {
+    /// The files contain every table, so only current members may read them.
+    fn authorize<T>(&self, request: &Request<T>, cluster_id: u64, from: u64, to: u64) -> Result<(), Status> {
+        speaks_as(&principal(request)?, from)?;
+        self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
+        self.group.inbound().check_me(to.into()).map_err(from_inbound)?;
+        match self.group.has_member(from.into()) {
+            true => Ok(()),
+            false => Err(Status::permission_denied(format!("replica {from} is not a member of this cluster"))),
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl wire::history_transfer_server::HistoryTransfer for HistoryApi {
+    async fn list(
+        &self,
+        request: Request<wire::ListHistoryRequest>,
+    ) -> Result<Response<wire::ListHistoryReply>, Status> {
+        let wire::ListHistoryRequest { cluster_id, from, to, blocks } = request.get_ref();
+        self.authorize(&request, *cluster_id, *from, *to)?;
+        if blocks.len() > BLOCKS_PER_LIST_MAX {
+            let why = format!("the request names {} blocks; the limit is {BLOCKS_PER_LIST_MAX}", blocks.len());
+            return Err(Status::invalid_argument(why));
+        }
+        let inventory = self.history.inventory(blocks);
+        let files = inventory.files.into_iter().map(Into::into).collect();
+        Ok(Response::new(wire::ListHistoryReply { settled_through: inventory.settled_through, files }))
+    }
+
+    async fn read(
+        &self,
+        request: Request<wire::ReadHistoryRequest>,
+    ) -> Result<Response<wire::ReadHistoryReply>, Status> {
+        let wire::ReadHistoryRequest { cluster_id, from, to, file, offset } = request.get_ref().clone();
+        self.authorize(&request, cluster_id, from, to)?;
+        let file = file.ok_or_else(|| Status::invalid_argument("the request names no file"))?;
+        let data = self.history.read(&file.into(), offset).await;
+        let data = data.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        Ok(Response::new(wire::ReadHistoryReply { data }))
+    }
+}

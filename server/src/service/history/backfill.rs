@@ -1,0 +1,127 @@
+//! Copies missing samples from other members. This covers joins, installed Raft snapshots, skipped samples and corruption.
+//!
+//! If every member reports that it lacks a sample and is not about to write it, the leader commits the sample as lost.
+//! All replicas then report the same gap. An unreachable member may have the only copy, so it delays that decision.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use unum_catalog::history::{History, Sample, block_of};
+use unum_common::ticker;
+use unum_proto::stored::SampleRange;
+use unum_proto::stored::history_step::Kind as Step;
+use unum_raft::Member;
+use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
+
+use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
+use super::upkeep::matches_index;
+use super::{Error, HistoryService};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause after a failed transfer, which may have read a whole file.
+const RETRY_AFTER: Duration = Duration::from_secs(3);
+
+/// Leaves the network and the disks to Raft.
+const BYTES_PER_S_MAX: f64 = 32.0 * 1024.0 * 1024.0;
+
+type Survey = [(Member, Result<Inventory, PeerError>)];
+
+pub(super) async fn run(service: HistoryService) {
+    loop {
+        ticker::next(INTERVAL).await;
+        let history = service.group.state_reader().newest().history().clone();
+        let missing = service.missing(&history);
+        let mut blocks: Vec<u64> = missing.iter().rev().map(|sample| block_of(sample.id)).collect();
+        blocks.dedup();
+        let mut has_failed = false;
+        for blocks in blocks.chunks(BLOCKS_PER_LIST_MAX) {
+            let survey = service.survey(blocks).await;
+            let wanted: Vec<Sample> =
+                missing.iter().filter(|sample| blocks.contains(&block_of(sample.id))).copied().collect();
+            if service.group.leads_with_majority() {
+                for range in lost(&wanted, &survey) {
+                    if service.propose(Step::Lost(range)).await {
+                        tracing::warn!(
+                            first = range.first,
+                            last = range.last,
+                            "history samples are lost: no member has their files"
+                        );
+                    }
+                }
+            }
+            // The newest block first. Within a block, a delta follows its base.
+            let mut wanted = wanted;
+            wanted.sort_by_key(|sample| (Reverse(block_of(sample.id)), sample.id));
+            has_failed |= !fetch(&service, &history, &wanted, &survey).await;
+        }
+        if has_failed {
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+    }
+}
+
+/// The ranges of `wanted` that the members' files cannot rebuild, even together.
+fn lost(wanted: &[Sample], survey: &Survey) -> Vec<SampleRange> {
+    let inventories: Option<Vec<&Inventory>> = survey.iter().map(|(_, inventory)| inventory.as_ref().ok()).collect();
+    let Some(inventories) = inventories else { return Vec::new() };
+    let settled = inventories.iter().map(|inventory| inventory.settled_through).min().unwrap_or(0);
+    let files = Files::of(inventories.iter().flat_map(|inventory| &inventory.files));
+    let ids: Vec<u64> =
+        wanted.iter().map(|sample| sample.id).filter(|id| *id <= settled && !files.can_rebuild(*id)).collect();
+    ids.chunk_by(|a, b| a + 1 == *b).map(|run| SampleRange { first: run[0], last: run[run.len() - 1] }).collect()
+}
+
+/// Copies the wanted samples, in order. A member whose transfer fails is not asked again. Returns whether none failed.
+async fn fetch(service: &HistoryService, history: &History, wanted: &[Sample], survey: &Survey) -> bool {
+    let has = |id: u64| history.sample(id).is_some_and(|sample| service.store.has(sample.into()));
+    let mut failed = BTreeSet::new();
+    for sample in wanted {
+        for (member, file) in offers(survey, sample.id) {
+            let is_useful = !has(sample.id) && file.base.is_none_or(has);
+            if !is_useful
+                || member.id == service.group.replica()
+                || failed.contains(&member.id)
+                || !service.has_space(file.bytes)
+            {
+                continue;
+            }
+            if let Err(error) = download(service, member, file).await {
+                tracing::warn!(%error, sample = sample.id, from = u64::from(member.id), "cannot copy a history file");
+                failed.insert(member.id);
+            }
+        }
+    }
+    failed.is_empty()
+}
+
+/// The files that contain a sample: sealed blocks first, then the smallest.
+fn offers(survey: &Survey, sample: u64) -> Vec<(&Member, &HistoryFile)> {
+    let mut offers = Vec::new();
+    for (member, inventory) in survey {
+        let files = inventory.iter().flat_map(|inventory| &inventory.files);
+        offers.extend(files.filter(|file| file.samples.contains(&sample)).map(|file| (member, file)));
+    }
+    offers.sort_by_key(|(_, file)| (!file.is_block, file.bytes));
+    offers
+}
+
+async fn download(service: &HistoryService, member: &Member, file: &HistoryFile) -> Result<(), Error> {
+    let (to, bytes) = (To { replica: member.id, addr: &member.addr }, file.bytes);
+    let mut download = service.blocking(move |store| store.receive(bytes)).await?;
+    let mut offset = 0;
+    while offset < bytes {
+        let part = service.group.peer_client().read_history(to, file, offset).await?;
+        let length = part.len() as u64;
+        if length == 0 {
+            return Err(PeerError::NoAnswer(format!("{} sent only {offset} of {bytes} bytes", member.addr)).into());
+        }
+        download = service.blocking(move |_| download.write(&part).map(|()| download)).await?;
+        offset += length;
+        metrics::counter!("unum_history_fetched_bytes_total").increment(length);
+        tokio::time::sleep(Duration::from_secs_f64(length as f64 / BYTES_PER_S_MAX)).await;
+    }
+    let history = service.group.state_reader().newest().history().clone();
+    service.blocking(move |_| download.install(|info| matches_index(info, &history)).map(drop)).await
+}

@@ -1,0 +1,144 @@
+//! The history's background tasks. The catalog has the index of samples, and each replica keeps its own files.
+//!
+//! - `sampler`: on the leader, commits a sample marker once per interval.
+//! - `writer`: writes the state at each marker. It skips samples rather than delay a push or fill the disk.
+//! - `upkeep`: deletes expired and purged data, seals finished blocks, verifies files and enforces the byte budget.
+//! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
+//! - `transfer`: serves the files to other members.
+//! - [`archive`]: the files in backups and recovery.
+//! - `removal`: keeps a membership change from removing the only copy of a sample.
+
+pub mod archive;
+mod backfill;
+mod removal;
+mod sampler;
+mod transfer;
+mod upkeep;
+mod writer;
+
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout, timeout_at};
+use unum_catalog::Proposal;
+use unum_catalog::change::Changed;
+use unum_catalog::history::{History, Sample, samples_of};
+use unum_common::clock;
+use unum_common::disk::DiskSpace;
+use unum_common::tasks::TaskGroup;
+use unum_common::tunable::Tunable;
+use unum_history::{Store, StoreKey};
+use unum_proto::stored::history_step::Kind as Step;
+use unum_raft::Group;
+
+pub use self::removal::check_removal;
+pub use self::transfer::BLOCKS_PER_LIST_MAX;
+
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Free space that history leaves above the disk reserve, in addition to the space for compacting the Raft store.
+const HEADROOM_BYTES: u64 = 32 * 1024 * 1024;
+
+/// One replica's history. Clones share it.
+#[derive(Debug, Clone)]
+pub struct HistoryService {
+    group: Group,
+    store: Store,
+    disk: DiskSpace,
+    disk_reserve_bytes: Tunable<u64>,
+}
+
+/// A failed operation on the history files.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The files are missing, corrupt or cannot be written.
+    #[error(transparent)]
+    Store(#[from] unum_history::Error),
+    /// Another member did not deliver a file.
+    #[error(transparent)]
+    Peer(#[from] unum_raft::transport::PeerError),
+    /// The operation panicked. History is not essential, so the replica continues.
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+impl HistoryService {
+    /// Opens the files in a data directory. The tasks do not run until [`HistoryService::start`].
+    ///
+    /// # Errors
+    /// When the directory cannot be accessed, or a file has an unsupported format.
+    pub async fn open(
+        group: Group,
+        data_dir: &Path,
+        key: Option<StoreKey>,
+        disk_reserve_bytes: Tunable<u64>,
+        disk: DiskSpace,
+    ) -> Result<Self, Error> {
+        let directory = data_dir.join(unum_history::DIRECTORY);
+        let store = tokio::task::spawn_blocking(move || Store::open(&directory, key.as_ref())).await??;
+        Ok(Self { group, store, disk, disk_reserve_bytes })
+    }
+
+    /// Starts the tasks, which run as long as the replica.
+    pub fn start(&self, tasks: &TaskGroup) {
+        tasks.spawn("history sampler", sampler::run(self.clone()));
+        tasks.spawn("history writer", writer::run(self.clone()));
+        tasks.spawn("history upkeep", upkeep::run(self.clone()));
+        tasks.spawn("history backfill", backfill::run(self.clone()));
+    }
+
+    /// This replica's files.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Returns once the samples up to `revision` are written or skipped, or at the deadline.
+    pub async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
+        // Reading a sample that is still pending fails with a retryable error.
+        let _ = timeout_at(deadline, self.group.pending_samples().wait_through(revision)).await;
+    }
+
+    /// The last sample up to which this replica has applied every marker and has no write pending.
+    fn settled_through(&self) -> u64 {
+        // In this order, because a sample is queued before its state is published.
+        let latest = self.group.state_reader().newest().history().latest_id();
+        self.group.pending_samples().oldest().map_or(latest, |pending| latest.min(pending - 1))
+    }
+
+    /// The samples that this replica should have but lacks, oldest first.
+    fn missing(&self, history: &History) -> Vec<Sample> {
+        let settled = self.settled_through();
+        let open = history.blocks().into_iter().filter(|block| !self.store.is_sealed(*block));
+        let samples = open.flat_map(|block| history.samples_in(samples_of(block)));
+        let is_missing =
+            |sample: &&Sample| sample.id <= settled && !sample.is_lost && !self.store.has((*sample).into());
+        samples.filter(is_missing).copied().collect()
+    }
+
+    /// Whether `bytes` more can be written without endangering pushes.
+    fn has_space(&self, bytes: u64) -> bool {
+        let compaction = 2 * self.group.needed_bytes().unwrap_or_else(|| self.group.log_bytes());
+        let needed = self.disk_reserve_bytes.get().saturating_add(HEADROOM_BYTES + compaction).saturating_add(bytes);
+        self.disk.free_bytes() >= needed
+    }
+
+    /// Runs file I/O off the serving threads.
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, unum_history::Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let store = self.store.clone();
+        Ok(tokio::task::spawn_blocking(move || work(&store)).await??)
+    }
+
+    /// On the leader: commits a step. Returns whether it changed the index. Callers decide again in their next round.
+    async fn propose(&self, step: Step) -> bool {
+        let proposal = Proposal::step_history(clock::now_us(), step);
+        match timeout(PROPOSE_TIMEOUT, self.group.propose(&proposal)).await {
+            Ok(Ok(changed)) => return changed == Ok(Changed::Made),
+            Ok(Err(error)) => tracing::debug!(%error, ?step, "cannot commit a history step"),
+            Err(_) => tracing::debug!(?step, "timed out committing a history step"),
+        }
+        false
+    }
+}

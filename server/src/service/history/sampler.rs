@@ -1,0 +1,53 @@
+//! The leader's timer for automatic samples.
+//!
+//! A marker names the sample that it follows, and `apply` ignores it if there is a later one. A failover therefore
+//! creates no duplicates.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+use unum_common::{clock, ticker};
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::history_step::Kind as Step;
+
+use super::HistoryService;
+
+/// How soon a change of the policy or the leader takes effect.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) async fn run(service: HistoryService) {
+    let group = &service.group;
+    let (mut scheduled_for, mut due) = (None, Instant::now());
+    loop {
+        let (level, policy, latest) = {
+            let state = group.state_reader().newest();
+            (state.level(), state.history().policy(), state.history().latest().copied())
+        };
+        let after_id = latest.map_or(0, |latest| latest.id);
+        if scheduled_for.replace((after_id, policy.interval_s)) != Some((after_id, policy.interval_s)) {
+            let age_us = latest.map_or(0, |latest| clock::now_us().saturating_sub(latest.at_us));
+            due = Instant::now() + remaining(policy.interval_s, age_us);
+        }
+        if Instant::now() < due {
+            tokio::select! {
+                () = sleep_until(due) => {}
+                () = ticker::next(POLL_INTERVAL) => {}
+            }
+            continue;
+        }
+        // Waiting for the leader's own writer stretches the interval under load, instead of losing samples.
+        let can_sample = level >= FeatureLevel::V2
+            && !policy.is_paused
+            && group.leads_with_majority()
+            && service.disk.exhausted().is_none()
+            && group.pending_samples().oldest().is_none();
+        if !(can_sample && service.propose(Step::SampleAfter(after_id)).await) {
+            ticker::next(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The wait for the next sample. It is at most one interval, even if the last sample appears to be in the future.
+fn remaining(interval_s: u64, age_us: i64) -> Duration {
+    Duration::from_secs(interval_s).saturating_sub(Duration::from_micros(u64::try_from(age_us).unwrap_or(0)))
+}

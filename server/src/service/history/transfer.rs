@@ -1,0 +1,117 @@
+//! Lists and serves history files between members.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use unum_catalog::history::{BLOCK_SAMPLES, block_of};
+use unum_history::{Unit, UnitInfo};
+use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
+use unum_raft::{Member, Role};
+
+use super::upkeep::matches_index;
+use super::{Error, HistoryService};
+
+/// Blocks in one request for an inventory.
+pub const BLOCKS_PER_LIST_MAX: usize = 64;
+
+/// Bytes of a file in one reply.
+const PART_BYTES_MAX: usize = 1024 * 1024;
+
+impl HistoryService {
+    /// This replica's intact files of some blocks.
+    pub fn inventory(&self, blocks: &[u64]) -> Inventory {
+        // Before the files are listed: a settled sample that is not among them will not be written here.
+        let settled_through = self.settled_through();
+        let mut files = self.store.list();
+        // After the files, so that the index is not older than they are.
+        let state = self.group.state_reader().newest();
+        files.retain(|info| {
+            blocks.contains(&info.unit.block()) && !info.is_corrupt && matches_index(info, state.history())
+        });
+        Inventory { settled_through, files: files.iter().map(describe).collect() }
+    }
+
+    /// The next part of a file, decrypted. It is empty at the end.
+    ///
+    /// # Errors
+    /// When the file is corrupt, or has been replaced or deleted.
+    pub async fn read(&self, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, Error> {
+        let (unit, digest) = (if file.is_block { Unit::Block(file.id) } else { Unit::Sample(file.id) }, file.digest);
+        self.blocking(move |store| store.read_unit(unit, digest, offset, PART_BYTES_MAX)).await
+    }
+
+    /// The inventory of every member, including this replica.
+    pub(super) async fn survey(&self, blocks: &[u64]) -> Vec<(Member, Result<Inventory, PeerError>)> {
+        let list = async |member: Member| {
+            let inventory = match member.id == self.group.replica() {
+                true => Ok(self.inventory(blocks)),
+                false => {
+                    let to = To { replica: member.id, addr: &member.addr };
+                    self.group.peer_client().list_history(to, blocks.to_vec()).await
+                }
+            };
+            (member, inventory)
+        };
+        join_all(self.group.members().members.into_iter().map(list)).await
+    }
+
+    /// Whether a majority of the voters can read a sample from their own disks.
+    pub(crate) async fn is_on_quorum(&self, sample: u64) -> bool {
+        let mut voters = self.survey(&[block_of(sample)]).await;
+        voters.retain(|(member, _)| member.role != Role::Learner);
+        let inventories = voters.iter().filter_map(|(_, inventory)| inventory.as_ref().ok());
+        inventories.filter(|inventory| Files::of(&inventory.files).can_rebuild(sample)).count() > voters.len() / 2
+    }
+}
+
+pub(super) fn describe(info: &UnitInfo) -> HistoryFile {
+    let (is_block, id) = match info.unit {
+        Unit::Sample(id) => (false, id),
+        Unit::Block(block) => (true, block),
+    };
+    let (samples, base) = (info.samples.iter().map(|sample| sample.id).collect(), info.base.map(|base| base.id));
+    HistoryFile { is_block, id, samples, base, bytes: info.bytes, digest: info.digest }
+}
+
+/// The files of one or more members, by sample.
+pub(super) struct Files(BTreeMap<u64, Option<u64>>);
+
+impl Files {
+    pub(super) fn of<'a>(files: impl IntoIterator<Item = &'a HistoryFile>) -> Self {
+        let mut bases = BTreeMap::new();
+        for file in files {
+            for sample in &file.samples {
+                // A complete file wins over a delta.
+                bases.entry(*sample).and_modify(|base| *base = file.base.min(*base)).or_insert(file.base);
+            }
+        }
+        Self(bases)
+    }
+
+    /// Whether the files contain a sample, and every sample that it depends on.
+    pub(super) fn can_rebuild(&self, sample: u64) -> bool {
+        let chain = std::iter::successors(self.0.get(&sample), |base| self.0.get(&(**base)?));
+        chain.take(BLOCK_SAMPLES as usize).any(Option::is_none)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delta_needs_an_unbroken_chain_to_a_complete_sample() {
+        let file = |id, base| HistoryFile { is_block: false, id, samples: vec![id], base, bytes: 0, digest: 0 };
+        let files = [
+            file(1, None),
+            file(2, Some(1)),
+            file(4, Some(3)),
+            file(5, Some(4)),
+            file(5, None),
+            file(6, Some(5)),
+            file(7, Some(7)),
+        ];
+        let files = Files::of(&files);
+        assert_eq!((1..=8).filter(|id| files.can_rebuild(*id)).collect::<Vec<_>>(), [1, 2, 5, 6]);
+    }
+}
