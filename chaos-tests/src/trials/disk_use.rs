@@ -27,6 +27,14 @@ const NODES: usize = 100;
 const PUSHES: i64 = 200_000;
 const PAYLOAD_BYTES: usize = 1_000;
 
+/// Samples keep removed rows on purpose, and have their own size limit.
+async fn without_history(cluster: &Cluster) -> anyhow::Result<()> {
+    let client = cluster.client_of_all()?;
+    client.finalize_upgrade().await?;
+    client.query("ALTER HISTORY OFF").await?;
+    Ok(())
+}
+
 fn size(dir: &Path) -> anyhow::Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {
@@ -71,6 +79,7 @@ fn forget_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
 /// Disk and memory of a catalog of 300 MB that is emptied, and what a restart takes before that.
 async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
+    without_history(&cluster).await?;
     let client = cluster.client_of_all()?;
     publisher(&client, "stays").push(counter_with(1, 100)).await?;
     let ids = [1, 2, 3];
@@ -162,6 +171,7 @@ async fn push_all(client: &Client, pushes: i64) -> anyhow::Result<()> {
 
 async fn the_directory_does_not_grow_with_the_number_of_pushes(_: u64) -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
+    without_history(&cluster).await?;
     let client = cluster.client_of_all()?;
     let started = Instant::now();
     let (mut live_max, mut sizes) = (0.0f64, Vec::new());

@@ -19,6 +19,7 @@ mod enrollment;
 mod external_ca;
 mod fleet_config;
 mod grants;
+mod history;
 mod hosts;
 mod input_output;
 mod large_tables;

@@ -1,0 +1,351 @@
+//! Tests of history samples on real replicas. Expected rows come from a model of the acknowledged pushes.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use unum_chaos_tests::counter::{counter, counter_with, publisher};
+use unum_chaos_tests::harness::cluster::{Cluster, Setup, binary, run, until};
+use unum_chaos_tests::harness::release::Fixture;
+use unum_client::{Change, Client, DataType, Error, Publisher, Table};
+
+const NODES: [&str; 3] = ["a", "b", "c"];
+
+/// Node and value of each row, sorted.
+type Rows = Vec<(String, i64)>;
+
+/// Pushes random rows to the table `items`, and remembers what each sample must contain.
+struct Model {
+    client: Client,
+    publishers: Vec<Publisher>,
+    random: SmallRng,
+    current: BTreeMap<&'static str, Vec<i64>>,
+    samples: BTreeMap<u64, Rows>,
+}
+
+impl Model {
+    /// Turns automatic samples off, so that the model knows all samples.
+    async fn new(cluster: &Cluster) -> anyhow::Result<Self> {
+        let client = cluster.client_of_all()?;
+        client.finalize_upgrade().await?;
+        client.query("ALTER HISTORY OFF").await?;
+        let publishers = NODES.map(|node| publisher(&client, node)).into();
+        let (current, samples) = Default::default();
+        Ok(Self { client, publishers, random: SmallRng::seed_from_u64(7), current, samples })
+    }
+
+    /// Takes samples, each after one node has pushed. The rows include duplicates and empty tables.
+    async fn sample(&mut self, count: u64) -> anyhow::Result<()> {
+        for _ in 0..count {
+            let node = self.random.random_range(0..NODES.len());
+            let values: Vec<i64> =
+                (0..self.random.random_range(0..6)).map(|_| self.random.random_range(0..5)).collect();
+            let table = Table::new("items", &[("value", DataType::Int64, "")])?;
+            let table = values.iter().fold(table, |table, value| table.row([(*value).into()]));
+            self.publishers[node].push(vec![table.snapshot()]).await?;
+            self.current.insert(NODES[node], values);
+            let rows =
+                self.current.iter().flat_map(|(node, values)| values.iter().map(|value| (node.to_string(), *value)));
+            let mut rows: Rows = rows.collect();
+            rows.sort();
+            let id = number(&self.client, "CREATE SAMPLE", "sample_id").await?;
+            ensure!(id == self.samples.last_key_value().map_or(1, |(last, _)| last + 1), "sample {id} is out of order");
+            self.samples.insert(id, rows);
+        }
+        Ok(())
+    }
+
+    /// A replica may fail while it lacks files, but must never return other rows.
+    async fn verify(&self, cluster: &Cluster, replica: u64, ids: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
+        let client = cluster.client(replica)?.with_timeout(Duration::from_secs(5));
+        for id in ids {
+            let mut last = None;
+            let read = async || as_of(&client, id).await.map_err(|error| last = Some(error)).ok();
+            let rows = until("the sample is readable", read).await;
+            let rows = rows.with_context(|| format!("sample {id}: {last:?}\n{}", cluster.log(replica)))?;
+            assert_eq!(rows, self.samples[&id], "sample {id} on replica {replica}");
+        }
+        Ok(())
+    }
+}
+
+async fn as_of(client: &Client, id: u64) -> Result<Rows, Error> {
+    let sql = format!("SELECT node_id, value FROM cluster_items AS OF SAMPLE {id} ORDER BY node_id, value");
+    client.query(&sql).await?.rows().map(|row| Ok((row.get("node_id")?, row.get("value")?))).collect()
+}
+
+async fn number(client: &Client, sql: &str, column: &str) -> anyhow::Result<u64> {
+    Ok(client.query(sql).await?.rows().next().context("no row")?.get(column)?)
+}
+
+async fn samples_where(client: &Client, condition: &str) -> anyhow::Result<Vec<u64>> {
+    let sql = format!("SELECT sample_id FROM information_schema.history_samples WHERE {condition} ORDER BY 1");
+    Ok(client.query(&sql).await?.rows().map(|row| row.get("sample_id")).collect::<Result<_, _>>()?)
+}
+
+fn files(cluster: &Cluster, replica: u64) -> Vec<PathBuf> {
+    let entries = cluster.member(replica).data_dir.join("history").read_dir().unwrap();
+    entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+fn disk_bytes(cluster: &Cluster, replica: u64) -> u64 {
+    files(cluster, replica).iter().flat_map(std::fs::metadata).map(|file| file.len()).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Result<()> {
+    // A joining replica gets a Raft snapshot, so it cannot write the earlier samples itself.
+    let config = "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0";
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, encrypted: true, ..Setup::plain(3, config) })?;
+    cluster.start_all().await?;
+    let mut model = Model::new(&cluster).await?;
+    model.sample(20).await?;
+    let leader = cluster.leader(1).await?;
+    cluster.kill(leader)?;
+    model.sample(20).await?;
+    cluster.spawn(leader)?;
+    model.sample(25).await?;
+    for replica in 1..=3 {
+        until("the first block is sealed", async || (files(&cluster, replica).len() == 6).then_some(())).await?;
+        model.verify(&cluster, replica, (1..=65).filter(|id| id % 3 == replica % 3)).await?;
+    }
+
+    cluster.join(4)?;
+    model.verify(&cluster, 4, [1, 30, 60, 61, 65]).await?;
+    assert!(cluster.metric(4, "unum_history_fetched_bytes_total") > Some(0.0));
+
+    (1..=4).try_for_each(|replica| cluster.kill(replica))?;
+    for file in files(&cluster, 2) {
+        let mut bytes = std::fs::read(&file)?;
+        bytes[100] ^= 1;
+        std::fs::write(file, bytes)?;
+    }
+    cluster.start_all().await?;
+    for replica in 1..=4 {
+        model.verify(&cluster, replica, [1, 21, 60, 63, 65]).await?;
+    }
+    assert!(cluster.metric(2, "unum_history_fetched_bytes_total") > Some(0.0));
+    assert_eq!(samples_where(&model.client, "is_lost").await?, [0; 0]);
+    cluster.equal_states().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_timer_continues_under_a_new_leader() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let client = cluster.client_of_all()?;
+    client.finalize_upgrade().await?;
+    client.query("ALTER HISTORY INTERVAL 1 SECOND").await?;
+    let until_count = async |count: usize| {
+        until("samples are taken", async || samples_where(&client, "TRUE").await.ok().filter(|ids| ids.len() >= count))
+            .await
+    };
+    until_count(2).await?;
+    cluster.kill(cluster.leader(1).await?)?;
+    until_count(until_count(2).await?.len() + 2).await?;
+    let too_close = "SELECT 1 FROM information_schema.history_samples a JOIN information_schema.history_samples b \
+        ON b.sample_id = a.sample_id + 1 WHERE TIMESTAMPDIFF(MICROSECOND, a.sampled_at, b.sampled_at) < 900000";
+    assert_eq!(client.query(too_close).await?.row_count(), 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut model = Model::new(&cluster).await?;
+    let client = model.client.clone();
+    model.sample(121).await?;
+    client.query("CREATE BASELINE normal FROM SAMPLE 2 TO SAMPLE 5").await?;
+    client.query("ALTER HISTORY SIZE 1 KIB").await?;
+    let pinned: Vec<u64> = (1..=60).chain([121]).collect();
+    until("the second block expires", async || samples_where(&client, "TRUE").await.ok().filter(|ids| *ids == pinned))
+        .await?;
+    until("its files are deleted", async || (files(&cluster, 1).len() == 2).then_some(())).await?;
+    model.verify(&cluster, 1, [2, 60, 121]).await?;
+    assert!(matches!(as_of(&client, 61).await, Err(Error::Refused(_))));
+    let refused = client.query("CREATE BASELINE more FROM SAMPLE 1 TO SAMPLE 9").await.unwrap_err();
+    assert!(refused.to_string().contains("ALTER HISTORY SIZE"), "{refused}");
+
+    client.query("ALTER HISTORY SIZE 1 GIB").await?;
+    client.query("DROP BASELINE normal").await?;
+    assert_eq!(samples_where(&client, "TRUE").await?, pinned);
+    client.query("ALTER HISTORY ON INTERVAL 1 SECOND RETENTION 1 SECOND").await?;
+    until("the first block expires", async || {
+        samples_where(&client, "sample_id < 121").await.ok().filter(Vec::is_empty)
+    })
+    .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purge_deletes_what_a_drop_leaves() -> anyhow::Result<()> {
+    const PAYLOAD_BYTES: usize = 60_000;
+    let cluster = Cluster::start(2).await?;
+    let mut model = Model::new(&cluster).await?;
+    let client = model.client.clone();
+    publisher(&client, "d").push(counter_with(1, PAYLOAD_BYTES)).await?;
+    model.sample(2).await?;
+    let dropped = client.query("DROP TABLE cluster_payload").await?;
+    assert!(dropped.warnings.concat().contains("PURGE HISTORY OF cluster_payload"), "{:?}", dropped.warnings);
+    let past = "SELECT text FROM cluster_payload AS OF SAMPLE 2";
+    assert_eq!(client.query(past).await?.row_count(), 1);
+
+    let before = [1, 2].map(|replica| disk_bytes(&cluster, replica));
+    client.query("PURGE HISTORY OF cluster_payload").await?;
+    for (replica, before) in (1..).zip(before) {
+        assert!(matches!(cluster.client(replica)?.query(past).await, Err(Error::Refused(_))));
+        let has_shrunk = async || (disk_bytes(&cluster, replica) + PAYLOAD_BYTES as u64 / 2 < before).then_some(());
+        until("the files are rewritten", has_shrunk).await?;
+    }
+    client.query("ALTER HISTORY EXCLUDE cluster_counter").await?;
+    model.sample(1).await?;
+    assert_eq!(client.query("SELECT * FROM cluster_counter AS OF SAMPLE 2").await?.row_count(), 1);
+    assert!(matches!(client.query("SELECT * FROM cluster_counter AS OF SAMPLE 3").await, Err(Error::Refused(_))));
+    model.verify(&cluster, 2, 1..=3).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100").await?;
+    let mut model = Model::new(&cluster).await?;
+    let client = model.client.clone();
+    model.sample(2).await?;
+    // Otherwise a restart would write the samples again from the log.
+    let mut filler = publisher(&client, "filler");
+    let mut value = 0;
+    while (1..=3).any(|replica| cluster.metric(replica, "unum_raft_snapshots_asked_total") < Some(2.0)) {
+        value += 1;
+        filler.push(counter(value)).await?;
+    }
+    model.verify(&cluster, 3, 1..=2).await?;
+    (1..=3).try_for_each(|replica| cluster.kill(replica))?;
+    (1..=2).flat_map(|replica| files(&cluster, replica)).try_for_each(std::fs::remove_file)?;
+    (1..=2).try_for_each(|replica| cluster.spawn(replica))?;
+    let alarms = "SELECT 1 FROM alarms WHERE alarm = 'history_incomplete' AND value = 2";
+    until("both raise an alarm", async || client.query(alarms).await.ok().filter(|rows| rows.row_count() == 2)).await?;
+    assert_eq!(samples_where(&client, "is_lost").await?, [0; 0]);
+    cluster.spawn(3)?;
+    model.verify(&cluster, 1, 1..=2).await?;
+
+    (1..=3).try_for_each(|replica| cluster.kill(replica))?;
+    (1..=3).flat_map(|replica| files(&cluster, replica)).try_for_each(std::fs::remove_file)?;
+    cluster.start_all().await?;
+    until("the samples are lost", async || samples_where(&client, "is_lost").await.ok().filter(|ids| *ids == [1, 2]))
+        .await?;
+    assert!(matches!(as_of(&client, 2).await, Err(Error::Refused(_))));
+    model.sample(1).await?;
+    model.verify(&cluster, 2, [3]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() -> anyhow::Result<()> {
+    let cluster = Cluster::start(2).await?;
+    let mut model = Model::new(&cluster).await?;
+    let client = model.client.clone();
+    cluster.make_leader(1).await?;
+    client.query("SET CONFIG 'unum/unum_2' storage.disk_reserve_bytes = 1099511627776 WAIT 30s").await?;
+    let hasty = cluster.client(1)?.with_timeout(Duration::from_secs(2));
+    let unfinished = hasty.query("CREATE SAMPLE").await;
+    assert!(matches!(unfinished, Err(Error::OutcomeUnknown { .. })), "{unfinished:?}");
+    let alarm = "SELECT 1 FROM alarms WHERE alarm = 'history_skipped' AND replica = 2";
+    until("an alarm is raised", async || client.query(alarm).await.ok().filter(|rows| rows.row_count() == 1)).await?;
+    until("replica 1 has the sample", async || hasty.query("SELECT * FROM nodes AS OF SAMPLE 1").await.ok()).await?;
+    let refused = client.change(Change::RemoveMember { id: 1.into(), force: false }).await.unwrap_err();
+    assert!(refused.to_string().contains("only reachable copy of history sample 1"), "{refused}");
+
+    client.query("SET CONFIG 'unum/unum_2' storage.disk_reserve_bytes = 1048576 WAIT 30s").await?;
+    until("replica 2 copies the sample", async || cluster.metric(2, "unum_history_fetched_bytes_total")).await?;
+    model.samples.insert(1, Rows::new());
+    model.sample(1).await?;
+    until("the alarm clears", async || client.query(alarm).await.ok().filter(|rows| rows.row_count() == 0)).await?;
+    model.verify(&cluster, 2, [2]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<()> {
+    let mut cluster = Cluster::prepare_with(Setup { encrypted: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    let mut model = Model::new(&cluster).await?;
+    model.sample(3).await?;
+    let [with, without] = ["with", "without"].map(|name| cluster.dir().join(name).display().to_string());
+    for args in [&[with.as_str(), "--history"][..], &[&without]] {
+        let saved =
+            run(&binary("unum")?, &[&["backup", "save", "--endpoints", &cluster.member(1).addr], args].concat(), "")?;
+        assert_eq!(saved.code, Some(0), "{saved:?}");
+    }
+    let members = cluster.initial_cluster();
+    let dir = cluster.member(1).data_dir.display().to_string();
+    for (backup, expected) in [(&without, "0 samples restored; 3 have no files"), (&with, "3 samples restored\n")] {
+        cluster.kill(1)?;
+        cluster.wipe(1)?;
+        let restored = cluster.of_directories(&[
+            "restore",
+            backup,
+            "--id",
+            "1",
+            "--data-dir",
+            &dir,
+            "--initial-cluster",
+            &members,
+        ])?;
+        assert!(restored.code == Some(0) && restored.stdout.contains(expected), "{restored:?}");
+        cluster.start_all().await?;
+        if *backup == without {
+            let client = cluster.client(1)?;
+            until("all are lost", async || samples_where(&client, "NOT is_lost").await.ok().filter(Vec::is_empty))
+                .await?;
+        }
+    }
+    model.verify(&cluster, 1, 1..=3).await?;
+
+    cluster.kill(1)?;
+    let recovered = cluster.begin_anew(&[1])?;
+    model.verify(&cluster, recovered, 1..=3).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_need_node_admin_and_reads_need_current_grants() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    let mut model = Model::new(&cluster).await?;
+    let root = model.client.clone();
+    root.query("CREATE USER ann").await?;
+    root.query("GRANT SELECT ON cluster_items TO ann").await?;
+    model.sample(2).await?;
+    let ann = Client::builder(cluster.endpoints()).certificates(Some(authority.certificates("user/ann")?)).build()?;
+    assert_eq!(as_of(&ann, 2).await?, model.samples[&2]);
+    root.query("REVOKE SELECT ON cluster_items FROM ann").await?;
+    assert!(matches!(as_of(&ann, 2).await, Err(Error::NotPermitted(_))));
+
+    for sql in [
+        "CREATE SAMPLE",
+        "ALTER HISTORY RETENTION 2 DAYS",
+        "CREATE BASELINE b FROM '2020-01-01' TO '2200-01-01 12:00'",
+        "DROP BASELINE b",
+        "PURGE HISTORY OF cluster_items",
+    ] {
+        let denied = ann.query(sql).await;
+        assert!(matches!(&denied, Err(Error::NotPermitted(why)) if why.contains("NODE_ADMIN")), "{sql}: {denied:?}");
+        root.query("GRANT NODE_ADMIN TO ann").await?;
+        ann.query(sql).await.context(sql)?;
+        root.query("REVOKE NODE_ADMIN FROM ann").await?;
+    }
+    let once = "CREATE SAMPLE CHANGE KEY 'deploy'";
+    assert_eq!([number(&root, once, "sample_id").await?, number(&root, once, "sample_id").await?], [4, 4]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn level_1_has_no_history_until_it_is_finalized() -> anyhow::Result<()> {
+    let mut fixture = Fixture::open("99fde63", "plain")?;
+    fixture.cluster.start_all().await?;
+    let client = fixture.cluster.client(1)?;
+    for sql in ["CREATE SAMPLE", "ALTER HISTORY OFF", "SELECT * FROM nodes AS OF SAMPLE 1"] {
+        let refused = client.query(sql).await.unwrap_err().to_string();
+        assert!(refused.contains("feature level 2") && refused.contains("unum upgrade finalize"), "{sql}: {refused}");
+    }
+    client.finalize_upgrade().await?;
+    assert_eq!(number(&client, "CREATE SAMPLE", "sample_id").await?, 1);
+    Ok(())
+}
