@@ -40,6 +40,20 @@ pub enum Error {
     Internal(String),
 }
 
+/// The start of the message of an error that [`Error::is_unavailable`].
+const UNAVAILABLE: &str = "cannot read history: ";
+
+impl Error {
+    pub(crate) fn unavailable(cause: &str) -> Self {
+        Self::Invalid(format!("{UNAVAILABLE}{cause}"))
+    }
+
+    /// Whether this replica lacks data that the statement needs. It can succeed later, or on another replica.
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self, Self::Invalid(message) if message.starts_with(UNAVAILABLE))
+    }
+}
+
 /// What can be wrong with a statement that parses, and names what there is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
@@ -118,6 +132,11 @@ impl From<ParserError> for Error {
 impl From<DataFusionError> for Error {
     fn from(error: DataFusionError) -> Self {
         let root = error.find_root();
+        if let DataFusionError::External(external) = root
+            && let Some(own) = external.downcast_ref::<Self>()
+        {
+            return own.clone();
+        }
         let message = root.strip_backtrace();
         match root {
             DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => Self::TooLarge(format!(

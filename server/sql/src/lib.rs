@@ -10,6 +10,8 @@
 //!    name, the cluster members, running queries). The plan streams record batches under memory, row and byte limits
 //!    (`exec`). Point lookups by string equality bypass the physical operators ([`Engine::look_up`]).
 //!
+//! `history` answers `AS OF`, the tables of schema `history` and its table functions from the replica's sample files.
+//!
 //! Only `prepare` classifies statements; all other code relies on the resulting [`Prepared`].
 //!
 //! Read consistency and authentication are the caller's job: `unum_server::service` passes the read barrier first. This
@@ -20,8 +22,10 @@ mod engine;
 mod error;
 mod error_messages;
 mod exec;
+mod history;
 mod limits;
 mod mysql;
+mod opaque;
 pub mod optimizer;
 mod plan;
 mod prepared;

@@ -93,6 +93,7 @@ impl Prepared {
                 | Command::Kill { .. }
                 | Command::KillSession(_)
                 | Command::View(_)
+                | Command::History(_)
                 | Command::BeginSnapshot(_)
                 | Command::Change { .. }
                 | Command::Administer(_) => (Action::Command(command), Arc::new(tokens.digest()), typed()),

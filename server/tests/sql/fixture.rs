@@ -26,7 +26,7 @@ use super::harness;
 pub const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };
 
 #[derive(Debug)]
-struct OneReplica;
+struct OneReplica(Option<unum_history::Store>);
 
 impl Live for OneReplica {
     fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
@@ -51,6 +51,10 @@ impl Live for OneReplica {
         vec![replica(1, "leader"), replica(2, "follower"), replica(3, "follower")]
     }
 
+    fn history(&self) -> Option<unum_history::Store> {
+        self.0.clone()
+    }
+
     fn alarms(&self) -> Vec<AlarmRow> {
         Vec::new()
     }
@@ -66,7 +70,9 @@ impl Live for OneReplica {
 
 /// A session on the state of the fixture.
 pub struct Fixture {
-    state: Arc<State>,
+    pub state: Arc<State>,
+    /// The history files of the replica.
+    pub store: Option<unum_history::Store>,
     engine: Engine,
     session: SqlSession,
     /// Who asks, and what he may do.
@@ -91,9 +97,15 @@ impl Fixture {
         let pushes = nodes.into_iter().map(push).collect();
         let mut state = State::default();
         state.apply(4, Command::Pushes { received_at_us: EPOCH as i64 + 100_000_000, pushes });
+        Self::of(state, limits)
+    }
+
+    /// A session on another state.
+    pub fn of(state: State, limits: Limits) -> Self {
         let engine = Engine::new(Tunable::new(limits));
         Self {
             state: Arc::new(state),
+            store: None,
             engine,
             session: SqlSession::default(),
             user: "tester".into(),
@@ -192,7 +204,7 @@ impl Fixture {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("unum", "unum_1").unwrap(),
-            live: Arc::new(OneReplica),
+            live: Arc::new(OneReplica(self.store.clone())),
             session: self.session.clone(),
             user: self.user.clone(),
             query_id: 7.into(),
@@ -244,6 +256,9 @@ impl Fixture {
             Action::Command(SqlCommand::Kill { id, .. }) => {
                 let what = format!("no running query has ID {id}; see SELECT id FROM cluster_processlist");
                 return Err(Error::Invalid(what));
+            }
+            Action::Command(SqlCommand::History(statement)) => {
+                return Err(Error::Invalid(format!("{:?} requires a cluster", statement.action)));
             }
             Action::Command(SqlCommand::KillSession(kill)) => {
                 return Err(Error::Invalid(format!("{kill:?} requires a cluster")));

@@ -6,6 +6,7 @@
 mod fixture;
 mod grants;
 mod harness;
+mod history;
 mod slt;
 mod statements;
 mod tables_doc;

@@ -54,6 +54,8 @@ Each pushed table `T` can be queried under two names:
 | revision | BIGINT UNSIGNED | Revision at which the row became visible |
 
 `cluster_node_infos` and `cluster_node_info` are two names for the same table.
+
+`history.T` has the columns of `cluster_T`, followed by `sample_id` and `sampled_at`. See [History](HISTORY.md).
 ";
 
 fn section(out: &mut String, name: &str, what: &str, columns: Columns) {

@@ -46,6 +46,11 @@ fn tell(warning: impl FnOnce() -> String) {
     running::with(add).unwrap_or_default();
 }
 
+/// Adds a warning with a text of its own.
+pub(crate) fn add(warning: String) {
+    tell(|| warning);
+}
+
 fn shown(text: &str) -> String {
     text.chars().take(SHOWN_MAX).collect()
 }

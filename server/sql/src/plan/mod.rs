@@ -7,11 +7,12 @@
 //! values.
 //!
 //! A plan is cached only if it depends on nothing but the statement's text, its values and the schemas of its tables:
-//! not on the session, the user or the clock. A schema change causes replanning.
+//! not on the session, the user, the clock or the history. A schema change causes replanning.
 
 mod apply;
 pub mod cache;
 pub mod errors;
+mod history;
 pub mod local_times;
 pub mod origins;
 pub mod parameterize;

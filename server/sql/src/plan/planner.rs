@@ -28,6 +28,7 @@ use crate::error_messages::RENAMED;
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
+use crate::opaque::Opaque;
 use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
@@ -42,19 +43,19 @@ use crate::optimizer::workarounds::{
 };
 use crate::statement::{ColumnNames, KeptUnder, Select};
 use crate::syntax::Fingerprint;
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, LISTED_SCHEMAS, SCHEMAS, cluster_table, current_schema};
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, LISTED_SCHEMAS, SCHEMAS, cluster_table, current_schema};
 use crate::tables::information_schema::pushed;
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
 use crate::tables::scan::ViewTable;
 use crate::tables::view::{SHOWN_AS, View};
-use crate::{Error, Named, suggest, variables};
+use crate::{Error, Named, history, suggest, variables};
 
 /// Makes plans, and what they run in.
 #[derive(Debug)]
 pub struct Planner {
-    template: SessionState,
+    template: Opaque<SessionState>,
     /// Without a place to spill to.
     runtime: Arc<RuntimeEnv>,
 }
@@ -109,7 +110,7 @@ impl Planner {
             .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
             .build_arc()
             .expect("nothing of it can fail without a directory to spill to");
-        Self { template: builder.build(), runtime }
+        Self { template: builder.build().into(), runtime }
     }
 
     /// A plan of a SELECT, and what it may be kept under.
@@ -158,7 +159,8 @@ impl Planner {
                 parameters,
             })
         };
-        let kept_under = select.kept_under.as_ref().filter(|_| !expansion.uses_session);
+        let reads_history = tables.iter().any(|(schema, _)| schema == HISTORY);
+        let kept_under = select.kept_under.as_ref().filter(|_| !expansion.uses_session && !reads_history);
         let kept_under = if is_timeless(&logical)? && !lowering.asked_for_now { kept_under } else { None };
         if let Some(kept_under) = kept_under
             && !apply::has_any(&logical)
@@ -187,7 +189,7 @@ impl Planner {
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
         let schema = current_schema(&view.session).to_owned();
         let config = self.template.config().clone().with_default_catalog_and_schema(CATALOG, schema);
-        let mut session = SessionStateBuilder::new_from_existing(self.template.clone())
+        let mut session = SessionStateBuilder::new_from_existing(SessionState::clone(&self.template))
             .with_config(config)
             .with_runtime_env(runtime)
             .with_catalog_list(ViewCatalog::list(view))
@@ -207,7 +209,7 @@ pub(super) fn analyzed(select: &Select, view: &View, session: &SessionState) -> 
         columns_of: &|name| columns_of(view, schema, name),
         is_aggregate: &|name| session.aggregate_functions().contains_key(name),
     };
-    let mut statement = select.statement.clone();
+    let mut statement = Ast::clone(&select.statement);
     analyzer::analyze(&mut statement, &select.column_names, &catalog)?;
     Ok(statement)
 }
@@ -345,6 +347,9 @@ pub(super) fn check_reads(view: &View, schema: &str, references: &[TableReferenc
         let (schema, table) = resolve(reference, schema)?;
         view.may_read(schema, table)?;
         if !view.has_table(schema, table) {
+            if schema == HISTORY {
+                return Err(history::functions::unknown_table(view, table));
+            }
             let Some(names) = view.table_names(schema) else {
                 let near = suggest::nearest(schema, LISTED_SCHEMAS);
                 return Err(suggest::unknown(Named::Schema, schema, near, "SHOW DATABASES"));

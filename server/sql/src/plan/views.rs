@@ -20,8 +20,8 @@ use sqlparser::ast::Statement as Ast;
 use sqlparser::tokenizer::TokenWithSpan;
 use unum_proto::stored;
 
-use super::errors;
 use super::planner::{analyzed, check_reads, named, resolve};
+use super::{errors, history};
 use crate::optimizer::workarounds::group_keys;
 use crate::statement::{self, Select};
 use crate::syntax::modes::SQL_MODE;
@@ -68,6 +68,9 @@ pub fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
     let own = view.own.to_string();
     let context = Context::new(&session, &view.limits, &own, &view.user, view.query_id);
     let select = statement::view::select(tokens, &context)?;
+    if let Some(function) = history::first_call(&select.statement) {
+        return Err(Error::Invalid(format!("a view cannot call {function}(); call it in the query instead")));
+    }
     Ok((select, context.was_asked()))
 }
 

@@ -12,6 +12,7 @@ mod describe;
 mod drop_node;
 mod drop_table;
 pub mod heads;
+pub mod history;
 mod kill;
 mod reset_config;
 mod revoke_certificates;
@@ -38,8 +39,9 @@ pub use self::set::{NewSession, with_values};
 pub use self::text::StatementText;
 pub use self::view::{NewView, ViewChange};
 use crate::Error;
+use crate::mysql::rewrite;
 use crate::syntax::cursor::Cursor;
-use crate::syntax::{Fingerprint, Tokens, complexity};
+use crate::syntax::{Fingerprint, Tokens, as_of, complexity};
 use crate::variables::Context;
 
 /// What a statement asks for.
@@ -87,21 +89,48 @@ pub enum Command {
     KillSession(KillSession),
     /// Creates or drops views.
     View(ViewChange),
+    /// Takes a sample, or changes the history's policy, baselines or purges.
+    History(history::HistoryStatement),
     /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
     BeginSnapshot(Box<SqlSession>),
 }
 
 /// Parses one statement of a session. Its plan is kept under its fingerprint, if it asks for nothing but what is written in it.
 pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Context<'_>) -> Result<Statement, Error> {
+    if let Some(split) = as_of::split(tokens)? {
+        return parse_as_of(split, context);
+    }
     let mut statement = parse_any(tokens, context)?;
     if let Statement::Select(select) = &mut statement
-        && matches!(select.statement, Ast::Query(_))
+        && matches!(*select.statement, Ast::Query(_))
         && select.kind == ResultKind::NodeRows
         && !context.was_asked()
     {
         select.kept_under = fingerprint.map(|fingerprint| KeptUnder { fingerprint, digest: Arc::new(tokens.digest()) });
     }
     Ok(statement)
+}
+
+/// A query with `AS OF` clauses. Its plan is never cached.
+fn parse_as_of(mut split: as_of::Split, context: &Context<'_>) -> Result<Statement, Error> {
+    let refused = || {
+        let why = "AS OF is supported only in SELECT and EXPLAIN; elsewhere, such as in a view, use the tables of \
+                   schema history";
+        Error::Invalid(why.to_owned())
+    };
+    let head = heads::find(split.tokens.all()).map(|(head, _)| &head.grammar);
+    if !matches!(head, None | Some(Grammar::Sql | Grammar::Describe)) {
+        return Err(refused());
+    }
+    let select = match parse_any(&split.tokens, context)? {
+        Statement::Select(select) => Some(select).filter(|select| select.kind == ResultKind::NodeRows),
+        Statement::Command(_) => None,
+    };
+    let mut select = select.ok_or_else(refused)?;
+    split.check(&split.tokens.tree()?)?;
+    rewrite::to_datafusion(&mut split.as_of.value, context)?;
+    select.as_of = Some(split.as_of.into());
+    Ok(Statement::Select(select))
 }
 
 fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
@@ -172,6 +201,11 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             let mut statement = Cursor::new(tokens.all().to_vec());
             statement.skip(words);
             return Ok(Statement::Command(Command::View(view::drop(&mut statement, context)?)));
+        }
+        Some((Head { grammar: Grammar::History(grammar), .. }, words)) => {
+            let mut statement = Cursor::new(tokens.in_lower_case());
+            statement.skip(words);
+            return Ok(Statement::Command(Command::History(history::parse(*grammar, &mut statement, context)?)));
         }
         Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.in_lower_case());
@@ -280,9 +314,9 @@ fn refused(statement: &Ast) -> Error {
 
 /// Whether a text that is no statement here would change something elsewhere, or was meant to: by how it begins.
 pub fn would_change(sql: &str) -> bool {
-    const CHANGES: [&str; 16] = [
-        "ALTER", "CANCEL", "CREATE", "DELETE", "DROP", "GRANT", "INSERT", "KILL", "LOAD", "RENAME", "REPLACE", "RESET",
-        "RESUME", "REVOKE", "TRUNCATE", "UPDATE",
+    const CHANGES: [&str; 17] = [
+        "ALTER", "CANCEL", "CREATE", "DELETE", "DROP", "GRANT", "INSERT", "KILL", "LOAD", "PURGE", "RENAME", "REPLACE",
+        "RESET", "RESUME", "REVOKE", "TRUNCATE", "UPDATE",
     ];
     let mut words = sql.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_uppercase);
     let first = words.next().unwrap_or_default();

@@ -7,13 +7,15 @@ use sqlparser::ast::Statement as Ast;
 use super::column_names::ColumnNames;
 use crate::Error;
 use crate::mysql::rewrite;
+use crate::opaque::Opaque;
+use crate::syntax::as_of::AsOf;
 use crate::syntax::{Digest, Fingerprint};
 use crate::variables::Context;
 
 /// A statement that is answered with rows, in DataFusion's dialect.
 #[derive(Debug)]
 pub struct Select {
-    pub(crate) statement: Ast,
+    pub(crate) statement: Opaque<Ast>,
     pub(crate) column_names: ColumnNames,
     pub(crate) kind: ResultKind,
     /// Whether it shows the replica that answers, which is little and is what one looks at when nothing else works.
@@ -22,6 +24,8 @@ pub struct Select {
     pub(crate) kept_under: Option<KeptUnder>,
     /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
     pub(crate) if_view: Option<(String, Box<Select>)>,
+    /// The time at which it reads its tables, if not now.
+    pub(crate) as_of: Option<Opaque<AsOf>>,
 }
 
 /// What a plan is kept under, and what the statements that find it there have in common for people.
@@ -46,13 +50,19 @@ impl Select {
     /// A SELECT as it was typed, in DataFusion's dialect.
     pub(super) fn new(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Self, Error> {
         rewrite::to_datafusion(&mut statement, context)?;
-        Ok(Self {
-            statement,
+        Ok(Self::uncached(statement, column_names))
+    }
+
+    /// A SELECT that is already in DataFusion's dialect, and whose plan is not cached.
+    pub(crate) fn uncached(statement: Ast, column_names: ColumnNames) -> Self {
+        Self {
+            statement: statement.into(),
             column_names,
             kind: ResultKind::NodeRows,
             is_status: false,
             kept_under: None,
             if_view: None,
-        })
+            as_of: None,
+        }
     }
 }

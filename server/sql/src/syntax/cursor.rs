@@ -35,6 +35,11 @@ impl Cursor<'_> {
         std::iter::from_fn(|| self.0.next_token_no_skip().map(|token| token.token.clone())).collect()
     }
 
+    /// The number of tokens passed, including white space and comments.
+    pub fn position(&self) -> usize {
+        self.0.index()
+    }
+
     /// The next token.
     pub fn peek(&self) -> &TokenWithSpan {
         self.0.peek_token_ref()

@@ -1,5 +1,6 @@
 //! Tokenizing, parsing, identifiers and complexity limits. Nothing here depends on tables or plans.
 
+pub mod as_of;
 pub mod call;
 pub mod complexity;
 pub mod cursor;

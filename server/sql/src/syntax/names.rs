@@ -19,8 +19,10 @@ pub const NODE_INFO: &str = "cluster_node_info";
 pub const MYSQL: &str = "mysql";
 /// Nothing is in it: tools for MySQL take a table that is not there for an older server, and a schema that is not there for a broken one.
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
+/// The rows of all samples. It is not listed, so that a dump of all schemas does not include them.
+pub const HISTORY: &str = "history";
 /// All schemas.
-pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA];
+pub const SCHEMAS: [&str; 5] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY];
 /// Those that are listed. A dump of all that are must not replace another server's users.
 pub const LISTED_SCHEMAS: [&str; 2] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA];
 

@@ -81,6 +81,11 @@ impl Tokens {
         Digest::new(typed.iter().map(|token| &token.token))
     }
 
+    /// The same statement text with other tokens, which keep their positions in it.
+    pub(super) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
+        Self { sql: self.sql.clone(), tokens, bound: None }
+    }
+
     /// All of them, white space and comments too.
     pub fn all(&self) -> &[TokenWithSpan] {
         &self.tokens

@@ -4,6 +4,7 @@
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
 //! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
+//! - For each sampled table `T`: `history.T`, which `past` resolves.
 //! - Stored views, which `plan::views` expands.
 //!
 //! All of them read from a [`view::View`], which `visibility` filters by the user's privileges. Names are compared in
@@ -13,6 +14,7 @@ pub mod information_schema;
 pub mod lookup;
 pub mod mysql_user;
 pub mod parameter;
+mod past;
 pub mod provider;
 pub mod reader;
 pub mod registry;

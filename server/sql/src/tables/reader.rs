@@ -6,6 +6,8 @@ use unum_catalog::Table;
 use unum_catalog::rbac::Rights;
 use unum_proto::stored::TableReference;
 
+use crate::history::Past;
+
 /// Who reads.
 #[derive(Debug)]
 pub struct Reader {
@@ -14,12 +16,14 @@ pub struct Reader {
     configured: OnceLock<Table>,
     /// While a stored view is planned: its tables, with the columns that they had when it was created.
     pub(super) frozen: Vec<TableReference>,
+    /// The past data that the statement reads.
+    pub(super) past: Past,
 }
 
 impl Reader {
     /// Somebody with these rights.
     pub fn new(rights: Rights) -> Self {
-        Self { rights, configured: OnceLock::new(), frozen: Vec::new() }
+        Self { rights, configured: OnceLock::new(), frozen: Vec::new(), past: Past::default() }
     }
 
     pub(super) fn rights(&self) -> &Rights {

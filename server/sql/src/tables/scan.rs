@@ -15,6 +15,7 @@ use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue, Statistics, internal_err};
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, TableType};
@@ -28,11 +29,13 @@ use datafusion::physical_plan::execution_plan::{
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use futures::{TryStreamExt, stream};
 use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
 
 use super::parameter;
 use super::view::{SHOWN_AS, Source, View, seen_of};
+use crate::history::{self, HistoryTable};
 use crate::mysql::lower::BOOLEAN_COLUMN;
 
 /// Rows of one batch: DataFusion's own measure, after which other queries have their turn.
@@ -63,8 +66,8 @@ impl ViewTable {
         let positions = view.planned_positions(schema, table, &source);
         let columns = planned(&seen_of(source.columns(), positions.as_deref()));
         let rows = match source {
-            Source::System(_) | Source::Local(_) | Source::View(_) => None,
-            Source::Cluster(table) => Some(chunks::rows(&view.state, table)),
+            Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => None,
+            Source::Cluster(table) => view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table)),
         };
         Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows })
     }
@@ -215,17 +218,45 @@ impl TableScan {
     }
 
     /// The rows that may fulfil the condition.
-    fn read(&self, view: &View) -> Result<Vec<RecordBatch>> {
-        let Some(source) = view.source(self.name.schema, &self.name.table) else {
-            return internal_err!("table {}.{} no longer exists", self.name.schema, self.name.table);
-        };
+    fn read(&self, view: &View, source: &Source<'_>) -> Result<Vec<RecordBatch>> {
         let all = match source {
             Source::System(table) => table.batch(view),
             Source::Local(table) => columnar::local_batch(table, &view.own),
             Source::Cluster(table) => return self.read_cluster(&view.state, table),
-            Source::View(_) => return internal_err!("view {} was not expanded", self.name.table),
+            Source::View(_) | Source::History(_) => return internal_err!("{} has no current rows", self.name.table),
         };
         Ok(vec![self.batch(self.read.iter().map(|position| Arc::clone(all.column(*position))), all.num_rows())?])
+    }
+
+    /// Streams the result from history files, in batches of at most `batch_rows`.
+    fn read_history(
+        &self,
+        view: &Arc<View>,
+        table: Arc<HistoryTable>,
+        batch_rows: usize,
+        context: &TaskContext,
+    ) -> SendableRecordBatchStream {
+        let batches = history::scan::run(history::scan::Request {
+            view: Arc::clone(view),
+            table,
+            columns: Arc::clone(&self.read),
+            schema: Arc::clone(&self.read_schema),
+            predicate: self.predicate.clone(),
+            memory: MemoryConsumer::new("history scan").register(context.memory_pool()),
+        });
+        let scan = self.clone();
+        let judged = batches
+            .map_err(|error| DataFusionError::External(Box::new(error)))
+            .map_ok(move |batch| stream::iter(slices(batch, batch_rows).map(Ok::<_, DataFusionError>)))
+            .try_flatten()
+            .try_filter_map(move |batch| std::future::ready(scan.judge(&batch)));
+        let limited =
+            stream::try_unfold((Box::pin(judged), self.limit.unwrap_or(usize::MAX)), |(mut judged, left)| async move {
+                let Some(batch) = (if left > 0 { judged.try_next().await? } else { None }) else { return Ok(None) };
+                let rows = batch.num_rows().min(left);
+                Ok::<_, DataFusionError>(Some((part(batch, 0, rows), (judged, left - rows))))
+            });
+        Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), limited))
     }
 
     fn read_cluster(&self, state: &State, table: &Table) -> Result<Vec<RecordBatch>> {
@@ -292,6 +323,13 @@ fn part(batch: RecordBatch, from: usize, rows: usize) -> RecordBatch {
     if rows == batch.num_rows() { batch } else { batch.slice(from, rows) }
 }
 
+/// A batch in parts of at most `rows` rows.
+fn slices(batch: RecordBatch, rows: usize) -> impl Iterator<Item = RecordBatch> {
+    (0..batch.num_rows())
+        .step_by(rows)
+        .map(move |offset| part(batch.clone(), offset, rows.min(batch.num_rows() - offset)))
+}
+
 impl DisplayAs for TableScan {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "TableScan: {}.{}", self.name.schema, self.name.table)?;
@@ -349,12 +387,15 @@ impl ExecutionPlan for TableScan {
                 self.name.table
             );
         };
-        let scan = self.clone();
+        let Some(source) = view.source(self.name.schema, &self.name.table) else {
+            return internal_err!("table {}.{} no longer exists", self.name.schema, self.name.table);
+        };
         let most = context.session_config().batch_size().min(BATCH_ROWS);
-        let slices = self.read(view)?.into_iter().flat_map(move |batch| {
-            let offsets = (0..batch.num_rows()).step_by(most);
-            offsets.map(move |offset| part(batch.clone(), offset, most.min(batch.num_rows() - offset)))
-        });
+        if let Some(table) = view.sampled(&source) {
+            return Ok(self.read_history(view, table, most, &context));
+        }
+        let scan = self.clone();
+        let slices = self.read(view, &source)?.into_iter().flat_map(move |batch| slices(batch, most));
         let mut left = self.limit.unwrap_or(usize::MAX);
         let judged = slices.filter_map(move |batch| scan.judge(&batch).transpose());
         let limited = judged.map_while(move |batch| {
@@ -365,7 +406,7 @@ impl ExecutionPlan for TableScan {
                 Ok::<_, DataFusionError>(part(batch, 0, rows))
             })
         });
-        let rows = futures::stream::iter(limited);
+        let rows = stream::iter(limited);
         Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), rows)))
     }
 }

@@ -57,15 +57,7 @@ impl View {
     pub(crate) fn for_definition(&self, definition: &stored::View) -> Self {
         let mut reader = Reader::new(self.rights().clone());
         reader.frozen.clone_from(&definition.reads);
-        Self {
-            state: Arc::clone(&self.state),
-            own: self.own.clone(),
-            live: Arc::clone(&self.live),
-            session: self.session.clone(),
-            user: self.user.clone(),
-            reader,
-            ..*self
-        }
+        self.with(Arc::clone(&self.state), reader)
     }
 
     /// Like [`View::positions`], and further restricted inside a view's definition.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
@@ -16,7 +18,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::reader::Reader;
 use super::stored_views;
 use crate::Limits;
-use crate::syntax::names::{DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, SCHEMAS, cluster_table};
+use crate::history::HistoryTable;
+use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, SCHEMAS, cluster_table};
 use crate::variables::Context;
 
 /// Name, type and meaning of each column.
@@ -186,6 +189,14 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn queries(&self) -> Vec<Row>;
     /// What SHOW STATUS shows.
     fn status(&self) -> Vec<(&'static str, String)>;
+    /// The replica's history files.
+    fn history(&self) -> Option<unum_history::Store> {
+        None
+    }
+    /// Waits, for a limited time, until the replica has written the samples up to a revision.
+    fn wait_for_history(&self, _revision: u64) -> BoxFuture<'_, ()> {
+        std::future::ready(()).boxed()
+    }
 }
 
 /// Of which nodes a result's rows are.
@@ -205,6 +216,7 @@ pub(crate) enum Source<'a> {
     Local(&'a Table),
     Cluster(&'a Table),
     View(&'a Hashed<stored::View>),
+    History(Arc<HistoryTable>),
 }
 
 impl Source<'_> {
@@ -215,6 +227,7 @@ impl Source<'_> {
             Source::Local(table) => columnar::local_schema(table),
             Source::Cluster(table) => columnar::cluster_schema(table),
             Source::View(definition) => stored_views::columns(definition),
+            Source::History(table) => Arc::clone(&table.schema),
         }
     }
 }
@@ -256,7 +269,7 @@ impl Listed<'_> {
     /// Its rows, where they are known without reading it.
     pub(crate) fn rows(&self, own: &NodeKey) -> Option<u64> {
         match self.source {
-            Source::System(_) | Source::View(_) => None,
+            Source::System(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) => Some(table.rows_of(own).map_or(0, |rows| rows.count() as u64)),
             Source::Cluster(table) => Some(table.rows() as u64),
         }
@@ -265,7 +278,7 @@ impl Listed<'_> {
     /// The description of one of its columns.
     pub(crate) fn comment_of<'a>(&self, view: &View, field: &'a Field) -> &'a str {
         let built_in = match self.source {
-            Source::System(_) | Source::View(_) => None,
+            Source::System(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) | Source::Cluster(table) => {
                 let is_pushed = table.schema.position(field.name()).is_some();
                 view.live.built_in_comment(table.schema.name.as_str(), field.name()).filter(|_| is_pushed)
@@ -279,14 +292,14 @@ impl Listed<'_> {
         match self.source {
             // Those of columns that the reader does not see would tell of them.
             Source::Cluster(table) if self.positions.is_none() => Some(table.bytes()),
-            Source::System(_) | Source::Local(_) | Source::Cluster(_) | Source::View(_) => None,
+            Source::System(_) | Source::Local(_) | Source::Cluster(_) | Source::View(_) | Source::History(_) => None,
         }
     }
 
     /// When the leader took in the newest of its rows: those that were pushed again as they were are older.
     pub(crate) fn received_at_us(&self, own: &NodeKey) -> Option<i64> {
         match self.source {
-            Source::System(_) | Source::View(_) => None,
+            Source::System(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) => table.snapshots.get(own).map(|snapshot| snapshot.received_at_us),
             Source::Cluster(table) => table.snapshots.values().map(|snapshot| snapshot.received_at_us).max(),
         }
@@ -294,6 +307,19 @@ impl Listed<'_> {
 }
 
 impl View {
+    /// The same statement's view of another state, or for another reader.
+    pub(super) fn with(&self, state: Arc<State>, reader: Reader) -> Self {
+        Self {
+            state,
+            own: self.own.clone(),
+            live: Arc::clone(&self.live),
+            session: self.session.clone(),
+            user: self.user.clone(),
+            reader,
+            ..*self
+        }
+    }
+
     /// What the statement's variables and constants come from.
     pub(crate) fn context<'a>(&'a self, own: &'a str) -> Context<'a> {
         Context::new(&self.session, &self.limits, own, &self.user, self.query_id)
@@ -322,7 +348,11 @@ impl View {
         });
         let pushed = pushed.filter(|table| self.state.view(&table.name).is_none());
         let views = self.stored_views().map(|(name, view)| self.listed(name.to_owned(), "VIEW", Source::View(view)));
-        system.chain(pushed).chain(views).collect()
+        let history = HistoryTable::names(self).filter_map(|name| {
+            let source = Source::History(self.history_table(name)?);
+            Some(Listed { schema: HISTORY, ..self.listed(name.to_owned(), "Rows of all samples", source) })
+        });
+        system.chain(pushed).chain(views).chain(history).collect()
     }
 
     fn listed<'a>(&'a self, name: String, comment: &str, source: Source<'a>) -> Listed<'a> {
@@ -341,6 +371,7 @@ impl View {
     pub(crate) fn is_provenance(&self, schema: &str, table: &str, column: &str) -> bool {
         match self.source(schema, table) {
             Some(Source::Cluster(table)) => columnar::is_provenance(table, column),
+            Some(Source::History(table)) => table.is_provenance(column),
             _ => false,
         }
     }
@@ -348,6 +379,9 @@ impl View {
     pub(crate) fn source(&self, schema: &str, name: &str) -> Option<Source<'_>> {
         if let Some(table) = self.system_tables.iter().find(|table| table.schema == schema && table.name == name) {
             return table.is_seen_by(&self.reader).then_some(Source::System(table));
+        }
+        if schema == HISTORY {
+            return self.history_table(name).map(Source::History);
         }
         if schema != DEFAULT_SCHEMA {
             return None;
@@ -368,7 +402,8 @@ impl View {
     pub(crate) fn schema_hash(&self, schema: &str, name: &str) -> Option<Option<u64>> {
         let source = self.source(schema, name)?;
         Some(match &source {
-            Source::System(_) => None,
+            // Plans that read history are not cached.
+            Source::System(_) | Source::History(_) => None,
             Source::View(definition) => Some(definition.part().hash),
             // Whoever sees less of it has another table.
             Source::Local(table) | Source::Cluster(table) => {
@@ -408,7 +443,7 @@ impl View {
                         nodes.extend(pushed.iter().flat_map(|table| table.snapshots.keys()));
                     }
                 },
-                Some(Source::View(_)) | None => {}
+                Some(Source::View(_) | Source::History(_)) | None => {}
             }
         }
         nodes

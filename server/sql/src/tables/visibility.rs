@@ -9,7 +9,7 @@ use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
 
 use super::reader::Reader;
 use super::view::{Reads, Source, SystemTable, View};
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
     /// The name under which a privilege on it is granted. What tells of tables and sessions is there for everybody, and shows each his own.
@@ -55,7 +55,11 @@ impl View {
 
     /// Where those of a table's columns are that its reader sees, if these are not all; the catalog's own are always there.
     pub(super) fn positions(&self, source: &Source<'_>) -> Option<Vec<usize>> {
-        let (Source::Local(table) | Source::Cluster(table)) = source else { return None };
+        let table = match source {
+            Source::Local(table) | Source::Cluster(table) => table,
+            Source::History(table) => return table.visible.clone(),
+            Source::System(_) | Source::View(_) => return None,
+        };
         let name = table.schema.name.as_str();
         if self.rights().seen(name) != Seen::Columns {
             return None;
@@ -96,7 +100,9 @@ impl View {
             Some(table) => table.granted_as(),
             // The tables that it reads are checked when it is expanded.
             None if self.stored_view(schema, name).is_some() => None,
-            None if schema == DEFAULT_SCHEMA => Some(cluster_table(name).unwrap_or(name)),
+            // A function call is checked when it is resolved.
+            None if schema == HISTORY && self.history_call(name).is_some() => None,
+            None if schema == DEFAULT_SCHEMA || schema == HISTORY => Some(cluster_table(name).unwrap_or(name)),
             None => None,
         };
         let is_unseen = |name: &&str| match self.rights().seen(name) {

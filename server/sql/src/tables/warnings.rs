@@ -99,7 +99,7 @@ impl View {
                 Reads::Nodes => node.status_of(None),
                 Reads::Pushed(name) => node.status_of(Some(name)),
             },
-            Some(Source::Local(_) | Source::View(_)) | None => node.status,
+            Some(Source::Local(_) | Source::View(_) | Source::History(_)) | None => node.status,
         };
         tables.iter().map(status).find(|status| *status != NodeStatus::Up).unwrap_or(node.status)
     }

@@ -1,19 +1,28 @@
 //! Live replica state for system tables: members, alarms, running queries and status.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
+use tokio::time::Instant;
 use unum_proto::model::{ReplicaId, Row};
 use unum_raft::{Alarm, Group, Member};
 use unum_sql::{AlarmRow, Live, ReplicaRow};
 
 use crate::service::builtin_tables;
+use crate::service::history::HistoryService;
 use crate::service::query_log::QueryLog;
+
+/// How long a query waits for a sample that is still being written.
+const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The replica that answers.
 #[derive(Clone)]
 pub(super) struct LiveReplica {
     pub(super) group: Group,
     pub(super) log: QueryLog,
+    pub(super) history: Arc<HistoryService>,
 }
 
 impl fmt::Debug for LiveReplica {
@@ -54,6 +63,14 @@ impl Live for LiveReplica {
             message: alarm.to_string(),
         };
         self.group.all_alarms().into_iter().map(row).collect()
+    }
+
+    fn history(&self) -> Option<unum_history::Store> {
+        Some(self.history.store().clone())
+    }
+
+    fn wait_for_history(&self, revision: u64) -> BoxFuture<'_, ()> {
+        Box::pin(self.history.wait_for_writes(revision, Instant::now() + SAMPLE_WAIT_MAX))
     }
 
     fn queries(&self) -> Vec<Row> {

@@ -16,6 +16,7 @@ use super::live::LiveReplica;
 use super::time_limit::TimeLimit;
 use crate::service::audit::{AuditLog, Entry, Outcome};
 use crate::service::auth::principal::Asker;
+use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{QueryHandle, QueryLog, Request};
 
@@ -33,6 +34,7 @@ pub(super) struct Replica {
     pub(super) engine: unum_sql::Engine,
     pub(super) log: QueryLog,
     pub(super) audit: AuditLog,
+    pub(super) history: Arc<HistoryService>,
 }
 
 impl Replica {
@@ -42,8 +44,9 @@ impl Replica {
         limits: Tunable<unum_sql::Limits>,
         log: QueryLog,
         audit: AuditLog,
+        history: HistoryService,
     ) -> Self {
-        Self { group, own, engine: unum_sql::Engine::new(limits), log, audit }
+        Self { group, own, engine: unum_sql::Engine::new(limits), log, audit, history: Arc::new(history) }
     }
 
     /// The state that a query reads; notes how long it waited for it.
@@ -97,7 +100,11 @@ impl Replica {
             system_tables: unum_sql::SYSTEM_TABLES,
             state,
             own: self.own.node.clone(),
-            live: Arc::new(LiveReplica { group: self.group.clone(), log: self.log.clone() }),
+            live: Arc::new(LiveReplica {
+                group: self.group.clone(),
+                log: self.log.clone(),
+                history: Arc::clone(&self.history),
+            }),
             session: query.session.clone(),
             user: query.user.clone(),
             query_id,

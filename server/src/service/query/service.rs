@@ -20,6 +20,7 @@ use super::thread_pool::Threads;
 use super::{Error, watchdog};
 use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Asker;
+use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{OpenConnection, QueryLog};
 
@@ -43,9 +44,10 @@ impl QueryService {
         limits: Tunable<unum_sql::Limits>,
         logs: (QueryLog, AuditLog),
         threads: Threads,
+        history: HistoryService,
     ) -> Arc<Self> {
         let (log, audit) = logs;
-        let replica = Arc::new(Replica::new(group, own, limits, log, audit));
+        let replica = Arc::new(Replica::new(group, own, limits, log, audit, history));
         Arc::new(Self { replica, threads, begun: Arc::default() })
     }
 
@@ -199,7 +201,10 @@ mod tests {
         let logs = (QueryLog::new(1.into(), Tunable::new(options)), AuditLog::new(None));
         let limits = unum_sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
         let own = Own { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };
-        let service = QueryService::new(group_of_one().await, own, Tunable::new(limits), logs, threads.clone());
+        let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
+        let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
+        let history = HistoryService::open(group.clone(), dir.path(), None, Tunable::new(0), disk).await.unwrap();
+        let service = QueryService::new(group, own, Tunable::new(limits), logs, threads.clone(), history);
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();
         query.consistency = Consistency::Stale;
         let asker = Asker { who: Principal::Anybody, host: "h".to_owned(), connection: None };

@@ -18,6 +18,7 @@ use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, Query, ROOT, 
 use unum_raft::ProposeError;
 use unum_raft::transport::Kill;
 use unum_sql::configure::{Configure, outcome_read};
+use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{
     Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, ViewChange,
     transaction,
@@ -35,7 +36,7 @@ use crate::service::auth::principal::{Asker, granted};
 use crate::service::cluster::admin;
 use crate::service::mutation::catalog::Start;
 use crate::service::mutation::config::ReadState;
-use crate::service::mutation::{Author, Tries, catalog, config, kill};
+use crate::service::mutation::{Author, Tries, catalog, config, history, kill};
 use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
 
 /// How long a result is waited for before its head goes ahead: in this time most results are there, and go as one.
@@ -254,6 +255,7 @@ impl QueryTask {
             }
             Action::Command(Command::KillSession(kill)) => self.kill_session(&kill).await,
             Action::Command(Command::View(change)) => self.change_views(&change).await,
+            Action::Command(Command::History(statement)) => self.change_history(&statement).await,
             Action::Command(Command::BeginSnapshot(session)) => self.begin_snapshot(*session).await,
             Action::Command(Command::Configure(configure)) => self.configure(&configure).await,
             Action::Command(Command::Change { change, change_key, force }) => {
@@ -295,6 +297,7 @@ impl QueryTask {
         if sets_password && self.asker.who == Principal::Anybody {
             warnings.push(PASSWORD_NOT_ENFORCED.to_owned());
         }
+        warnings.extend(history::warning_after(change, &changed));
         if let CatalogChange::Account(account) = change {
             for privilege in account.granted().into_iter().flat_map(|granted| &granted.privileges) {
                 if let Privilege::Select(Tables::Named(name) | Tables::Column(name, _)) = privilege
@@ -332,6 +335,15 @@ impl QueryTask {
             }
         };
         self.done_at(state.revision, warnings, None).await
+    }
+
+    async fn change_history(&self, statement: &HistoryStatement) -> Result<(), Error> {
+        self.handle.set_stage("changing the history");
+        let done = history::execute(&self.author(), &self.replica.history, statement).await?;
+        let revision = done.state.revision;
+        let Some(sample) = done.sample else { return self.done_at(revision, done.warnings, None).await };
+        let execution = self.execute(done.state, &Read::from(sample_read(sample)?)).await?;
+        self.send_rows(execution, revision).await
     }
 
     async fn kill_session(&self, kill: &KillSession) -> Result<(), Error> {

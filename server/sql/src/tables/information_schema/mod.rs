@@ -26,6 +26,7 @@ pub mod data_lock_waits;
 pub mod enabled_roles;
 pub mod engines;
 pub mod grants;
+mod history;
 pub mod keywords;
 pub mod privileges;
 pub mod processlist;
@@ -58,6 +59,12 @@ pub const TABLES: &[&SystemTable] = &[
     &grants::TABLE,
     &privileges::TABLE,
     &enabled_roles::TABLE,
+    &history::SAMPLES,
+    &history::GAPS,
+    &history::BASELINES,
+    &history::POLICY,
+    &history::TABLES,
+    &history::USAGE,
     &cluster_info::TABLE,
     &cluster_config::TABLE,
     &cluster_hardware::TABLE,

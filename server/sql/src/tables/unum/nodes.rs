@@ -10,7 +10,7 @@ use crate::tables::view::{Reads, SystemTable, View};
 typed_rows! {
     /// One column a fact of a node.
     const COLUMNS;
-    fn row(node: &Node) {
+    pub(crate) fn row(node: &Node) {
         let description = &node.description;
         let labels = serde_json::to_string(&description.labels).expect("a map of strings is JSON");
     }

@@ -1,0 +1,123 @@
+//! The catalog as it was at one sample, for `AS OF`.
+//!
+//! The state has that sample's nodes and the tables that the statement reads. Accounts and views stay the current ones.
+//! Pushed tables get their schema and an empty snapshot per node, and their scans stream the rows from the files. Only
+//! the tables behind a system table are loaded in full.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::execution::memory_pool::MemoryReservation;
+use unum_catalog::history::Sample;
+use unum_catalog::rbac::AUDIT_TABLE;
+use unum_catalog::{Came, Record, RecordKey, Snapshot, State};
+use unum_history::{ScanRequest, Store};
+use unum_proto::model::TableName;
+
+use super::samples::{self, Point};
+use super::{Past, files};
+use crate::mysql::warnings;
+use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::tables::unum::nodes;
+use crate::tables::view::{Reads, View};
+use crate::{Error, Named};
+
+/// How much larger rows are in memory than in their stored size, estimated.
+const MEMORY_FACTOR: usize = 2;
+
+/// The pushed tables that a statement needs.
+#[derive(Debug, Default)]
+struct Needed {
+    streamed: BTreeSet<TableName>,
+    loaded: BTreeSet<TableName>,
+}
+
+impl Needed {
+    /// Follows views, and refuses the tables that samples do not have.
+    fn of(view: &View, sample: &Sample, mut open: Vec<(String, String)>) -> Result<Self, Error> {
+        let (mut needed, mut visited) = (Self::default(), BTreeSet::new());
+        while let Some((schema, name)) = open.pop() {
+            if !visited.insert((schema.clone(), name.clone())) {
+                continue;
+            }
+            view.may_read(&schema, &name)?;
+            if let Some(definition) = view.stored_view(&schema, &name) {
+                view.may_see_view(definition)?;
+                open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
+                continue;
+            }
+            let system = view.system_tables.iter().find(|table| table.schema == schema && table.name == name);
+            let (tables, pushed) = match system.map(|table| table.reads) {
+                Some(_) if schema == DEFAULT_SCHEMA && name == nodes::TABLE.name => continue,
+                Some(Reads::Pushed(pushed)) if schema != DEFAULT_SCHEMA => (&mut needed.loaded, pushed),
+                None if schema == DEFAULT_SCHEMA => (&mut needed.streamed, cluster_table(&name).unwrap_or(&name)),
+                _ => return Err(not_sampled(&schema, &name)),
+            };
+            if pushed == AUDIT_TABLE {
+                return Err(not_sampled(&schema, &name));
+            }
+            let is_stored = |table: &TableName| view.state.history().schema_at(table, sample.id).is_some();
+            tables.insert(pushed.parse().ok().filter(is_stored).ok_or_else(|| {
+                let why = format!(
+                    "table {pushed} is not in {}: it did not exist, or was excluded or purged; see \
+                     information_schema.history_tables",
+                    samples::describe(sample)
+                );
+                Error::Unknown(Named::Table, why)
+            })?);
+        }
+        needed.streamed.retain(|table| !needed.loaded.contains(table));
+        Ok(needed)
+    }
+}
+
+fn not_sampled(schema: &str, name: &str) -> Error {
+    Error::Invalid(format!(
+        "table {schema}.{name} does not support AS OF, because samples have only pushed tables and nodes; query it in \
+         a separate statement"
+    ))
+}
+
+/// The view at a point in history, for a statement that names these tables. `memory` accounts for the state.
+pub(crate) async fn view_at(
+    view: &Arc<View>,
+    point: Point,
+    tables: Vec<(String, String)>,
+    memory: MemoryReservation,
+) -> Result<View, Error> {
+    let sample = samples::at(view.state.history(), point)?;
+    let needed = Needed::of(view, &sample, tables)?;
+    let store = files::store(view, &[sample]).await?;
+    let current = Arc::clone(view);
+    let past = files::blocking(move || load(&store, &current, &sample, &needed)).await??;
+    memory.try_grow(usize::try_from(past.bytes()).unwrap_or(usize::MAX).saturating_mul(MEMORY_FACTOR))?;
+    let mut state = State::clone(&view.state);
+    (state.nodes, state.tables) = (past.nodes, past.tables);
+    if matches!(point, Point::Time(_)) {
+        warnings::add(format!("AS OF read {}", samples::describe(&sample)));
+    }
+    Ok(view.with_past(Arc::new(state), Past { as_of: Some(sample), _memory: Some(memory), ..Past::default() }))
+}
+
+fn load(store: &Store, view: &View, sample: &Sample, needed: &Needed) -> Result<State, Error> {
+    let loaded: Vec<TableName> = needed.loaded.iter().cloned().collect();
+    let mut records = store.records(sample.into(), &loaded, &None, view.limits.memory_bytes)?;
+    for table in &needed.streamed {
+        let version = view.state.history().schema_at(table, sample.id);
+        records.extend(
+            version.map(|version| (RecordKey::Schema(table.clone()), Record::Schema(version.schema.value().clone()))),
+        );
+        let mut request = ScanRequest::new(table.clone(), vec![sample.into()]);
+        request.with_rows = false;
+        for item in store.scan(request)? {
+            let item = item?;
+            for reading in &item.readings {
+                let Came { collected_at_us, received_at_us, revision } = reading.came;
+                let snapshot = Snapshot { rows: Default::default(), collected_at_us, received_at_us, revision };
+                records.push((RecordKey::Snapshot(item.node.clone(), table.clone()), Record::Snapshot(snapshot)));
+            }
+        }
+    }
+    State::restore(sample.revision, records)
+        .map_err(|why| Error::Internal(format!("sample {} is inconsistent: {why}", sample.id)))
+}

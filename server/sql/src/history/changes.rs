@@ -1,0 +1,51 @@
+//! The multiset difference between two consecutive steps, for `changes()` and `diff()`.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+
+use super::output::{Event, Events};
+use super::timeline::{RowId, Timeline};
+
+/// Adds the changes from `before`, the rows of the previous step, to the rows of `step`.
+pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: Option<&[usize]>, events: &mut Events) {
+    let mut removed: Vec<RowId> = before.iter().copied().filter(|row| !timeline.exists_at(*row, step)).collect();
+    let mut added = timeline.starting_at(step).to_vec();
+    // A new version can equal the old one: at a block boundary, or if only hidden columns changed.
+    pair(&mut removed, &mut added, |row| timeline.encode(0..timeline.columns.len(), row), |_, _| true);
+    let event = |old, new, kind| Event { step, old, new, kind, ..Event::default() };
+    if let Some(key) = key {
+        let is_unique = |removed, added| removed == 1 && added == 1;
+        let changed = pair(&mut removed, &mut added, |row| timeline.encode(key.iter().copied(), row), is_unique);
+        events.rows.extend(changed.into_iter().map(|(old, new)| event(Some(old), Some(new), "changed")));
+    }
+    events.rows.extend(removed.into_iter().map(|old| event(Some(old), None, "removed")));
+    events.rows.extend(added.into_iter().map(|new| event(None, Some(new), "added")));
+}
+
+/// Takes pairs of rows with the same identity out of both lists. `accepts` gets the numbers of such rows.
+fn pair(
+    removed: &mut Vec<RowId>,
+    added: &mut Vec<RowId>,
+    identity: impl Fn(RowId) -> Bytes,
+    accepts: impl Fn(usize, usize) -> bool,
+) -> Vec<(RowId, RowId)> {
+    let mut pairs = Vec::new();
+    if removed.is_empty() || added.is_empty() {
+        return pairs;
+    }
+    let mut groups: HashMap<Bytes, (Vec<RowId>, Vec<RowId>)> = HashMap::new();
+    removed.drain(..).for_each(|row| groups.entry(identity(row)).or_default().0.push(row));
+    added.drain(..).for_each(|row| groups.entry(identity(row)).or_default().1.push(row));
+    for (old, new) in groups.into_values() {
+        let paired = if accepts(old.len(), new.len()) { old.len().min(new.len()) } else { 0 };
+        pairs.extend(old.iter().copied().zip(new.iter().copied()).take(paired));
+        removed.extend(&old[paired..]);
+        added.extend(&new[paired..]);
+    }
+    // The result must not depend on hash order.
+    removed.sort_unstable();
+    added.sort_unstable();
+    pairs.sort_unstable();
+    pairs
+}

@@ -1,0 +1,134 @@
+//! Column types that hold all retained versions of a column, and access to single values.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
+    TimestampMicrosecondArray, UInt64Array, new_null_array,
+};
+use arrow::datatypes::{DataType as ArrowType, Field};
+use unum_catalog::columnar;
+use unum_proto::model::{DataType, ValueRef};
+
+const DECIMAL: ArrowType = ArrowType::Decimal128(20, 0);
+
+/// The type of a column in a history table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ColumnType {
+    Plain(DataType),
+    /// `DECIMAL(20,0)`, for a column that has been both signed and unsigned.
+    MixedSign,
+}
+
+impl ColumnType {
+    /// The narrowest type that holds the values of both.
+    pub(super) fn merged(self, other: Self) -> Self {
+        use DataType::{Bool, Bytes, Float64, Text};
+        let is_either = |data_type| self == Self::Plain(data_type) || other == Self::Plain(data_type);
+        match (self, other) {
+            _ if self == other => self,
+            _ if is_either(Bytes) => Self::Plain(Bytes),
+            (Self::Plain(Bool), number) | (number, Self::Plain(Bool)) if number.is_number() => number,
+            _ if !self.is_number() || !other.is_number() => Self::Plain(Text),
+            _ if is_either(Float64) => Self::Plain(Float64),
+            _ => Self::MixedSign,
+        }
+    }
+
+    pub(super) fn is_number(self) -> bool {
+        matches!(self, Self::MixedSign | Self::Plain(DataType::Int64 | DataType::UInt64 | DataType::Float64))
+    }
+
+    pub(super) fn field(self, name: &str, comment: &str) -> Field {
+        match self {
+            Self::Plain(data_type) => columnar::field(name, data_type, comment),
+            Self::MixedSign => columnar::field(name, DataType::Int64, comment).with_data_type(DECIMAL),
+        }
+    }
+
+    pub(super) fn build<'a>(self, values: impl Iterator<Item = ValueRef<'a>>) -> ArrayRef {
+        match self {
+            Self::Plain(data_type) => columnar::build(data_type, values),
+            Self::MixedSign => Arc::new(values.map(integer).collect::<Decimal128Array>().with_data_type(DECIMAL)),
+        }
+    }
+
+    /// Converts an array of a narrower type.
+    pub(super) fn widen(self, array: &ArrayRef) -> ArrayRef {
+        let wanted = self.build(std::iter::empty()).data_type().clone();
+        match array.data_type() {
+            same if *same == wanted => Arc::clone(array),
+            ArrowType::Null => new_null_array(&wanted, array.len()),
+            _ => {
+                let values = Values::of(array);
+                self.build((0..array.len()).map(|row| values.get(row)))
+            }
+        }
+    }
+}
+
+/// An integer or boolean value.
+pub(super) fn integer(value: ValueRef<'_>) -> Option<i128> {
+    match value {
+        ValueRef::Bool(value) => Some(value.into()),
+        ValueRef::Int64(value) => Some(value.into()),
+        ValueRef::UInt64(value) => Some(value.into()),
+        _ => None,
+    }
+}
+
+/// The inverse of [`integer`]; NULL if the number has more than 64 bits.
+pub(super) fn from_integer(number: i128) -> ValueRef<'static> {
+    let unsigned = |_| u64::try_from(number).map_or(ValueRef::Null, ValueRef::UInt64);
+    i64::try_from(number).map_or_else(unsigned, ValueRef::Int64)
+}
+
+/// An array, downcast once.
+#[derive(Debug)]
+pub(super) enum Values {
+    Null,
+    Bool(BooleanArray),
+    Int64(Int64Array),
+    UInt64(UInt64Array),
+    Float64(Float64Array),
+    Text(StringArray),
+    Bytes(BinaryArray),
+    Timestamp(TimestampMicrosecondArray),
+    MixedSign(Decimal128Array),
+}
+
+impl Values {
+    pub(super) fn of(array: &ArrayRef) -> Self {
+        match array.data_type() {
+            ArrowType::Null => Self::Null,
+            ArrowType::Boolean => Self::Bool(array.as_boolean().clone()),
+            ArrowType::Int64 => Self::Int64(array.as_primitive().clone()),
+            ArrowType::UInt64 => Self::UInt64(array.as_primitive().clone()),
+            ArrowType::Float64 => Self::Float64(array.as_primitive().clone()),
+            ArrowType::Utf8 => Self::Text(array.as_string().clone()),
+            ArrowType::Binary => Self::Bytes(array.as_binary().clone()),
+            ArrowType::Timestamp(..) => Self::Timestamp(array.as_primitive().clone()),
+            ArrowType::Decimal128(..) => Self::MixedSign(array.as_primitive().clone()),
+            other => unreachable!("{other} is not the type of a pushed column"),
+        }
+    }
+
+    pub(super) fn get(&self, row: usize) -> ValueRef<'_> {
+        match self {
+            Self::Bool(array) if array.is_valid(row) => ValueRef::Bool(array.value(row)),
+            Self::Int64(array) if array.is_valid(row) => ValueRef::Int64(array.value(row)),
+            Self::UInt64(array) if array.is_valid(row) => ValueRef::UInt64(array.value(row)),
+            Self::Float64(array) if array.is_valid(row) => ValueRef::Float64(array.value(row)),
+            Self::Text(array) if array.is_valid(row) => ValueRef::Text(array.value(row)),
+            Self::Bytes(array) if array.is_valid(row) => ValueRef::Bytes(array.value(row)),
+            Self::Timestamp(array) if array.is_valid(row) => ValueRef::Timestamp(array.value(row)),
+            Self::MixedSign(array) if array.is_valid(row) => from_integer(array.value(row)),
+            _ => ValueRef::Null,
+        }
+    }
+}
+
+/// The size of the array's own values, without buffers that it shares with other slices.
+pub(super) fn bytes(array: &ArrayRef) -> usize {
+    array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_array_memory_size())
+}

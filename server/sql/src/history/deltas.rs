@@ -1,0 +1,345 @@
+//! The increase of cumulative counters between two consecutive steps.
+//!
+//! An increase is either exact or marked as a lower bound. Where the rules cannot tell whether a value accrued in the
+//! interval, they leave it out.
+
+use std::collections::{HashMap, HashSet};
+
+use unum_proto::model::{CellsWriter, ValueRef};
+
+use super::column::{from_integer, integer};
+use super::counters::Counters;
+use super::output::{Event, Events};
+use super::resets::{Cause, Reset};
+use super::timeline::{RowId, Timeline};
+
+/// MySQL counts picoseconds in 64 bits, so its sums wrap at this many nanoseconds.
+const WRAP_NS: i128 = (u64::MAX / 1000) as i128;
+
+/// Agents that report no `is_top_level` may have cut a list of this many statements without saying so.
+const SILENT_LIMIT_ROWS: usize = 1000;
+
+/// How far a database's clock may be behind its agent's.
+const CLOCK_SKEW_US: i64 = 60_000_000;
+
+/// The rows that have one key at one step.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Slot {
+    #[default]
+    Empty,
+    One(RowId),
+    /// The key is not unique. Holds one of the rows.
+    Several(RowId),
+}
+
+/// Computes the increases within one timeline.
+#[derive(Debug)]
+pub(super) struct Deltas {
+    /// By row: the number of its key, if the row is a counter.
+    keys: Vec<Option<usize>>,
+    key_count: usize,
+    resets: Vec<Reset>,
+}
+
+/// One step, compared with the step before it.
+struct Interval<'a> {
+    timeline: &'a Timeline,
+    rules: &'a Counters,
+    step: usize,
+    /// All counters are known to have restarted.
+    was_reset: bool,
+    /// Some counters may have restarted.
+    is_uncertain: bool,
+    /// A row that was first seen after this time started in the interval.
+    new_after_us: i64,
+    /// The time of the previous reading, if it listed all rows.
+    complete_at_us: Option<i64>,
+}
+
+fn timestamp(value: ValueRef<'_>) -> Option<i64> {
+    if let ValueRef::Timestamp(at_us) = value { Some(at_us) } else { None }
+}
+
+/// `new - old`; `None` if either is NULL or the counter decreased.
+fn difference(old: ValueRef<'_>, new: ValueRef<'_>) -> Option<ValueRef<'static>> {
+    match (old, new) {
+        (ValueRef::Float64(old), ValueRef::Float64(new)) => (new >= old).then_some(ValueRef::Float64(new - old)),
+        _ => Some(integer(new)? - integer(old)?).filter(|increase| *increase >= 0).map(from_integer),
+    }
+}
+
+fn from_zero(value: ValueRef<'_>) -> ValueRef<'static> {
+    match value {
+        ValueRef::Float64(value) => ValueRef::Float64(value),
+        _ => integer(value).map_or(ValueRef::Null, from_integer),
+    }
+}
+
+fn is_positive(value: &ValueRef<'_>) -> bool {
+    matches!(value, ValueRef::Float64(value) if *value > 0.0) || integer(*value).is_some_and(|value| value > 0)
+}
+
+impl Deltas {
+    pub(super) fn new(timeline: &Timeline, rules: &Counters, resets: Vec<Reset>) -> Self {
+        let mut numbers = HashMap::new();
+        let number = |row: RowId| {
+            if let Some((column, accepted)) = rules.filter
+                && !matches!(timeline.value(column, row), ValueRef::Text(kind) if accepted.contains(&kind))
+            {
+                return None;
+            }
+            let mut key = CellsWriter::default();
+            rules.key.iter().for_each(|column| key.push(key_value(timeline, rules, *column, row)));
+            let next = numbers.len();
+            Some(*numbers.entry(key.finish()).or_insert(next))
+        };
+        let keys = (0..timeline.rows() as RowId).map(number).collect();
+        Self { keys, key_count: numbers.len(), resets }
+    }
+
+    fn slots(&self, rows: &[RowId]) -> Vec<Slot> {
+        let mut slots = vec![Slot::Empty; self.key_count];
+        for &row in rows {
+            if let Some(key) = self.keys[row as usize] {
+                slots[key] = if slots[key] == Slot::Empty { Slot::One(row) } else { Slot::Several(row) };
+            }
+        }
+        slots
+    }
+
+    /// Adds the increases from `before`, the rows of the previous step, to `after`, those of `step`.
+    pub(super) fn compare(
+        &self,
+        timeline: &Timeline,
+        rules: &Counters,
+        step: usize,
+        (before, after): (&[RowId], &[RowId]),
+        events: &mut Events,
+    ) {
+        let interval = Interval::new(timeline, rules, step, before, &self.resets);
+        let slots: Vec<(Slot, Slot)> = self.slots(before).into_iter().zip(self.slots(after)).collect();
+        let vanished = slots.iter().filter_map(|slots| match slots {
+            (Slot::One(old) | Slot::Several(old), Slot::Empty) => Some(*old),
+            _ => None,
+        });
+        let vanished: Vec<RowId> = vanished.collect();
+        // A statement whose database or user was renamed reappears under another key, with its old totals.
+        let vanished_digests: HashSet<&str> = vanished.iter().filter_map(|row| interval.digest(*row)).collect();
+        let (mut unknown, mut remainder) = (Vec::new(), None);
+        for slots in slots {
+            match slots {
+                (Slot::Empty, Slot::Empty) => {}
+                (Slot::One(old) | Slot::Several(old), Slot::Empty) => interval.vanished(old, events),
+                (Slot::Empty, Slot::One(new)) if interval.is_remainder(new) && remainder.is_none() => {
+                    remainder = Some((None, new));
+                }
+                (Slot::One(old), Slot::One(new)) if interval.is_remainder(new) && remainder.is_none() => {
+                    remainder = Some((Some(old), new));
+                }
+                (Slot::One(old), Slot::One(new)) => interval.continued(old, new, events),
+                (Slot::Empty, Slot::One(new)) => {
+                    let was_renamed = interval.digest(new).is_some_and(|digest| vanished_digests.contains(digest));
+                    if interval.started_from_zero(new, was_renamed) {
+                        interval.whole(new, "new", false, events);
+                    } else {
+                        unknown.push(new);
+                        interval.without_values(None, Some(new), "unknown", events);
+                    }
+                }
+                (_, Slot::One(new) | Slot::Several(new)) => interval.without_values(None, Some(new), "unknown", events),
+            }
+        }
+        if let Some((old, new)) = remainder {
+            interval.remainder(old, new, &unknown, &vanished, events);
+        }
+    }
+}
+
+/// A key column's value, normalized so that a statement keeps its key.
+fn key_value<'a>(timeline: &'a Timeline, rules: &Counters, column: usize, row: RowId) -> ValueRef<'a> {
+    let value = timeline.value(column, row);
+    let Some(statements) = &rules.statements else { return value };
+    let has_window = || statements.window_start.is_some_and(|start| timeline.value(start, row) != ValueRef::Null);
+    match value {
+        ValueRef::Null if statements.is_top_level == Some(column) => ValueRef::Bool(true),
+        // PostgreSQL counts per user. TiDB and Unum, which count in windows, only name an example.
+        _ if statements.sample_user == Some(column) && has_window() => ValueRef::Null,
+        _ => value,
+    }
+}
+
+impl<'a> Interval<'a> {
+    fn new(timeline: &'a Timeline, rules: &'a Counters, step: usize, before: &[RowId], resets: &[Reset]) -> Self {
+        let previous = &timeline.steps[step - 1];
+        let (start_us, end_us) = (previous.collected_at_us(), timeline.steps[step].collected_at_us());
+        let happened = |cause: Cause| {
+            let is_inside = |at_us| start_us.zip(end_us).is_some_and(|(start, end)| start < at_us && at_us <= end);
+            resets.iter().any(|reset| reset.cause == cause && is_inside(reset.at_us))
+        };
+        let is_statements = rules.statements.is_some();
+        let mut interval = Self {
+            timeline,
+            rules,
+            step,
+            was_reset: happened(Cause::Restart) || (is_statements && happened(Cause::StatementsReset)),
+            is_uncertain: !is_statements && happened(Cause::PartialReset),
+            new_after_us: start_us.unwrap_or(previous.sample.at_us),
+            complete_at_us: start_us.filter(|_| rules.is_complete),
+        };
+        if let Some(statements) = &rules.statements {
+            // `last_seen` is by the same clock as `first_seen`, which may be ahead of the agent's.
+            let last_seen = before.iter().filter_map(|row| timestamp(interval.get(statements.last_seen, *row))).max();
+            let is_cut = match before.first() {
+                None => true,
+                Some(row) if interval.get(statements.is_top_level, *row) == ValueRef::Null => {
+                    before.len() >= SILENT_LIMIT_ROWS
+                }
+                Some(_) => false,
+            };
+            let is_complete = !is_cut && !before.iter().any(|row| interval.is_remainder(*row));
+            interval.new_after_us = interval.new_after_us.max(last_seen.unwrap_or(i64::MIN));
+            interval.complete_at_us = start_us.filter(|_| is_complete);
+        }
+        interval
+    }
+
+    fn get(&self, column: Option<usize>, row: RowId) -> ValueRef<'a> {
+        column.map_or(ValueRef::Null, |column| self.timeline.value(column, row))
+    }
+
+    fn first_seen(&self, row: RowId) -> Option<i64> {
+        timestamp(self.get(self.rules.first_seen, row))
+    }
+
+    fn digest(&self, row: RowId) -> Option<&'a str> {
+        match self.get(self.rules.statements.as_ref()?.digest, row) {
+            ValueRef::Text(digest) => Some(digest),
+            _ => None,
+        }
+    }
+
+    /// Whether this is the row that sums up the statements that are not listed.
+    fn is_remainder(&self, row: RowId) -> bool {
+        self.rules.statements.is_some() && self.digest(row).is_none()
+    }
+
+    /// Whether a row that the previous reading did not list has accrued all its counts since.
+    fn started_from_zero(&self, row: RowId, was_renamed: bool) -> bool {
+        match self.first_seen(row) {
+            Some(first_seen) if first_seen > self.new_after_us => true,
+            Some(first_seen) => self.complete_at_us.is_some_and(|at| first_seen >= at.saturating_sub(CLOCK_SKEW_US)),
+            None => self.was_reset || (self.complete_at_us.is_some() && !was_renamed),
+        }
+    }
+
+    fn push(
+        &self,
+        old: Option<RowId>,
+        new: Option<RowId>,
+        kind: &'static str,
+        is_lower_bound: bool,
+        events: &mut Events,
+    ) {
+        events.rows.push(Event { step: self.step, old, new, kind, is_lower_bound });
+    }
+
+    fn without_values(&self, old: Option<RowId>, new: Option<RowId>, kind: &'static str, events: &mut Events) {
+        events.increases.extend(self.rules.counters.iter().map(|_| ValueRef::Null));
+        self.push(old, new, kind, true, events);
+    }
+
+    /// Counts a row from zero.
+    fn whole(&self, row: RowId, kind: &'static str, is_lower_bound: bool, events: &mut Events) {
+        events.increases.extend(self.rules.counters.iter().map(|column| from_zero(self.timeline.value(*column, row))));
+        self.push(None, Some(row), kind, is_lower_bound || self.was_reset, events);
+    }
+
+    fn vanished(&self, old: RowId, events: &mut Events) {
+        // A window that had ended by the previous reading was counted in full.
+        let window_end =
+            self.rules.statements.as_ref().and_then(|columns| timestamp(self.get(columns.window_end, old)));
+        let read_at = self.timeline.steps[self.step - 1].collected_at_us();
+        if window_end.zip(read_at).is_none_or(|(end, read_at)| end > read_at) {
+            self.without_values(Some(old), None, "vanished", events);
+        }
+    }
+
+    /// A key that both readings have.
+    fn continued(&self, old: RowId, new: RowId, events: &mut Events) {
+        if old == new && !self.was_reset {
+            return;
+        }
+        let first_seen = self.first_seen(old).zip(self.first_seen(new));
+        if first_seen.map_or(self.was_reset, |(old, new)| new > old) {
+            return self.whole(new, "reset", true, events);
+        }
+        let start = events.increases.len();
+        let (mut kind, mut is_partial, mut is_reset) = ("growth", false, false);
+        for (position, &column) in self.rules.counters.iter().enumerate() {
+            let (before, after) = (self.timeline.value(column, old), self.timeline.value(column, new));
+            let increase = match difference(before, after) {
+                Some(increase) => increase,
+                None if before == ValueRef::Null || after == ValueRef::Null => {
+                    is_partial |= before != after;
+                    ValueRef::Null
+                }
+                None => match self.wrapped(column, before, after).filter(|_| first_seen.is_some()) {
+                    Some(increase) => {
+                        kind = "wrap";
+                        increase
+                    }
+                    None => {
+                        // With an unchanged `first_seen`, only the count of events proves a reset.
+                        is_reset |= !self.rules.can_shrink && (first_seen.is_none() || position == 0);
+                        is_partial = true;
+                        ValueRef::Null
+                    }
+                },
+            };
+            events.increases.push(increase);
+        }
+        if is_reset {
+            events.increases.truncate(start);
+            self.whole(new, "reset", true, events);
+        } else if is_partial || events.increases[start..].iter().any(is_positive) {
+            self.push(Some(old), Some(new), kind, is_partial || self.is_uncertain, events);
+        } else {
+            events.increases.truncate(start);
+        }
+    }
+
+    /// The increase of a sum that decreased because it overflowed.
+    fn wrapped(&self, column: usize, before: ValueRef<'_>, after: ValueRef<'_>) -> Option<ValueRef<'static>> {
+        let (before, after) = (integer(before)?, integer(after)?);
+        let can_wrap = self.rules.statements.as_ref()?.wrapping.contains(&column);
+        (can_wrap && before <= WRAP_NS && before - after > WRAP_NS / 2).then(|| from_integer(after + WRAP_NS - before))
+    }
+
+    /// The increase of all statements that have no increase of their own.
+    ///
+    /// A statement takes its lifetime totals along when it moves between the list and the remainder, so those of the
+    /// `unknown` and `vanished` rows are set off. Evictions within the remainder are invisible: this is a lower bound.
+    fn remainder(&self, old: Option<RowId>, new: RowId, unknown: &[RowId], vanished: &[RowId], events: &mut Events) {
+        if self.timeline.steps[self.step - 1].reading.is_none() || (old.is_none() && self.complete_at_us.is_none()) {
+            return self.without_values(None, Some(new), "unknown", events);
+        }
+        if self.was_reset {
+            return self.whole(new, "other", true, events);
+        }
+        let is_top_level = self.rules.statements.as_ref().and_then(|columns| columns.is_top_level);
+        let total = |column: usize, rows: &[RowId]| -> i128 {
+            let rows = rows.iter().filter(|row| self.get(is_top_level, **row) != ValueRef::Bool(false));
+            rows.filter_map(|row| integer(self.timeline.value(column, *row))).sum()
+        };
+        let increase = |&column: &usize| {
+            let after = integer(self.timeline.value(column, new))? + total(column, unknown);
+            Some(after - total(column, old.as_slice()) - total(column, vanished))
+        };
+        let increases: Vec<Option<i128>> = self.rules.counters.iter().map(increase).collect();
+        if increases.iter().flatten().any(|increase| *increase != 0) {
+            let value = |increase: Option<i128>| increase.map_or(ValueRef::Null, |number| from_integer(number.max(0)));
+            events.increases.extend(increases.into_iter().map(value));
+            self.push(old, Some(new), "other", true, events);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Asynchronous access to the replica's history files. Every read runs on a blocking thread.
+
+use std::sync::Arc;
+
+use unum_catalog::history::Sample;
+use unum_catalog::rbac::Seen;
+use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, Store};
+use unum_proto::model::{NodeKey, TableName};
+
+use crate::Error;
+use crate::tables::view::View;
+
+impl From<unum_history::Error> for Error {
+    fn from(error: unum_history::Error) -> Self {
+        match error {
+            unum_history::Error::TooLarge { .. } => {
+                Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {error}"))
+            }
+            unum_history::Error::NotStored { .. } => Self::Invalid(error.to_string()),
+            unum_history::Error::Invalid(_) => Self::Internal(error.to_string()),
+            // Another replica has its own copy.
+            _ => Self::unavailable(&error.to_string()),
+        }
+    }
+}
+
+/// The replica's store, once the samples that it is still writing are on disk.
+pub(super) async fn store(view: &View, samples: &[Sample]) -> Result<Store, Error> {
+    let store = view.live.history().ok_or_else(|| Error::unavailable("this replica stores no history"))?;
+    if samples.iter().rev().any(|sample| !store.has(sample.into())) {
+        view.live.wait_for_history(view.state.revision).await;
+    }
+    Ok(store)
+}
+
+pub(super) fn references<'a>(samples: impl IntoIterator<Item = &'a Sample>) -> Vec<SampleRef> {
+    samples.into_iter().map(SampleRef::from).collect()
+}
+
+/// The nodes whose rows of a table the reader may see.
+pub(super) fn permitted_nodes(view: &View, table: &TableName) -> NodeFilter {
+    let rights = view.rights().clone();
+    match rights.seen(table.as_str()) {
+        Seen::Configured => Some(Arc::new(move |node: &NodeKey| rights.configures(node))),
+        Seen::All | Seen::Columns => None,
+        Seen::Nothing => only(Vec::new()),
+    }
+}
+
+/// A filter for these nodes, which must be sorted.
+pub(super) fn only(nodes: Vec<NodeKey>) -> NodeFilter {
+    Some(Arc::new(move |node: &NodeKey| nodes.binary_search(node).is_ok()))
+}
+
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Error::Internal(format!("reading history failed: {error}")))
+}
+
+/// The next item of a scan. Leaves `None` in `scan` at its end.
+pub(super) async fn next(scan: &mut Option<Scan>) -> Result<Option<NodeHistory>, Error> {
+    let Some(mut running) = scan.take() else { return Ok(None) };
+    let (item, running) = blocking(move || (running.next(), running)).await?;
+    let item = item.transpose()?;
+    *scan = item.is_some().then_some(running);
+    Ok(item)
+}

@@ -1,0 +1,181 @@
+//! Selection of samples from the replicated index, and the gaps between them.
+
+use unum_catalog::history::{History, Sample};
+use unum_common::text::timestamp_text;
+
+use crate::Error;
+use crate::mysql::warnings;
+
+/// A sample stands for the time after it for this many sampling intervals.
+const INTERVALS_MAX: i64 = 2;
+
+/// Gaps that the warnings of one scan name individually.
+const GAP_WARNINGS_MAX: usize = 8;
+
+/// A position in history, as the user specified it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Point {
+    /// A sample ID.
+    Sample(u64),
+    /// The revision of a sample.
+    Revision(u64),
+    /// Microseconds since the epoch.
+    Time(i64),
+}
+
+/// A period without readable samples.
+#[derive(Debug, Clone, Copy)]
+pub struct Gap {
+    /// The last readable sample before it.
+    pub previous: Option<u64>,
+    /// The first readable sample after it.
+    pub next: Option<u64>,
+    /// The time of `previous`, or else of the first lost sample.
+    pub start_us: i64,
+    /// The time of `next`, or else of the last lost sample.
+    pub end_us: i64,
+    /// `lost`, `expired` or `not sampled`.
+    pub reason: &'static str,
+}
+
+/// How long a sample stands for the time after it.
+pub(super) fn validity_us(sample: &Sample) -> i64 {
+    i64::try_from(sample.interval_s).unwrap_or(i64::MAX).saturating_mul(INTERVALS_MAX * 1_000_000)
+}
+
+fn covers(sample: &Sample, at_us: i64) -> bool {
+    !sample.is_lost && at_us.saturating_sub(sample.at_us) <= validity_us(sample)
+}
+
+pub(super) fn time(at_us: i64) -> String {
+    format!("{} UTC", timestamp_text(at_us))
+}
+
+/// A sample as messages name it.
+pub(super) fn describe(sample: &Sample) -> String {
+    format!("sample {} ({}, revision {})", sample.id, time(sample.at_us), sample.revision)
+}
+
+pub(super) fn readable(history: &History) -> impl DoubleEndedIterator<Item = &Sample> {
+    history.samples().filter(|sample| !sample.is_lost)
+}
+
+/// All gaps, oldest first.
+pub fn gaps(history: &History) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    let mut previous: Option<&Sample> = None;
+    let mut lost: Option<(i64, i64)> = None;
+    for sample in history.samples() {
+        if sample.is_lost {
+            lost = Some((lost.map_or(sample.at_us, |(first_us, _)| first_us), sample.at_us));
+            continue;
+        }
+        let start = match (previous.replace(sample), lost.take()) {
+            (None, None) => None,
+            (None, Some((first_us, _))) => Some((None, first_us, "lost")),
+            (Some(before), Some(_)) => Some((Some(before.id), before.at_us, "lost")),
+            (Some(before), None) if before.id + 1 != sample.id => Some((Some(before.id), before.at_us, "expired")),
+            (Some(before), None) => {
+                let is_late = sample.at_us.saturating_sub(before.at_us) > validity_us(before).max(validity_us(sample));
+                is_late.then_some((Some(before.id), before.at_us, "not sampled"))
+            }
+        };
+        let (next, end_us) = (Some(sample.id), sample.at_us);
+        gaps.extend(start.map(|(previous, start_us, reason)| Gap { previous, next, start_us, end_us, reason }));
+    }
+    if let Some((first_us, end_us)) = lost {
+        let (previous, start_us) = previous.map_or((None, first_us), |before| (Some(before.id), before.at_us));
+        gaps.push(Gap { previous, next: None, start_us, end_us, reason: "lost" });
+    }
+    gaps
+}
+
+/// Declares these gaps in the statement's warnings.
+pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
+    for gap in gaps.by_ref().take(GAP_WARNINGS_MAX) {
+        warnings::add(format!(
+            "history has a gap from {} to {} ({})",
+            time(gap.start_us),
+            time(gap.end_us),
+            gap.reason
+        ));
+    }
+    if gaps.next().is_some() {
+        warnings::add("history has more gaps in this range; see information_schema.history_gaps".to_owned());
+    }
+}
+
+/// The error for a point without a sample. `is_after` finds the samples around it.
+fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> bool) -> Error {
+    let before = readable(history).rfind(|sample| !is_after(sample));
+    let after = readable(history).find(|sample| is_after(sample));
+    let remedy = match (before, after) {
+        (Some(before), Some(after)) => format!("the nearest are {} and {}", describe(before), describe(after)),
+        (Some(before), None) => format!("the latest is {}", describe(before)),
+        (None, Some(after)) => format!("the oldest is {}", describe(after)),
+        (None, None) => "the cluster has no samples; run CREATE SAMPLE".to_owned(),
+    };
+    Error::Invalid(format!("{cause}; {remedy}"))
+}
+
+/// The sample that stands for a point.
+pub(super) fn at(history: &History, point: Point) -> Result<Sample, Error> {
+    let cause = |found: Option<&Sample>, otherwise: String| match found {
+        Some(lost) if lost.is_lost => format!("{} is lost", describe(lost)),
+        _ => otherwise,
+    };
+    match point {
+        Point::Sample(id) => match history.sample(id) {
+            Some(sample) if !sample.is_lost => Ok(*sample),
+            found => {
+                let cause = cause(found, format!("sample {id} does not exist or has expired"));
+                Err(no_sample(history, cause, |sample| sample.id > id))
+            }
+        },
+        Point::Revision(revision) => match history.sample_of_revision(revision) {
+            Some(sample) if !sample.is_lost => Ok(*sample),
+            found => {
+                let cause = cause(found, format!("there is no sample at revision {revision}"));
+                Err(no_sample(history, cause, |sample| sample.revision > revision))
+            }
+        },
+        Point::Time(at_us) => match history.sample_at(at_us) {
+            Some(sample) if covers(sample, at_us) => Ok(*sample),
+            found => {
+                let cause = cause(found, format!("there is no sample at or shortly before {}", time(at_us)));
+                Err(no_sample(history, cause, |sample| sample.at_us > at_us))
+            }
+        },
+    }
+}
+
+/// The readable samples of a range. A time without a sample moves inward, with a warning.
+pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Vec<Sample>, Error> {
+    let reversed = || Error::Invalid("the range ends before it starts; pass the earlier point first".into());
+    if matches!((from, to), (Point::Time(from_us), Point::Time(to_us)) if from_us > to_us) {
+        return Err(reversed());
+    }
+    let mut moved = Vec::new();
+    let mut bound = |point: Point, is_start: bool| match (at(history, point), point) {
+        (Err(error), Point::Time(at_us)) => {
+            let (nearest, verb) = match is_start {
+                true => (readable(history).find(|sample| sample.at_us > at_us), "starts"),
+                false => (readable(history).rfind(|sample| sample.at_us <= at_us), "ends"),
+            };
+            let nearest = nearest.ok_or(error)?;
+            moved.push(format!("there is no sample at {}, so the range {verb} at {}", time(at_us), describe(nearest)));
+            Ok(*nearest)
+        }
+        (found, _) => found,
+    };
+    let (first, last) = (bound(from, true)?, bound(to, false)?);
+    if first.id > last.id && moved.is_empty() {
+        return Err(reversed());
+    } else if first.id > last.id {
+        return Err(no_sample(history, "the range has no samples".to_owned(), |sample| sample.id > last.id));
+    }
+    moved.into_iter().for_each(warnings::add);
+    let is_inside = |id: Option<u64>| id.is_some_and(|id| (first.id..=last.id).contains(&id));
+    warn_of_gaps(gaps(history).into_iter().filter(|gap| is_inside(gap.previous) && is_inside(gap.next)));
+    Ok(history.samples_in(first.id..=last.id).filter(|sample| !sample.is_lost).copied().collect())
+}

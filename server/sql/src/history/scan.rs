@@ -1,0 +1,293 @@
+//! The execution of a history table's scan, as a stream of batches.
+//!
+//! Memory holds one node's block at a time. Functions that compare samples also keep each node's last rows until its
+//! next block, so they read the nodes in groups.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::SchemaRef;
+use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::physical_expr::PhysicalExpr;
+use futures::{Stream, TryStreamExt, stream};
+use unum_catalog::NodeStatus;
+use unum_catalog::history::Sample;
+use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, ScanRequest, Store};
+use unum_proto::model::{NodeKey, Row, ValueRef};
+
+use super::deltas::Deltas;
+use super::functions::{is_stored, warn_of_absence};
+use super::output::{Event, Events};
+use super::pruning::Pruning;
+use super::resets::{self, Reset};
+use super::table::{Function, HistoryTable, Origin, is_nodes};
+use super::timeline::{Carry, RowId, Timeline, arrow_failed};
+use super::{changes, files};
+use crate::Error;
+use crate::mysql::warnings;
+use crate::tables::unum::nodes;
+use crate::tables::view::View;
+
+/// Nodes whose last rows are kept at the same time.
+const GROUP_NODES: usize = 32;
+
+/// A batch ends with the first sample that takes it past one of these limits.
+const BATCH_ROWS: usize = 8192;
+const BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+/// Bookkeeping per row version, estimated.
+const ROW_OVERHEAD_BYTES: usize = 96;
+
+/// Nodes that the warnings of one scan name.
+const NODE_WARNINGS_MAX: usize = 8;
+
+/// What a query needs from a history table.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) view: Arc<View>,
+    pub(crate) table: Arc<HistoryTable>,
+    /// The positions of the columns to return.
+    pub(crate) columns: Arc<[usize]>,
+    /// Their fields.
+    pub(crate) schema: SchemaRef,
+    /// A condition on them, for pruning. The result can include rows that do not match.
+    pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,
+    pub(crate) memory: MemoryReservation,
+}
+
+pub(crate) fn run(request: Request) -> impl Stream<Item = Result<RecordBatch, Error>> + Send {
+    let batches = |scanner: Scanner| {
+        stream::try_unfold(scanner, |mut scanner| async move {
+            Ok::<_, Error>(scanner.next().await?.map(|batch| (batch, scanner)))
+        })
+    };
+    stream::once(Scanner::start(request)).map_ok(batches).try_flatten()
+}
+
+struct Scanner {
+    request: Request,
+    store: Store,
+    pruning: Pruning,
+    /// The samples of the result. Those without the table count as empty.
+    samples: Vec<Sample>,
+    /// Those that have the table.
+    stored: Vec<SampleRef>,
+    /// The stored columns to read.
+    inputs: Vec<usize>,
+    /// The groups of nodes that have not been read yet.
+    groups: VecDeque<NodeFilter>,
+    scan: Option<Scan>,
+    carries: BTreeMap<NodeKey, Carry>,
+    resets: HashMap<NodeKey, Vec<Reset>>,
+    current: Option<Cursor>,
+    /// The nodes that were not up in some sample.
+    warned: BTreeSet<NodeKey>,
+}
+
+/// A position in a timeline.
+struct Cursor {
+    timeline: Timeline,
+    step: usize,
+    /// The rows of the step before `step`.
+    rows: Vec<RowId>,
+    deltas: Option<Deltas>,
+}
+
+impl Scanner {
+    async fn start(request: Request) -> Result<Self, Error> {
+        let Request { view, table, .. } = &request;
+        let history = view.state.history();
+        let origins: Vec<Origin> = request.columns.iter().map(|position| table.columns[*position].0).collect();
+        let inputs = inputs(table, &origins);
+        let pruning = Pruning::new(Arc::clone(&request.schema), origins, request.predicate.as_ref());
+        let samples = match &table.samples {
+            Some(samples) => samples.clone(),
+            None => {
+                let samples = pruning.samples(history)?;
+                warn_of_absence(history, &table.name, &samples);
+                samples
+            }
+        };
+        let stored = files::references(samples.iter().filter(|sample| is_stored(history, &table.name, sample)));
+        let store = files::store(view, &samples).await?;
+
+        let permitted = files::permitted_nodes(view, &table.name);
+        let is_rows = matches!(table.function, Function::Rows);
+        let groups = if stored.is_empty() {
+            VecDeque::new()
+        } else if is_rows && !pruning.has_node_condition() && table.node.is_none() {
+            VecDeque::from([permitted])
+        } else {
+            let (store, name, stored) = (store.clone(), table.name.clone(), stored.clone());
+            let mut nodes = files::blocking(move || store.nodes(&name, &stored)).await??;
+            nodes.retain(|node| permitted.as_ref().is_none_or(|is_permitted| is_permitted(node)));
+            nodes.retain(|node| table.node.as_ref().is_none_or(|only| only == node));
+            let nodes = pruning.nodes(nodes)?;
+            let is_one_group = matches!(table.function, Function::Rows | Function::Readings);
+            let size = if is_one_group { nodes.len().max(1) } else { GROUP_NODES };
+            nodes.chunks(size).map(|group| files::only(group.to_vec())).collect()
+        };
+        let (scan, carries, resets, current, warned) = Default::default();
+        Ok(Self { request, store, pruning, samples, stored, inputs, groups, scan, carries, resets, current, warned })
+    }
+
+    async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
+        loop {
+            if let Some(batch) = self.next_of_timeline()? {
+                return Ok(Some(batch));
+            }
+            if let Some(item) = files::next(&mut self.scan).await? {
+                let timeline = self.timeline(&item)?;
+                self.begin(timeline)?;
+            } else if let Some((node, carry)) = self.carries.pop_first() {
+                self.begin(Timeline::ending(node, &self.samples, carry))?;
+            } else if let Some(nodes) = self.groups.pop_front() {
+                self.open(nodes).await?;
+            } else {
+                return Ok(None);
+            }
+        }
+    }
+
+    async fn open(&mut self, nodes: NodeFilter) -> Result<(), Error> {
+        let Request { view, table, .. } = &self.request;
+        let mut request = ScanRequest::new(table.name.clone(), self.stored.clone());
+        request.nodes = nodes;
+        request.node_bytes_max = view.limits.memory_bytes;
+        request.with_rows = !matches!(table.function, Function::Readings);
+        request.columns = match is_nodes(&table.name) {
+            true => unum_history::node_columns(),
+            false => self.inputs.iter().map(|column| table.stored[*column].name.clone()).collect(),
+        };
+        if matches!(&table.function, Function::Deltas(counters) if counters.is_from_server) {
+            self.resets = resets::find(view, &self.store, &request).await?;
+        }
+        self.scan = Some(self.store.scan(request)?);
+        Ok(())
+    }
+
+    fn timeline(&mut self, item: &NodeHistory) -> Result<Timeline, Error> {
+        let table = Arc::clone(&self.request.table);
+        let mut columns: Vec<Option<ArrayRef>> = vec![None; table.stored.len()];
+        if is_nodes(&table.name) {
+            let row = |version| Ok(nodes::row(&unum_history::node_of(&item.node, &item.row(version))?));
+            let rows = (0..item.versions.len()).map(row).collect::<Result<Vec<Row>, Error>>()?;
+            for &column in &self.inputs {
+                let values = rows.iter().map(|row| ValueRef::from(&row[column]));
+                columns[column] = Some(table.stored[column].column_type.build(values));
+            }
+        } else {
+            for (&column, values) in self.inputs.iter().zip(&item.columns) {
+                columns[column] = Some(table.stored[column].column_type.widen(values));
+            }
+        }
+        let compares = !matches!(table.function, Function::Rows);
+        let mut timeline = Timeline::new(&self.samples, item, columns, self.carries.remove(&item.node), compares)?;
+        if compares {
+            self.warn_unless_up(item);
+            if timeline.offset + timeline.steps.len() < self.samples.len() {
+                self.carries.insert(item.node.clone(), timeline.carry()?);
+            }
+        } else {
+            self.pruning.filter_rows(&mut timeline)?;
+        }
+        Ok(timeline)
+    }
+
+    /// The rows of a node that is not up do not change, which must not be mistaken for an idle node.
+    fn warn_unless_up(&mut self, item: &NodeHistory) {
+        let is_exempt = matches!(self.request.table.function, Function::Readings) || is_nodes(&self.request.table.name);
+        if is_exempt || item.readings.iter().all(|reading| reading.status == NodeStatus::Up) {
+            return;
+        }
+        if self.warned.len() <= NODE_WARNINGS_MAX && self.warned.insert(item.node.clone()) {
+            warnings::add(match self.warned.len() <= NODE_WARNINGS_MAX {
+                true => {
+                    format!("node {} was stale or down in this range, so data is missing; see readings()", item.node)
+                }
+                false => "more nodes were stale or down in this range; see readings()".to_owned(),
+            });
+        }
+    }
+
+    fn begin(&mut self, timeline: Timeline) -> Result<(), Error> {
+        let carried: usize = self.carries.values().map(Carry::bytes).sum();
+        // A comparison encodes the rows, and a batch copies them.
+        self.request.memory.try_resize(carried + 2 * timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES)?;
+        let deltas = match &self.request.table.function {
+            Function::Deltas(counters) => {
+                Some(Deltas::new(&timeline, counters, self.resets.get(&timeline.node).cloned().unwrap_or_default()))
+            }
+            _ => None,
+        };
+        self.current = Some(Cursor { timeline, step: 0, rows: Vec::new(), deltas });
+        Ok(())
+    }
+
+    /// The next rows of the current timeline; `None` at its end.
+    fn next_of_timeline(&mut self) -> Result<Option<RecordBatch>, Error> {
+        let Some(mut cursor) = self.current.take() else { return Ok(None) };
+        let Request { table, columns, schema, .. } = &self.request;
+        let row_bytes = cursor.timeline.bytes() / cursor.timeline.rows().max(1);
+        let rows_max = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS);
+        let mut events = Events::default();
+        while cursor.step < cursor.timeline.steps.len() && events.rows.len() < rows_max {
+            cursor.advance(&table.function, &mut events);
+        }
+        if events.rows.is_empty() {
+            return Ok(None);
+        }
+        let column = |position: &usize| {
+            let (origin, column_type) = table.columns[*position];
+            events.column(&cursor.timeline, origin, column_type)
+        };
+        let columns = columns.iter().map(column).collect::<Result<_, _>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(events.rows.len()));
+        let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options).map_err(arrow_failed)?;
+        self.current = Some(cursor);
+        Ok(Some(batch))
+    }
+}
+
+impl Cursor {
+    /// Adds the result rows of one step.
+    fn advance(&mut self, function: &Function, events: &mut Events) {
+        let Self { timeline, rows, deltas, .. } = self;
+        let step = self.step;
+        self.step += 1;
+        let before = if matches!(function, Function::Rows) { Vec::new() } else { rows.clone() };
+        timeline.advance(rows, step);
+        match (function, deltas) {
+            (Function::Rows, _) => {
+                events.rows.extend(rows.iter().map(|row| Event { step, new: Some(*row), ..Event::default() }));
+            }
+            (Function::Readings, _) => {
+                // The previous timeline has returned the step that it carried over.
+                if timeline.steps[step].reading.is_some() && (step > 0 || !timeline.is_continued) {
+                    events.rows.push(Event { step, ..Event::default() });
+                }
+            }
+            _ if step == 0 => {}
+            (Function::Changes { key }, _) => changes::compare(timeline, step, &before, key.as_deref(), events),
+            (Function::Deltas(counters), deltas) => {
+                deltas.iter().for_each(|deltas| deltas.compare(timeline, counters, step, (&before, rows), events));
+            }
+        }
+    }
+}
+
+/// The stored columns that the result depends on.
+fn inputs(table: &HistoryTable, origins: &[Origin]) -> Vec<usize> {
+    let returned = origins.iter().filter_map(|origin| match origin {
+        Origin::Stored(column) | Origin::Old(column) | Origin::New(column) => Some(*column),
+        _ => None,
+    });
+    let mut inputs: BTreeSet<usize> = returned.collect();
+    match &table.function {
+        Function::Rows | Function::Readings => {}
+        Function::Changes { .. } => inputs.extend(0..table.stored.len()),
+        Function::Deltas(counters) => inputs.extend(counters.inputs()),
+    }
+    inputs.into_iter().collect()
+}

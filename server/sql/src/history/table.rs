@@ -1,0 +1,258 @@
+//! The definition of a history table: its columns, where their values come from, and who may see them.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use unum_catalog::Table;
+use unum_catalog::history::Sample;
+use unum_catalog::rbac::Seen;
+use unum_proto::model::{CONFIG_TABLE, DataType, NodeKey, TableName};
+
+use super::column::ColumnType;
+use super::counters::Counters;
+use crate::syntax::names::cluster_table;
+use crate::tables::unum::nodes;
+use crate::tables::view::View;
+
+/// A column of the sampled table.
+#[derive(Debug, Clone)]
+pub(super) struct Stored {
+    pub(super) name: String,
+    pub(super) column_type: ColumnType,
+    pub(super) comment: String,
+}
+
+/// Where the values of a result column come from. Numbers are positions in [`HistoryTable::stored`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The new row, or the old one if there is no new one.
+    Stored(usize),
+    Old(usize),
+    New(usize),
+    /// A position in [`Counters::counters`].
+    Increase(usize),
+    NodeType,
+    NodeId,
+    Status,
+    CollectedAt,
+    ReceivedAt,
+    Revision,
+    RowCount,
+    SampleId,
+    SampledAt,
+    PreviousSampleId,
+    Interval,
+    ChangeType,
+    DeltaKind,
+    IsLowerBound,
+}
+
+impl Origin {
+    /// The columns that `cluster_T` adds. A pushed column of the same name replaces them.
+    pub(super) const PROVENANCE: [Self; 6] =
+        [Self::NodeType, Self::NodeId, Self::Status, Self::CollectedAt, Self::ReceivedAt, Self::Revision];
+
+    /// The name, type and description of a column that is not stored.
+    fn definition(self) -> Option<(&'static str, DataType, &'static str)> {
+        use DataType::{Bool, Float64, Text, Timestamp, UInt64};
+        Some(match self {
+            Self::Stored(_) | Self::Old(_) | Self::New(_) | Self::Increase(_) => return None,
+            Self::NodeType => ("node_type", Text, "Type of the node that pushed the row"),
+            Self::NodeId => ("node_id", Text, "ID of the node that pushed the row"),
+            Self::Status => ("status", Text, "Status of the node at the sample: up, stale or down"),
+            Self::CollectedAt => ("collected_at", Timestamp, "Time at which the node collected the row (node clock)"),
+            Self::ReceivedAt => ("received_at", Timestamp, "Time at which the leader received the row (leader clock)"),
+            Self::Revision => ("revision", UInt64, "Revision at which the row became visible"),
+            Self::RowCount => ("row_count", UInt64, "Number of the node's rows"),
+            Self::SampleId => ("sample_id", UInt64, "Sample ID"),
+            Self::SampledAt => ("sampled_at", Timestamp, "Time of the sample (leader clock)"),
+            Self::PreviousSampleId => ("previous_sample_id", UInt64, "Sample at the start of the interval"),
+            Self::Interval => ("interval_s", Float64, "Seconds between the two readings (node clock)"),
+            Self::ChangeType => ("change_type", Text, "Type of change: added, removed or changed"),
+            Self::DeltaKind => ("delta_kind", Text, "How the increase was determined"),
+            Self::IsLowerBound => ("is_lower_bound", Bool, "Whether the true increase may be larger"),
+        })
+    }
+}
+
+/// How result rows are derived from samples.
+#[derive(Debug)]
+pub(super) enum Function {
+    /// Every row of every sample.
+    Rows,
+    Readings,
+    /// Differences between consecutive samples. Rows with the same key are paired.
+    Changes {
+        key: Option<Vec<usize>>,
+    },
+    Deltas(Box<Counters>),
+}
+
+/// A table whose rows come from samples.
+#[derive(Debug)]
+pub(crate) struct HistoryTable {
+    /// The sampled table.
+    pub(super) name: TableName,
+    pub(super) stored: Vec<Stored>,
+    pub(super) function: Function,
+    /// The origin and type of each column of `schema`.
+    pub(super) columns: Vec<(Origin, ColumnType)>,
+    pub(crate) schema: SchemaRef,
+    /// The positions of the columns that the reader may see, if these are not all.
+    pub(crate) visible: Option<Vec<usize>>,
+    /// The samples to read. If `None`, the query's conditions select them.
+    pub(super) samples: Option<Vec<Sample>>,
+    /// The only node to read.
+    pub(super) node: Option<NodeKey>,
+}
+
+/// The sampled table that a user's `t` or `cluster_t` refers to, if any retained sample has it.
+pub(super) fn sampled_name(view: &View, name: &str) -> Option<TableName> {
+    let history = view.state.history();
+    if name == nodes::TABLE.name {
+        return history.latest().map(|_| unum_history::nodes_table());
+    }
+    let name = cluster_table(name).unwrap_or(name);
+    history.tables().find(|table| table.as_str() == name).cloned()
+}
+
+pub(super) fn is_nodes(name: &TableName) -> bool {
+    name.as_str() == nodes::TABLE.name
+}
+
+/// Whether the reader may see any part of a sampled table.
+pub(super) fn is_visible(view: &View, name: &str) -> bool {
+    match view.rights().seen(name) {
+        Seen::All => true,
+        Seen::Configured => name == CONFIG_TABLE,
+        Seen::Columns => name != nodes::TABLE.name,
+        Seen::Nothing => false,
+    }
+}
+
+/// All columns that the table has in any retained sample, in the order in which they appeared.
+pub(super) fn stored_columns(view: &View, name: &TableName) -> Vec<Stored> {
+    if is_nodes(name) {
+        let column = |&(name, data_type, comment): &(&str, DataType, &str)| Stored {
+            name: name.to_owned(),
+            column_type: ColumnType::Plain(data_type),
+            comment: comment.to_owned(),
+        };
+        return nodes::TABLE.columns.iter().map(column).collect();
+    }
+    // A column has no type as long as it has held only NULL.
+    let mut columns: Vec<(Stored, bool)> = Vec::new();
+    for version in view.state.history().versions(name) {
+        for (column, facts) in version.schema.columns_and_facts() {
+            let column_type = ColumnType::Plain(column.data_type);
+            match columns.iter_mut().find(|(known, _)| known.name == column.name.as_str()) {
+                Some((known, has_type)) if !*has_type => (known.column_type, *has_type) = (column_type, facts.has_type),
+                Some((known, _)) if facts.has_type => known.column_type = known.column_type.merged(column_type),
+                Some(_) => {}
+                None => {
+                    let comment = view.live.built_in_comment(name.as_str(), column.name.as_str());
+                    let comment = comment.unwrap_or(&column.comment).to_owned();
+                    columns.push((Stored { name: column.name.to_string(), column_type, comment }, facts.has_type));
+                }
+            }
+        }
+    }
+    columns.into_iter().map(|(column, _)| column).collect()
+}
+
+/// The stored columns in their order, then those of `provenance` that they do not replace.
+pub(super) fn with_provenance(stored: &[Stored], provenance: &[Origin]) -> Vec<Origin> {
+    let is_replaced = |name: &str| stored.iter().any(|column| column.name == name);
+    let added = provenance.iter().filter(|origin| origin.definition().is_some_and(|(name, ..)| !is_replaced(name)));
+    (0..stored.len()).map(Origin::Stored).chain(added.copied()).collect()
+}
+
+impl HistoryTable {
+    /// A table with these columns. A stored column whose name is taken gets trailing underscores.
+    pub(super) fn new(name: TableName, stored: Vec<Stored>, function: Function, origins: Vec<Origin>) -> Self {
+        let mut taken: Vec<String> =
+            origins.iter().filter_map(|origin| origin.definition()).map(|(name, ..)| name.to_owned()).collect();
+        let (mut fields, mut columns) = (Vec::<Field>::new(), Vec::new());
+        for origin in origins {
+            let (prefix, column) = match (origin, &function) {
+                (Origin::Stored(position), _) => ("", &stored[position]),
+                (Origin::Old(position), _) => ("old_", &stored[position]),
+                (Origin::New(position), _) => ("new_", &stored[position]),
+                (Origin::Increase(counter), Function::Deltas(counters)) => ("", &stored[counters.counters[counter]]),
+                _ => {
+                    let (name, data_type, comment) = origin.definition().expect("only deltas() has increases");
+                    fields.push(ColumnType::Plain(data_type).field(name, comment));
+                    columns.push((origin, ColumnType::Plain(data_type)));
+                    continue;
+                }
+            };
+            let mut name = format!("{prefix}{}", column.name);
+            if taken.contains(&name) {
+                while taken.contains(&name) || stored.iter().any(|other| other.name == name) {
+                    name.push('_');
+                }
+            }
+            fields.push(column.column_type.field(&name, &column.comment));
+            columns.push((origin, column.column_type));
+            taken.push(name);
+        }
+        let schema = Arc::new(Schema::new(fields));
+        Self { name, stored, function, columns, schema, visible: None, samples: None, node: None }
+    }
+
+    /// `history.t`, if it exists and the reader may see it.
+    pub(crate) fn named(view: &View, name: &str) -> Option<Self> {
+        let name = sampled_name(view, name).filter(|name| is_visible(view, name.as_str()))?;
+        let stored = stored_columns(view, &name);
+        let mut origins = with_provenance(&stored, if is_nodes(&name) { &[] } else { &Origin::PROVENANCE });
+        origins.extend([Origin::SampleId, Origin::SampledAt]);
+        let mut table = Self::new(name, stored, Function::Rows, origins);
+        if is_nodes(&table.name) {
+            // Conditions on these two columns can then prune nodes.
+            for (column, (origin, _)) in table.stored.iter().zip(&mut table.columns) {
+                match column.name.as_str() {
+                    "node_type" => *origin = Origin::NodeType,
+                    "id" => *origin = Origin::NodeId,
+                    _ => {}
+                }
+            }
+        }
+        if view.rights().seen(table.name.as_str()) == Seen::Columns {
+            let is_visible = |position: &usize| match table.columns[*position].0 {
+                Origin::Stored(stored) => view.rights().sees(table.name.as_str(), &table.stored[stored].name),
+                _ => true,
+            };
+            table.visible = Some((0..table.columns.len()).filter(is_visible).collect());
+        }
+        Some(table)
+    }
+
+    /// Whether this is one of the columns that `cluster_T` adds, which NATURAL JOIN ignores.
+    pub(crate) fn is_provenance(&self, column: &str) -> bool {
+        self.schema.index_of(column).is_ok_and(|position| Origin::PROVENANCE.contains(&self.columns[position].0))
+    }
+
+    /// The names of the tables in schema `history` that the reader may see.
+    pub(crate) fn names(view: &View) -> impl Iterator<Item = &str> {
+        let history = view.state.history();
+        let all =
+            history.latest().map(|_| nodes::TABLE.name).into_iter().chain(history.tables().map(TableName::as_str));
+        all.filter(|name| is_visible(view, name))
+    }
+
+    /// `cluster_T` at one sample, or `T` if a node is given. `table` has the schema of that sample.
+    pub(crate) fn at_sample(table: &Table, sample: Sample, node: Option<NodeKey>) -> Self {
+        let column = |column: &unum_proto::model::Column| Stored {
+            name: column.name.to_string(),
+            column_type: ColumnType::Plain(column.data_type),
+            comment: String::new(),
+        };
+        let stored: Vec<Stored> = table.schema.columns.iter().map(column).collect();
+        let origins = with_provenance(&stored, &Origin::PROVENANCE);
+        Self {
+            samples: Some(vec![sample]),
+            node,
+            ..Self::new(table.schema.name.clone(), stored, Function::Rows, origins)
+        }
+    }
+}

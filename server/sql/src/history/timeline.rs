@@ -1,0 +1,198 @@
+//! One node's rows over consecutive samples.
+//!
+//! A timeline covers one block. To compare across blocks, it starts with a [`Carry`]: the rows at the last sample of
+//! the node's previous timeline.
+
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::{concat, take};
+use arrow::error::ArrowError;
+use bytes::Bytes;
+use unum_catalog::Came;
+use unum_catalog::history::Sample;
+use unum_history::{NodeHistory, Reading};
+use unum_proto::model::{CellsWriter, NodeKey, ValueRef};
+
+use super::column::{self, Values};
+use crate::Error;
+
+/// The position of a row version in a timeline's columns.
+pub(super) type RowId = u32;
+
+/// A node's table at one sample.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Step {
+    pub(super) sample: Sample,
+    /// `None` if the node did not have the table.
+    pub(super) reading: Option<Reading>,
+}
+
+impl Step {
+    pub(super) fn collected_at_us(&self) -> Option<i64> {
+        self.reading.map(|reading| reading.came.collected_at_us)
+    }
+}
+
+/// The last step of a timeline.
+#[derive(Debug)]
+pub(super) struct Carry {
+    /// Its position among the samples of the scan.
+    pub(super) position: usize,
+    reading: Option<Reading>,
+    rows: usize,
+    columns: Vec<Option<ArrayRef>>,
+}
+
+impl Carry {
+    pub(super) fn bytes(&self) -> usize {
+        self.columns.iter().flatten().map(column::bytes).sum()
+    }
+}
+
+/// One node's row versions and the steps in which they exist.
+#[derive(Debug)]
+pub(super) struct Timeline {
+    pub(super) node: NodeKey,
+    /// The position of the first step among the samples of the scan.
+    pub(super) offset: usize,
+    pub(super) steps: Vec<Step>,
+    /// Whether the first step is a carry.
+    pub(super) is_continued: bool,
+    /// By stored column; `None` if the query does not need it.
+    pub(super) columns: Vec<Option<ArrayRef>>,
+    values: Vec<Values>,
+    /// By row: its own provenance, which only rows of append-only tables have.
+    pub(super) came: Vec<Option<Came>>,
+    /// By step: the rows that start there.
+    starts: Vec<Vec<RowId>>,
+    /// By row: its last step.
+    ends: Vec<usize>,
+}
+
+pub(super) fn arrow_failed(error: ArrowError) -> Error {
+    Error::Internal(format!("cannot assemble history rows: {error}"))
+}
+
+impl Timeline {
+    /// The steps of `item`, whose converted columns are `columns`.
+    ///
+    /// With `compares`, the first step is the one before them, if the scan has one.
+    pub(super) fn new(
+        samples: &[Sample],
+        item: &NodeHistory,
+        mut columns: Vec<Option<ArrayRef>>,
+        carry: Option<Carry>,
+        compares: bool,
+    ) -> Result<Self, Error> {
+        let position = |id: u64| samples.partition_point(|sample| sample.id < id);
+        let first = item.samples.first().map_or(0, |id| position(*id));
+        let last = item.samples.last().map_or(first, |id| position(*id));
+        let offset = carry.as_ref().map_or(first.saturating_sub(compares.into()), |carry| carry.position);
+        let mut timeline = Self::empty(item.node.clone(), samples, offset, last);
+        if let Some(carry) = carry {
+            timeline.start_with(&carry);
+            for (column, carried) in columns.iter_mut().zip(&carry.columns) {
+                if let (Some(column), Some(carried)) = (column, carried) {
+                    *column = concat(&[carried.as_ref(), column.as_ref()]).map_err(arrow_failed)?;
+                }
+            }
+        }
+        for reading in &item.readings {
+            timeline.steps[position(reading.sample) - offset].reading = Some(*reading);
+        }
+        for version in &item.versions {
+            let (start, end) = (position(version.first_sample), position(version.last_sample + 1));
+            timeline.add_row(start - offset..end - offset, version.came);
+        }
+        Ok(timeline.with_columns(columns))
+    }
+
+    /// The step after `carry`, at which the node no longer has the table.
+    pub(super) fn ending(node: NodeKey, samples: &[Sample], carry: Carry) -> Self {
+        let mut timeline = Self::empty(node, samples, carry.position, carry.position + 1);
+        timeline.start_with(&carry);
+        timeline.with_columns(carry.columns)
+    }
+
+    fn empty(node: NodeKey, samples: &[Sample], offset: usize, last: usize) -> Self {
+        let steps: Vec<Step> = samples[offset..=last].iter().map(|&sample| Step { sample, reading: None }).collect();
+        let starts = vec![Vec::new(); steps.len()];
+        let (columns, values, came, ends) = Default::default();
+        Self { node, offset, steps, is_continued: false, columns, values, came, starts, ends }
+    }
+
+    fn start_with(&mut self, carry: &Carry) {
+        (self.steps[0].reading, self.is_continued) = (carry.reading, true);
+        (0..carry.rows).for_each(|_| self.add_row(0..1, None));
+    }
+
+    fn add_row(&mut self, steps: std::ops::Range<usize>, came: Option<Came>) {
+        if !steps.is_empty() {
+            self.starts[steps.start].push(self.ends.len() as RowId);
+        }
+        self.ends.push(steps.end.saturating_sub(1));
+        self.came.push(came);
+    }
+
+    fn with_columns(self, columns: Vec<Option<ArrayRef>>) -> Self {
+        let values = columns.iter().map(|column| column.as_ref().map_or(Values::Null, Values::of)).collect();
+        Self { columns, values, ..self }
+    }
+
+    /// The number of row versions.
+    pub(super) fn rows(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.columns.iter().flatten().map(column::bytes).sum()
+    }
+
+    /// Hides the rows for which `keep` is false.
+    pub(super) fn retain(&mut self, keep: &[bool]) {
+        self.starts.iter_mut().for_each(|rows| rows.retain(|row| keep[*row as usize]));
+    }
+
+    /// Turns the rows of the previous step into those of `step`.
+    pub(super) fn advance(&self, rows: &mut Vec<RowId>, step: usize) {
+        rows.retain(|row| self.exists_at(*row, step));
+        rows.extend(&self.starts[step]);
+    }
+
+    /// Whether a row of an earlier step still exists.
+    pub(super) fn exists_at(&self, row: RowId, step: usize) -> bool {
+        self.ends[row as usize] >= step
+    }
+
+    /// The row versions that start at a step.
+    pub(super) fn starting_at(&self, step: usize) -> &[RowId] {
+        &self.starts[step]
+    }
+
+    pub(super) fn value(&self, column: usize, row: RowId) -> ValueRef<'_> {
+        self.values[column].get(row as usize)
+    }
+
+    /// The encoded values of some columns, for comparing and hashing.
+    pub(super) fn encode(&self, columns: impl IntoIterator<Item = usize>, row: RowId) -> Bytes {
+        let mut writer = CellsWriter::default();
+        columns.into_iter().for_each(|column| writer.push(self.value(column, row)));
+        writer.finish()
+    }
+
+    /// The seconds between the readings of a step and the one before it, if the node's clock advanced.
+    pub(super) fn interval_s(&self, step: usize) -> Option<f64> {
+        let before = self.steps[step.checked_sub(1)?].collected_at_us()?;
+        let elapsed_us = self.steps[step].collected_at_us()?.saturating_sub(before);
+        (elapsed_us > 0).then(|| elapsed_us as f64 / 1e6)
+    }
+
+    /// The last step, for the node's next timeline.
+    pub(super) fn carry(&self) -> Result<Carry, Error> {
+        let last = self.steps.len() - 1;
+        let rows = self.starts.iter().flatten().copied().filter(|row| self.exists_at(*row, last));
+        let rows = UInt32Array::from_iter_values(rows);
+        let copy = |column: &Option<ArrayRef>| column.as_ref().map(|column| take(column, &rows, None)).transpose();
+        let columns = self.columns.iter().map(copy).collect::<Result<_, _>>().map_err(arrow_failed)?;
+        Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, rows: rows.len(), columns })
+    }
+}

@@ -1,0 +1,152 @@
+//! `AS OF`.
+
+use unum_catalog::{Command, NodeStatus, Silence};
+use unum_proto::model::{Kept, NodeKey, Value};
+use unum_proto::stored::history_change::Kind;
+
+use super::{JOBS, Replica, START_US, three_samples};
+
+#[tokio::test]
+async fn every_way_to_name_a_sample_reads_it() {
+    let mut replica = three_samples();
+    let revision = replica.fixture.state.history().sample(2).unwrap().revision;
+    replica.query("SET @at = '2026-01-01 00:01:30'").await;
+    for clause in [
+        "SAMPLE 2".to_owned(),
+        "SAMPLE (SELECT MAX(sample_id) - 1 FROM information_schema.history_samples)".to_owned(),
+        format!("REVISION {revision}"),
+        "TIMESTAMP '2026-01-01 00:01:00'".to_owned(),
+        "TIMESTAMP '2026-01-01 00:01:59.999999'".to_owned(),
+        "TIMESTAMP '2026-01-01 00:11:00' - INTERVAL 10 MINUTE".to_owned(),
+        "TIMESTAMP NOW() - INTERVAL TIMESTAMPDIFF(SECOND, '2026-01-01 00:01:30', NOW()) SECOND".to_owned(),
+        "TIMESTAMP @at".to_owned(),
+    ] {
+        let sql = format!("SELECT node_id, name, depth FROM cluster_jobs AS OF {clause} ORDER BY 1, 2");
+        replica.check(&sql, "a,mail,2; a,pdf,5; b,mail,7").await;
+    }
+    replica.check_warnings(&["AS OF read sample 2 (2026-01-01 00:01:00.000000 UTC"]);
+    for (unit, value) in [("TIMESTAMP", Value::Timestamp(START_US + 61_000_000)), ("SAMPLE", Value::Int64(2))] {
+        let sql = format!("SELECT depth FROM cluster_jobs AS OF {unit} ? j WHERE j.node_id = ?");
+        assert_eq!(replica.try_query(&sql, &[value, "b".into()]).await.unwrap(), "7");
+    }
+    replica.query("SET time_zone = '+02:00'").await;
+    replica.check("SELECT SUM(depth) FROM cluster_jobs AS OF TIMESTAMP '2026-01-01 02:00:30'", "6").await;
+}
+
+#[tokio::test]
+async fn cached_plans_and_lookups_never_answer_for_the_past() {
+    let mut replica = three_samples();
+    let lookup =
+        |clause: &str| format!("SELECT depth FROM cluster_jobs {clause} WHERE node_id = 'a' AND name = 'mail'");
+    for _ in 0..2 {
+        for (clause, depth) in [("", "99"), ("AS OF SAMPLE 1", "1"), ("AS OF SAMPLE 3", "3")] {
+            replica.check(&lookup(clause), depth).await;
+        }
+    }
+    assert!(replica.fixture.lookups > 0);
+}
+
+#[tokio::test]
+async fn views_joins_and_system_tables_read_the_sample() {
+    let mut replica = three_samples();
+    replica.query("CREATE VIEW deep AS SELECT node_id, depth FROM cluster_jobs WHERE depth > 4").await;
+    replica.query("CREATE VIEW deepest AS SELECT MAX(depth) AS depth FROM deep").await;
+    replica.check("SELECT * FROM deepest AS OF SAMPLE 1", "5").await;
+    replica.check("SELECT * FROM deepest", "99").await;
+    replica.check("SELECT id, sequence FROM nodes AS OF SAMPLE 2 ORDER BY id", "a,2; b,1").await;
+    let join = "WITH n AS (SELECT id FROM nodes AS OF SAMPLE 1) \
+                SELECT n.id, COUNT(*) FROM n JOIN cluster_jobs j AS OF SAMPLE 1 ON j.node_id = n.id GROUP BY n.id";
+    replica.check(join, "a,2").await;
+
+    for value in ["old", "new"] {
+        replica.push("app/a", "config(key text, value text)", &format!("mode,{value}"));
+        replica.push("unum/unum_1", JOBS, &format!("{value},0"));
+        replica.sample();
+    }
+    replica.check("SELECT * FROM information_schema.cluster_config AS OF SAMPLE 4", "app,a,mode,old").await;
+    replica.check("SELECT * FROM jobs AS OF SAMPLE 4", "old,0").await;
+}
+
+#[tokio::test]
+async fn rows_have_the_schema_status_and_provenance_of_their_sample() {
+    let mut replica = Replica::new();
+    replica.push("app/a", JOBS, "mail,1");
+    for line in ["first", "second"] {
+        replica.push_table("app/b", replica.table("events(line text)", line).added(Kept::ALL));
+        replica.now_s += 10;
+    }
+    let node = NodeKey::parse("app", "a").unwrap();
+    let silences = vec![Silence { node, epoch: 1, sequence: 1, status: NodeStatus::Down }];
+    replica.apply(Command::Silences { at_us: replica.now_us(), silences });
+    replica.sample();
+    replica.push("app/a", "jobs(name text, depth text, owner text)", "mail,deep,ann");
+    replica.sample();
+    replica.fixture.change("DROP TABLE cluster_jobs");
+
+    let past = "SELECT * FROM cluster_jobs AS OF SAMPLE 1";
+    replica.check(past, "mail,1,app,a,down,2026-01-01T00:00:00,2026-01-01T00:00:00,2").await;
+    replica.check_warnings(&["node app/a is down"]);
+    assert_eq!(replica.fixture.answer(past).await.unwrap().unwrap().nodes, (0, 1));
+    replica.check("SELECT depth, owner, status FROM cluster_jobs AS OF SAMPLE 2", "deep,ann,up").await;
+    let events = "SELECT line, SECOND(collected_at) FROM cluster_events AS OF SAMPLE 2 ORDER BY 1";
+    replica.check(events, "first,0; second,10").await;
+}
+
+#[tokio::test]
+async fn missing_data_is_an_error() {
+    let mut replica = Replica::new();
+    replica.fails("SELECT * FROM nodes AS OF SAMPLE 1", "the cluster has no samples").await;
+    let mut replica = three_samples();
+    replica.lose_sample();
+    replica.now_s += 3600;
+    replica.push("app/a", "late(n int)", "1");
+    replica.sample();
+    replica.skip_sample();
+    for (from, expected) in [
+        ("cluster_jobs AS OF TIMESTAMP '2025-12-31 23:59:59'", "the oldest is sample 1 "),
+        ("cluster_jobs AS OF TIMESTAMP '2026-01-01 00:03:10'", "is lost; the nearest are sample 3 "),
+        ("cluster_jobs AS OF TIMESTAMP '2030-01-01'", "the latest is sample 6 "),
+        ("cluster_jobs AS OF TIMESTAMP 'noon'", "'noon' is not a valid time"),
+        ("cluster_jobs AS OF TIMESTAMP NULL", "NULL is not a valid time"),
+        ("cluster_jobs AS OF SAMPLE 4", "is lost"),
+        ("cluster_jobs AS OF SAMPLE 7", "sample 7 does not exist"),
+        ("cluster_jobs AS OF SAMPLE -1", "not a valid sample ID"),
+        ("cluster_jobs AS OF REVISION 4", "there is no sample at revision 4; the nearest are sample 1 "),
+        ("cluster_late AS OF SAMPLE 3", "table late is not in sample 3"),
+    ] {
+        assert!(!replica.fails(&format!("SELECT * FROM {from}"), expected).await.is_unavailable());
+    }
+    for from in ["cluster_jobs AS OF SAMPLE 6", "history.jobs", "changes('jobs', 5, 6)"] {
+        assert!(
+            replica.fails(&format!("SELECT * FROM {from}"), "not available on this replica").await.is_unavailable()
+        );
+    }
+    replica.change_history(Kind::Purge("jobs".into()));
+    replica.fails("SELECT * FROM cluster_jobs AS OF SAMPLE 1", "excluded or purged").await;
+    replica.fails("SELECT * FROM history.jobs", "unknown table history.jobs").await;
+}
+
+#[tokio::test]
+async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
+    let mut replica = three_samples();
+    replica.query("CREATE VIEW members AS SELECT * FROM replicas").await;
+    for table in ["replicas", "members", "cluster_audit_log", "history.jobs", "information_schema.tables"] {
+        replica.fails(&format!("SELECT * FROM {table} AS OF SAMPLE 1"), "does not support AS OF").await;
+    }
+    for (sql, expected) in [
+        ("SELECT * FROM cluster_jobs AS OF SAMPLE 1, nodes", "table nodes has no AS OF clause"),
+        ("SELECT * FROM cluster_jobs AS OF SAMPLE 1, nodes AS OF SAMPLE 2", "different AS OF clauses"),
+        ("SELECT * FROM (SELECT 1) d AS OF SAMPLE 1", "must follow a table name"),
+        ("SELECT * FROM nodes AS OF SAMPLE (SELECT 1 FROM nodes AS OF SAMPLE 1)", "cannot be nested"),
+        ("SELECT * FROM nodes AS OF SAMPLE 1, changes('jobs', 1, 2)", "cannot be combined with AS OF"),
+        ("SELECT * FROM nodes FOR SYSTEM_TIME AS OF '2026-01-01'", "syntax error"),
+        ("SELECT * FROM nodes AS OF '2026-01-01'", "syntax error"),
+        ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT and EXPLAIN"),
+        ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT and EXPLAIN"),
+        ("CREATE VIEW past AS SELECT * FROM nodes AS OF SAMPLE 1", "only in SELECT and EXPLAIN"),
+        ("CREATE VIEW past AS SELECT * FROM changes('jobs', 1, 2)", "a view cannot call changes()"),
+    ] {
+        replica.fails(sql, expected).await;
+    }
+    assert!(replica.query("EXPLAIN SELECT * FROM nodes AS OF SAMPLE 1").await.contains("TableScan"));
+}

@@ -1,0 +1,157 @@
+//! The counter rules of `deltas()`. Readings are 60 s apart, starting at second 0.
+
+use super::Replica;
+
+const STATEMENTS: &str =
+    "statements_summary(digest text, exec_count uint, sum_latency uint, first_seen time, is_top_level bool)";
+const STATUS: &str = "status(name text, value text, number double, kind text)";
+
+/// One sample for each reading of a table.
+fn sampled(definition: &str, readings: &[&str]) -> Replica {
+    let mut replica = Replica::new();
+    for rows in readings {
+        replica.push("db/a", definition, rows);
+        replica.sample();
+    }
+    replica
+}
+
+/// The digest, executions, latency, kind and lower-bound flag of each row.
+async fn statements(replica: &mut Replica) -> String {
+    let last = replica.fixture.state.history().latest_id();
+    let from = format!("deltas('statements_summary', 1, {last})");
+    let columns = "digest, exec_count, sum_latency, delta_kind, is_lower_bound";
+    replica.query(&format!("SELECT {columns} FROM {from} ORDER BY sample_id, digest, exec_count")).await
+}
+
+#[tokio::test]
+async fn statement_counters_follow_the_rules() {
+    for (case, readings, expected) in [
+        ("growth", &["a,10,100,-9,1; idle,5,50,-9,1", "a,14,180,-9,1; idle,5,50,-9,1"][..], "a,4,80,growth,false"),
+        (
+            "a reset in the middle",
+            &["a,10,100,-9,1", "a,12,120,-9,1", "a,3,30,70,1", "a,4,45,70,1"],
+            "a,2,20,growth,false; a,3,30,reset,true; a,1,15,growth,false",
+        ),
+        ("a reset counter overtakes its old value", &["a,10,100,-9,1", "a,25,300,30,1"], "a,25,300,reset,true"),
+        ("without first_seen, any decrease resets the row", &["a,10,100,,1", "a,25,90,,1"], "a,25,90,reset,true"),
+        ("picoseconds wrap at 2^64", &["a,10,18446744073709000,-9,1", "a,12,449,-9,1"], "a,2,1000,wrap,false"),
+        ("a small decrease is no wrap", &["a,10,100,-9,1", "a,12,90,-9,1"], "a,2,,growth,true"),
+        ("a new row in a complete list", &["a,1,1,,1", "a,1,1,,1; b,7,70,,1"], "b,7,70,new,false"),
+        (
+            "new rows in a truncated list",
+            &[",900,9000,,1", ",403,4030,,1; fresh,7,70,30,1; old,502,5020,-500,1"],
+            ",5,50,other,true; fresh,7,70,new,false; old,,,unknown,true",
+        ),
+        (
+            "a row moves into the remainder",
+            &["a,500,5000,-9,1; ,100,1000,,1", "a,510,5100,-9,1; ,100,1000,,1", ",613,6130,,1"],
+            "a,10,100,growth,false; ,3,30,other,true; a,,,vanished,true",
+        ),
+        (
+            "the list overflows for the first time",
+            &["a,5,50,-9,1; b,9,90,-9,1", "b,9,90,-9,1; ,8,80,,1"],
+            ",3,30,other,true; a,,,vanished,true",
+        ),
+        ("an eviction shrinks the remainder", &[",100,1000,,1", ",60,600,,1"], ",0,0,other,true"),
+        (
+            "an old row of a list that claims to be complete",
+            &["a,1,1,-9,1", "a,1,1,-9,1; b,7,70,-500,1"],
+            "b,,,unknown,true",
+        ),
+        (
+            "nested and top-level executions are separate",
+            &["a,1,10,,1; a,5,50,,0", "a,2,20,,1; a,8,80,,0"],
+            "a,1,10,growth,false; a,3,30,growth,false",
+        ),
+        ("an upgraded agent starts to report is_top_level", &["a,10,100,,", "a,11,110,,1"], "a,1,10,growth,false"),
+        ("a key that is not unique", &["a,1,1,,1; a,9,9,,1", "a,2,2,,1; a,9,9,,1"], "a,,,unknown,true"),
+    ] {
+        assert_eq!(statements(&mut sampled(STATEMENTS, readings)).await, expected, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn users_and_windows_are_part_of_the_key() {
+    const TABLE: &str = "statements_summary(digest text, exec_count uint, sum_latency uint, sample_user text, \
+                         summary_begin_time time, summary_end_time time)";
+    for (case, readings, expected) in [
+        (
+            "PostgreSQL counts per user",
+            &["a,1,1,ann,,; a,9,9,bob,,", "a,3,3,ann,,; a,12,12,bob,,"][..],
+            "a,2,2,growth,false; a,3,3,growth,false",
+        ),
+        ("a renamed user", &["a,9,9,ann,,", "a,9,9,anne,,"], "a,,,vanished,true; a,,,unknown,true"),
+        ("a window names an example user", &["a,1,1,ann,0,1800", "a,3,3,bob,0,1800"], "a,2,2,growth,false"),
+        (
+            "a window ends between two readings",
+            &["a,5,5,ann,-1770,30; b,1,1,ann,-1770,30", "c,8,8,ann,30,1830"],
+            "a,,,vanished,true; b,,,vanished,true; c,8,8,new,false",
+        ),
+        (
+            "the same statement in the next window",
+            &["a,5,5,ann,-1770,30", "a,6,6,ann,-1770,30; a,8,8,ann,30,1830", "a,8,8,ann,30,1830"],
+            "a,1,1,growth,false; a,8,8,new,false",
+        ),
+    ] {
+        assert_eq!(statements(&mut sampled(TABLE, readings)).await, expected, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn the_status_table_reveals_resets_that_the_counters_hide() {
+    for (case, markers, expected) in [
+        ("no restart", ["uptime_in_seconds,500", "uptime_in_seconds,560"], "a,15,200,growth,false"),
+        ("a restart", ["uptime_in_seconds,500", "uptime_in_seconds,40"], "a,25,300,reset,true"),
+        ("a restart with a longer uptime", ["Uptime,10", "Uptime,40"], "a,25,300,reset,true"),
+        ("a reset", ["statements.stats_reset,monday", "statements.stats_reset,friday"], "a,25,300,reset,true"),
+        ("a reset of other statistics", ["app.stats_reset,monday", "app.stats_reset,friday"], "a,15,200,growth,false"),
+    ] {
+        let mut replica = Replica::new();
+        for (marker, rows) in markers.into_iter().zip(["a,10,100,,1", "a,25,300,,1"]) {
+            replica.push("db/a", STATUS, &format!("{marker},,"));
+            replica.push("db/a", STATEMENTS, rows);
+            replica.sample();
+        }
+        assert_eq!(statements(&mut replica).await, expected, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn only_status_counters_have_increases() {
+    let sql = "SELECT name, number, delta_kind, is_lower_bound FROM deltas('status', 1, 2) ORDER BY name";
+    for (readings, expected) in [
+        (["q,,10,counter; threads,,1,gauge; x,,1,", "q,,15,counter; threads,,9,gauge; x,,2,"], "q,5.0,growth,false"),
+        (["q,,10,counter; Uptime,900,,", "q,,10,counter; Uptime,20,,"], "q,10.0,reset,true"),
+        (["q,,10,counter; app.stats_reset,a,,", "q,,15,counter; app.stats_reset,b,,"], "q,5.0,growth,true"),
+        (["q,,10,counter", "q,,10,counter; r,,500,counter"], "r,,unknown,true"),
+    ] {
+        sampled(STATUS, &readings).check(sql, expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_index_does_not_reset_a_tables_counters() {
+    let table = "table_activity(schema_name text, table_name text, rows_read uint, rows_inserted uint)";
+    let mut replica = sampled(table, &["app,t,9000,500", "app,t,4000,510"]);
+    replica
+        .check("SELECT rows_read, rows_inserted, is_lower_bound FROM deltas('table_activity', 1, 2)", ",10,true")
+        .await;
+}
+
+#[tokio::test]
+async fn an_unchanged_reading_is_no_data_and_a_gap_loses_no_counts() {
+    let mut replica = sampled(STATEMENTS, &["a,10,0,-9,1"]);
+    replica.sample();
+    replica.push("db/a", STATEMENTS, "a,40,0,-9,1");
+    replica.sample();
+    replica.push("db/a", STATEMENTS, "a,41,0,-9,1");
+    replica.lose_sample();
+    replica.push("db/a", STATEMENTS, "a,45,0,-9,1");
+    replica.push("db/late", STATEMENTS, "a,1000,0,-9,1");
+    replica.sample();
+    let sql = "SELECT node_id, previous_sample_id, sample_id, exec_count, interval_s, is_lower_bound \
+               FROM deltas('statements_summary', 1, 5) ORDER BY 1, 2";
+    replica.check(sql, "a,2,3,30,120.0,false; a,3,5,5,120.0,false; late,3,5,,,true").await;
+    replica.check_warnings(&["(lost)"]);
+}
