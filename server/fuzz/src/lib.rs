@@ -7,12 +7,14 @@
 mod answer;
 mod call;
 mod everything;
+mod history_file;
 mod log_entry;
 mod mysql;
 mod pieces;
 mod raft_message;
 mod raft_snapshot;
 mod replica;
+mod report_time;
 mod rows;
 mod served;
 mod sql;
@@ -33,14 +35,16 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 12] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
     Target { name: "store_record", run: store_record::run, seeds: store_record::seeds },
+    Target { name: "history_file", run: history_file::run, seeds: history_file::seeds },
     Target { name: "call", run: call::run, seeds: call::seeds },
     Target { name: "sql", run: sql::run, seeds: sql::seeds },
     Target { name: "rows", run: rows::run, seeds: rows::seeds },
+    Target { name: "report_time", run: report_time::run, seeds: report_time::seeds },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
     Target { name: "mysql_packets", run: mysql::packets, seeds: mysql::packet_seeds },
     Target { name: "mysql_parameters", run: mysql::parameters, seeds: mysql::parameter_seeds },
@@ -60,7 +64,7 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 impl Target {
     /// The target of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        static ALL: [Target; 10] = TARGETS;
+        static ALL: [Target; 12] = TARGETS;
         ALL.iter().find(|target| target.name == name)
     }
 

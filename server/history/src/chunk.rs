@@ -4,6 +4,7 @@
 //! index locates the rows.
 
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, new_null_array};
@@ -51,7 +52,9 @@ pub(crate) fn encode(fields: &Fields, columns: Vec<ArrayRef>) -> Result<Vec<u8>>
 
 /// Decodes a non-empty range of rows into one array per field.
 pub(crate) fn decode(chunk: Vec<u8>, fields: &Fields, rows: Range<usize>) -> Result<Vec<ArrayRef>> {
-    let batch = if chunk.is_empty() { None } else { read_batch(chunk.into(), fields, &rows)? };
+    // The decoder can panic on a chunk that was already malformed when its checksum was computed.
+    let read = AssertUnwindSafe(|| if chunk.is_empty() { Ok(None) } else { read_batch(chunk.into(), fields, &rows) });
+    let batch = catch_unwind(read).map_err(|_| ParquetError::General("malformed chunk".into()))??;
     let columns =
         fields.iter().map(|field| match batch.as_ref().and_then(|batch| batch.column_by_name(field.name())) {
             None => Ok(new_null_array(field.data_type(), rows.len())),

@@ -78,3 +78,38 @@ pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Differenc
     added.sort_unstable();
     Difference { added, removed, sorted: order.iter().map(|position| current[*position]).collect() }
 }
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::Came;
+    use unum_proto::model::DataType;
+
+    use super::*;
+
+    fn hash(values: &[Value], came: Option<Came>) -> Result<RowHash> {
+        let columns = [("a", DataType::Text, ""), ("b", DataType::Text, ""), ("c", DataType::Float64, "")];
+        hash_row(&TableSchema::of("t", &columns).unwrap(), StateRow { values, came }, &mut Vec::new())
+    }
+
+    /// The expected value is from Python's `xxhash`.
+    #[test]
+    fn the_row_hash_is_frozen() {
+        let came = Came { collected_at_us: 1, received_at_us: 2, revision: 3 };
+        let actual = hash(&["ab".into(), Value::Null, Value::Int64(7)], Some(came)).unwrap();
+        assert_eq!(actual, 0x4d67_8676_b653_4a6e_9fc8_9ce1_af46_716e);
+    }
+
+    #[test]
+    fn a_row_that_the_schema_cannot_hold_is_rejected() {
+        for last in [&[Value::Int64(i64::MAX)][..], &["1".into()], &[Value::Null, Value::Int64(1)]] {
+            let row = [&[Value::Null, Value::Null], last].concat();
+            assert!(matches!(hash(&row, None), Err(Error::Invalid(_))), "{row:?}");
+        }
+    }
+
+    #[test]
+    fn duplicates_are_counted() {
+        let Difference { added, removed, sorted } = difference(&[1, 2, 2, 3, 9], &[3, 5, 2, 3, 0]);
+        assert_eq!((added, removed, sorted), (vec![1, 3, 4], vec![1, 2, 9], vec![0, 2, 3, 3, 5]));
+    }
+}

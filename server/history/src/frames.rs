@@ -220,3 +220,64 @@ fn read_exact(path: &Path, offset: u64, buffer: &mut [u8]) -> Result<()> {
         _ => Error::io(path)(error),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(path: &Path, key: Option<&StoreKey>, bytes: usize) -> Vec<u8> {
+        let plaintext: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
+        let mut writer = FrameWriter::create(path, key).unwrap();
+        plaintext.chunks(50_000).for_each(|part| writer.write(part).unwrap());
+        assert_eq!(writer.position(), bytes as u64);
+        writer.finish().unwrap();
+        plaintext
+    }
+
+    #[test]
+    fn ranges_are_read_across_frame_boundaries() {
+        for key in [None, Some(StoreKey::drawn())] {
+            let directory = tempfile::tempdir().unwrap();
+            for bytes in [1, FRAME_BYTES - 1, FRAME_BYTES, FRAME_BYTES + 1, 3 * FRAME_BYTES] {
+                let path = directory.path().join(bytes.to_string());
+                let plaintext = write(&path, key.as_ref(), bytes);
+                let reader = FrameReader::open(&path, key.as_ref()).unwrap();
+                assert_eq!(reader.bytes, bytes as u64);
+                for range in [0..bytes, bytes - 1..bytes, bytes / 3..bytes - bytes / 3, bytes..bytes] {
+                    assert_eq!(reader.read(range.start as u64..range.end as u64).unwrap(), plaintext[range]);
+                }
+                assert!(reader.read(0..bytes as u64 + 1).is_err());
+            }
+        }
+    }
+
+    #[test]
+    fn truncated_reordered_and_foreign_frames_are_rejected() {
+        for key in [None, Some(StoreKey::drawn())] {
+            let directory = tempfile::tempdir().unwrap();
+            let paths = ["own", "foreign"].map(|name| directory.path().join(name));
+            let [own, foreign] = paths.each_ref().map(|path| {
+                write(path, key.as_ref(), 3 * FRAME_BYTES);
+                std::fs::read(path).unwrap()
+            });
+            let (header, body) = own.split_at(HEADER_BYTES);
+            let frames: Vec<_> = body.chunks(body.len() / 3).collect();
+            let read = |parts: &[&[u8]]| {
+                std::fs::write(&paths[0], parts.concat()).unwrap();
+                FrameReader::open(&paths[0], key.as_ref()).and_then(|reader| reader.read(0..reader.bytes))
+            };
+            assert!(read(&[header, body]).is_ok());
+            let cases: [&[&[u8]]; 6] = [
+                &[header],
+                &[&header[..10]],
+                &[header, frames[0], frames[1]],
+                &[header, body, b"x"],
+                &[header, frames[1], frames[0], frames[2]],
+                &[header, &foreign[HEADER_BYTES..]],
+            ];
+            for (case, parts) in cases.into_iter().enumerate() {
+                assert!(matches!(read(parts), Err(Error::Corrupt { .. })), "case {case}");
+            }
+        }
+    }
+}

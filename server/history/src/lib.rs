@@ -31,6 +31,8 @@ mod scan;
 mod seal;
 mod section;
 mod store;
+#[cfg(test)]
+mod tests;
 mod transfer;
 mod units;
 mod writer;
