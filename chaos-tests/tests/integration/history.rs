@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use futures::future::try_join_all;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use unum_chaos_tests::counter::{counter, counter_with, publisher};
@@ -148,6 +149,17 @@ async fn the_timer_continues_under_a_new_leader() -> anyhow::Result<()> {
     let too_close = "SELECT 1 FROM information_schema.history_samples a JOIN information_schema.history_samples b \
         ON b.sample_id = a.sample_id + 1 WHERE TIMESTAMPDIFF(MICROSECOND, a.sampled_at, b.sampled_at) < 900000";
     assert_eq!(client.query(too_close).await?.row_count(), 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_statements_lose_no_samples() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = Model::new(&cluster).await?.client;
+    let mut ids = try_join_all((0..24).map(|_| number(&client, "CREATE SAMPLE", "sample_id"))).await?;
+    ids.sort_unstable();
+    assert_eq!(ids, (1..=24).collect::<Vec<_>>());
+    assert_eq!(samples_where(&client, "NOT is_lost").await?, ids);
     Ok(())
 }
 

@@ -17,8 +17,10 @@ mod upkeep;
 mod writer;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout, timeout_at};
 use unum_catalog::Proposal;
 use unum_catalog::change::Changed;
@@ -46,6 +48,8 @@ pub struct HistoryService {
     store: Store,
     disk: DiskSpace,
     disk_reserve_bytes: Tunable<u64>,
+    /// Held while `CREATE SAMPLE` commits its marker.
+    manual_sample: Arc<Mutex<()>>,
 }
 
 /// A failed operation on the history files.
@@ -76,7 +80,7 @@ impl HistoryService {
     ) -> Result<Self, Error> {
         let directory = data_dir.join(unum_history::DIRECTORY);
         let store = tokio::task::spawn_blocking(move || Store::open(&directory, key.as_ref())).await??;
-        Ok(Self { group, store, disk, disk_reserve_bytes })
+        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default() })
     }
 
     /// Starts the tasks, which run as long as the replica.
@@ -96,6 +100,13 @@ impl HistoryService {
     pub async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
         // Reading a sample that is still pending fails with a retryable error.
         let _ = timeout_at(deadline, self.group.pending_samples().wait_through(revision)).await;
+    }
+
+    /// Waits for the turn to commit a manual sample. A burst of markers would overflow the queue of every writer.
+    pub(crate) async fn turn_to_sample(&self, deadline: Instant) -> MutexGuard<'_, ()> {
+        let turn = self.manual_sample.lock().await;
+        self.wait_for_writes(u64::MAX, deadline).await;
+        turn
     }
 
     /// The last sample up to which this replica has applied every marker and has no write pending.

@@ -44,10 +44,10 @@ pub async fn execute(
         Start::New(state) => {
             let change = resolve(service, state.history(), &statement.action)?;
             let warnings = warnings(&state, &change);
-            if matches!(change, Change::CreateSample(_)) {
-                // A replica skips samples if too many are pending.
-                service.wait_for_writes(u64::MAX, author.deadline).await;
-            }
+            let _turn = match change {
+                Change::CreateSample(_) => Some(service.turn_to_sample(author.deadline).await),
+                _ => None,
+            };
             let change = Kind::History(HistoryChange { kind: Some(change) });
             (catalog::commit(author, &change_key, &change).await?, warnings)
         }
