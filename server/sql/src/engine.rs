@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use unum_common::tunable::Tunable;
 use unum_proto::model::limits::SQL_BYTES_MAX;
 use unum_proto::model::{QueryId, SqlSession, Value};
@@ -209,7 +211,7 @@ impl Engine {
     ) -> Result<(Kind, Vec<String>), Error> {
         Ok(match change {
             ViewChange::Create(new) => {
-                (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).await?), Vec::new())
+                (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).boxed().await?), Vec::new())
             }
             ViewChange::Drop(drop) => (Kind::DropViews(drop.clone()), view_changes::check_drop(drop, &view)?),
         })
@@ -225,7 +227,17 @@ impl Engine {
         }
     }
 
-    async fn plan_and_run(
+    /// Boxed for the reason given in [`crate::opaque`].
+    fn plan_and_run<'a>(
+        &'a self,
+        view: Arc<View>,
+        select: &'a Select,
+        memory: &'a Arc<QueryMemory>,
+    ) -> BoxFuture<'a, Result<Execution, Error>> {
+        Box::pin(self.plan_and_run_unboxed(view, select, memory))
+    }
+
+    async fn plan_and_run_unboxed(
         &self,
         view: Arc<View>,
         select: &Select,

@@ -22,6 +22,7 @@ mod error_messages;
 mod exec;
 mod limits;
 mod mysql;
+mod opaque;
 pub mod optimizer;
 mod plan;
 mod prepared;

@@ -28,6 +28,7 @@ use crate::error_messages::RENAMED;
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
+use crate::opaque::Opaque;
 use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
@@ -54,7 +55,7 @@ use crate::{Error, Named, suggest, variables};
 /// Makes plans, and what they run in.
 #[derive(Debug)]
 pub struct Planner {
-    template: SessionState,
+    template: Opaque<SessionState>,
     /// Without a place to spill to.
     runtime: Arc<RuntimeEnv>,
 }
@@ -109,7 +110,7 @@ impl Planner {
             .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
             .build_arc()
             .expect("nothing of it can fail without a directory to spill to");
-        Self { template: builder.build(), runtime }
+        Self { template: builder.build().into(), runtime }
     }
 
     /// A plan of a SELECT, and what it may be kept under.
@@ -187,7 +188,7 @@ impl Planner {
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
         let schema = current_schema(&view.session).to_owned();
         let config = self.template.config().clone().with_default_catalog_and_schema(CATALOG, schema);
-        let mut session = SessionStateBuilder::new_from_existing(self.template.clone())
+        let mut session = SessionStateBuilder::new_from_existing(SessionState::clone(&self.template))
             .with_config(config)
             .with_runtime_env(runtime)
             .with_catalog_list(ViewCatalog::list(view))
@@ -207,7 +208,7 @@ pub(super) fn analyzed(select: &Select, view: &View, session: &SessionState) -> 
         columns_of: &|name| columns_of(view, schema, name),
         is_aggregate: &|name| session.aggregate_functions().contains_key(name),
     };
-    let mut statement = select.statement.clone();
+    let mut statement = Ast::clone(&select.statement);
     analyzer::analyze(&mut statement, &select.column_names, &catalog)?;
     Ok(statement)
 }

@@ -95,7 +95,7 @@ pub enum Command {
 pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Context<'_>) -> Result<Statement, Error> {
     let mut statement = parse_any(tokens, context)?;
     if let Statement::Select(select) = &mut statement
-        && matches!(select.statement, Ast::Query(_))
+        && matches!(*select.statement, Ast::Query(_))
         && select.kind == ResultKind::NodeRows
         && !context.was_asked()
     {

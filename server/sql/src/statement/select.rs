@@ -7,13 +7,14 @@ use sqlparser::ast::Statement as Ast;
 use super::column_names::ColumnNames;
 use crate::Error;
 use crate::mysql::rewrite;
+use crate::opaque::Opaque;
 use crate::syntax::{Digest, Fingerprint};
 use crate::variables::Context;
 
 /// A statement that is answered with rows, in DataFusion's dialect.
 #[derive(Debug)]
 pub struct Select {
-    pub(crate) statement: Ast,
+    pub(crate) statement: Opaque<Ast>,
     pub(crate) column_names: ColumnNames,
     pub(crate) kind: ResultKind,
     /// Whether it shows the replica that answers, which is little and is what one looks at when nothing else works.
@@ -47,7 +48,7 @@ impl Select {
     pub(super) fn new(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Self, Error> {
         rewrite::to_datafusion(&mut statement, context)?;
         Ok(Self {
-            statement,
+            statement: statement.into(),
             column_names,
             kind: ResultKind::NodeRows,
             is_status: false,

@@ -106,7 +106,7 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
     }
     complexity::check_reads(&statement)?;
     let (column_names, kind) = (ColumnNames::default(), ResultKind::Metadata);
-    Ok(Select { statement, column_names, kind, is_status: false, kept_under: None, if_view: None })
+    Ok(Select { statement: statement.into(), column_names, kind, is_status: false, kept_under: None, if_view: None })
 }
 
 /// The read of what came of a change so far.
@@ -119,7 +119,7 @@ pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
     let statement =
         parsed(&format!("SELECT {columns} FROM unum.config_change_nodes WHERE change_id = {change} {order}"))?;
     let (column_names, kind) = (ColumnNames::default(), ResultKind::Metadata);
-    Ok(Select { statement, column_names, kind, is_status: false, kept_under: None, if_view: None })
+    Ok(Select { statement: statement.into(), column_names, kind, is_status: false, kept_under: None, if_view: None })
 }
 
 fn parsed(sql: &str) -> Result<Ast, Error> {

@@ -156,7 +156,7 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
     let condition = of_table.or(of_schema).or_else(|| account.map(|account| is("grantee", &account)));
     put_conditions(&mut statement, condition, filter)?;
     Ok(Select {
-        statement,
+        statement: statement.into(),
         column_names: ColumnNames::all(names),
         kind: show.kind,
         is_status: show.is_status && !is_condition,
