@@ -367,3 +367,15 @@ async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Resu
     assert!(log.contains("was removed"), "{log}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn joining_survives_a_leader_that_hangs() -> anyhow::Result<()> {
+    // The election starts only after replica 1 has forwarded the request.
+    let config = "[raft]\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 2000\n";
+    let mut cluster = Cluster::start_with(3, config).await?;
+    cluster.make_leader(3).await?;
+    cluster.signal(3, "STOP")?;
+    cluster.join(4)?;
+    cluster.wait_until_answers(4).await?;
+    cluster.signal(3, "CONT")
+}

@@ -2,18 +2,20 @@
 //!
 //! A replica without certificates first enrolls with a token. It then asks any member to add it as a learner.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use unum_proto::model::{Address, ClusterId, Who};
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, KnownMember, Role};
-use unum_sdk::{Change, Client, MemberStatus, Newcomer};
+use unum_sdk::{Change, Client, Error, MemberStatus, Newcomer};
 
 use crate::config::{Enrolment, Options};
 
 /// How long the group may take to answer.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A replica of the group, and what this one shows it.
 #[derive(Debug, Clone, Copy)]
@@ -78,7 +80,17 @@ pub async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow:
         return Ok(());
     }
     let change = Change::add_member(replica, &advertise.to_string())?;
-    let done = door.client()?.change(change).await;
+    let (client, deadline) = (door.client()?, Instant::now() + JOIN_TIMEOUT);
+    let done = loop {
+        match client.change(change.clone()).await {
+            // The leader failed meanwhile. Adding the same id and address again is harmless.
+            Err(error @ Error::OutcomeUnknown { .. }) if Instant::now() < deadline => {
+                tracing::warn!(%error, "joining was interrupted; retrying");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            done => break done,
+        }
+    };
     let done = done.with_context(|| format!("cannot add replica {replica} to the cluster at {endpoint}"))?;
     tracing::info!(done, "joined");
     Ok(())
