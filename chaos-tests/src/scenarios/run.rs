@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use super::scenario::{Scenario, Step};
+use super::scenario::{Must, Scenario, Step};
 use crate::checker;
 use crate::checker::Verdict;
 use crate::faults::{Active, BEGIN_ANEW, Fault, Group, Installed};
@@ -207,11 +207,19 @@ impl Run<'_> {
         0
     }
 
-    /// Episodes until the time is over. Each step has its turn before one has another.
+    /// Whether a fault that the scenario requires has not had its turn.
+    fn lacks_required_fault(&self) -> bool {
+        self.scenario
+            .must
+            .iter()
+            .any(|must| matches!(must, Must::Happen(kind) if !self.found.kinds.contains_key(*kind)))
+    }
+
+    /// Episodes until the time is over, and for up to three times as long if a required fault is missing. Each step has its turn before one has another.
     async fn episodes(&mut self, time: Duration) -> anyhow::Result<()> {
         let started = Instant::now();
         let mut turns: Vec<Step> = Vec::new();
-        while started.elapsed() < time {
+        while started.elapsed() < if self.lacks_required_fault() { 3 * time } else { time } {
             tokio::time::sleep(QUIET_MAX.mul_f64(self.random.random())).await;
             if self.scenario.steps.is_empty() {
                 continue;
