@@ -55,6 +55,7 @@ pub const PLANTED: &[Planted] = &[
     planted("ignore-revision", "calm", &["there was another change"], 60),
     planted("drop-dedup", "calm", &["was applied:"], 60),
     planted("refuse-legal", "calm", &["refused: "], 60),
+    planted("wrong-base", "calm", &["the ledger of"], 60),
     planted("diverge", "calm", &["the states differ", "has the state hash"], 120),
     planted("lose-last-purged", "restart", &["is missing"], 60),
     planted("trust-own-lead", "pause-leader", STALE, 120),

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use unum_client::Error;
+
 use super::trial::{Trial, cannot_run, case};
-use crate::counter::{counter, publisher, read_counter};
+use crate::counter::{counter, counter_with, publisher, read_counter};
 use crate::faults::disk::{hold_syncs, traced};
 use crate::harness::cluster::{Cluster, until};
 use crate::harness::host::{Mount, missing};
@@ -17,6 +19,7 @@ pub(super) const TRIAL: Trial = Trial {
     cases: &[
         case!(slice 120 a_sync_that_fails_ends_the_process_and_loses_nothing),
         case!(slice 120 a_leader_whose_disk_is_slow_for_long_lets_another_one_lead),
+        case!(slice 120 an_overloaded_replica_raises_an_alarm_and_serves_reads),
         case!(slice 120 a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_room),
         case!(slice 120 a_disk_without_a_reserve_ends_the_process_and_it_starts_again_with_all_that_was_acknowledged),
     ],
@@ -60,6 +63,41 @@ async fn a_leader_whose_disk_is_slow_for_long_lets_another_one_lead(_: u64) -> a
     load.stop().await?.check(&client).await?;
     assert_eq!(cluster.stop(slow)?, Some(0));
     Ok(())
+}
+
+async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyhow::Result<()> {
+    cannot_run(missing(false, &["strace"]))?;
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut publishers: Vec<_> = (0..24).map(|node| publisher(&client, &format!("n{node}"))).collect();
+    for node in &mut publishers {
+        node.register().await?;
+    }
+    let tracers = hold_syncs(&cluster, &[1], Duration::from_millis(900)).await?;
+    // Each push fills a batch, and only a few batches are synced per second.
+    let pushes = futures::future::join_all(publishers.iter_mut().map(async |node| {
+        for value in 0.. {
+            match node.push(counter_with(value, 100_000)).await {
+                Ok(_) | Err(Error::Deadline { .. } | Error::OutcomeUnknown { .. }) => {}
+                Err(error) => return error,
+            }
+        }
+        unreachable!("the trial ends long before")
+    }));
+    let alarms = async |expected: usize| {
+        let alarms = client.query("SELECT value FROM alarms WHERE alarm = 'overloaded'").await.ok()?;
+        (alarms.row_count() == expected).then_some(())
+    };
+    let raised = async {
+        until("overloaded is raised", async || alarms(1).await).await?;
+        anyhow::Ok(client.query("SELECT * FROM cluster_counter").await.map(drop)?)
+    };
+    tokio::select! {
+        errors = pushes => anyhow::bail!("pushes failed permanently: {errors:?}"),
+        raised = raised => raised?,
+    }
+    tracers.into_iter().try_for_each(|tracer| tracer.end(&cluster))?;
+    until("overloaded is cleared", async || alarms(0).await).await
 }
 
 async fn a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_room(_: u64) -> anyhow::Result<()> {

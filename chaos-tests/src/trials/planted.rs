@@ -17,6 +17,7 @@ pub(super) const TRIAL: Trial = Trial {
         case!(long 90 accept_old_epoch),
         case!(long 90 drop_dedup),
         case!(long 90 refuse_legal),
+        case!(long 90 wrong_base),
     ],
 };
 
@@ -59,6 +60,10 @@ async fn accept_old_epoch(seed: u64) -> anyhow::Result<()> {
 
 async fn drop_dedup(seed: u64) -> anyhow::Result<()> {
     is_found("drop-dedup", seed).await
+}
+
+async fn wrong_base(seed: u64) -> anyhow::Result<()> {
+    is_found("wrong-base", seed).await
 }
 
 async fn refuse_legal(seed: u64) -> anyhow::Result<()> {

@@ -119,14 +119,14 @@ pub(super) fn agent(client: &Client, node: u32) -> Publisher {
     client.publisher(NodeDescription::new(key(node)))
 }
 
-/// The node's value in two tables, one of which names it.
+/// The node's value in two tables that name the node, and the ledger of that value.
 pub(super) fn tables(node: u32, value: u64) -> Vec<TableSnapshot> {
     let columns = [("value", DataType::UInt64, "counts pushes"), ("owner", DataType::UInt64, "the node that pushes")];
     let table = |name| {
         let table = Table::new(name, &columns).expect("a legal schema");
         table.row([value.into(), u64::from(node).into()]).snapshot()
     };
-    vec![table("register_a"), table("register_b")]
+    vec![table("register_a"), table("register_b"), super::ledger::table(value)]
 }
 
 /// What an error of the SDK says of an operation that ended just now. A deadline says that nothing was done.

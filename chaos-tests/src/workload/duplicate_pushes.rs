@@ -1,8 +1,10 @@
 //! Duplicate push workload, which simulates a network that duplicates, delays and reorders requests.
 //!
 //! A push is sent to several replicas concurrently, and again after later pushes. These clients use the protocol
-//! directly because the SDK resends only unanswered requests.
+//! directly because the SDK resends only unanswered requests. After an acknowledged push, the registers are deltas.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use rand::Rng;
@@ -10,7 +12,7 @@ use rand::seq::SliceRandom;
 use tokio::task::JoinSet;
 use tonic::transport::Endpoint;
 use unum_client::{Certificates, Error, NodeDescription};
-use unum_proto::model::{Push, PushOutcome, RetryReason, SchemasSent};
+use unum_proto::model::{DeltaPush, FeatureLevel, PackedRows, Push, PushOutcome, RetryReason, SchemasSent, TableDelta};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::ingest_client::IngestClient;
 
@@ -30,16 +32,19 @@ const LATE_COPIES_MAX: usize = 16;
 /// Pushes the node's next value until it is told to stop.
 pub async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut context: Context) {
     let mut late = JoinSet::new();
-    let mut value = 0;
+    let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
     while context.goes_on().await {
         value += 1;
         // Made once: a copy is the same to the byte, with the time of its rows.
-        let push = Push::new(NodeDescription::new(key(node)), EPOCH, value, tables(node, value));
-        let (client, shown) = (context.client, shown.clone());
-        let duplicate = DuplicatePush { client, shown, node, value, push: push.expect("a legal push") };
+        let has_deltas =
+            FeatureLevel::new(level.load(Ordering::SeqCst)) >= FeatureLevel::V2 && !context.is_new_cluster();
+        let push = push(node, value, base_revision.filter(|_| has_deltas));
+        let (client, shown, level) = (context.client, shown.clone(), Arc::clone(&level));
+        let duplicate = DuplicatePush { client, shown, node, value, push, level };
         let mut order = addrs.clone();
         order.shuffle(&mut context.random);
-        if !duplicate.at_once(&order, &context.recorder).await {
+        base_revision = duplicate.at_once(&order, &context.recorder).await;
+        if base_revision.is_none() {
             continue;
         }
         while late.try_join_next().is_some() {}
@@ -54,19 +59,35 @@ pub async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut
     late.join_all().await;
 }
 
+/// The push of a value. `base_revision` is that of the previous value.
+fn push(node: u32, value: u64, base_revision: Option<u64>) -> DeltaPush {
+    let (mut full, mut deltas) = (tables(node, value), Vec::new());
+    if let Some(revision) = base_revision {
+        // The ledger stays a full snapshot, because `ALTER TABLE` can replace its base at any time.
+        for (table, before) in full.drain(..2).zip(tables(node, value - 1)) {
+            let (base, rows) = (PackedRows::from(before.rows), PackedRows::from(table.rows));
+            deltas.push(TableDelta::between(&table.schema, (&base, revision), &rows, table.collected_at_us));
+        }
+    }
+    let push = Push::new(NodeDescription::new(key(node)), EPOCH, value, full);
+    push.and_then(|push| DeltaPush::new(push, deltas)).expect("a legal push")
+}
+
 #[derive(Debug)]
 struct DuplicatePush {
     client: u32,
     shown: Option<Certificates>,
     node: u32,
     value: u64,
-    push: Push,
+    push: DeltaPush,
+    /// The feature level of the last reply.
+    level: Arc<AtomicU32>,
 }
 
 impl DuplicatePush {
-    /// Sends the push to two replicas at one moment; whether one of them has acknowledged it. The better answer is that of
+    /// Sends the push to two replicas at one moment; its revision if one of them acknowledged it. The better answer is that of
     /// the write, the other one that of a copy.
-    async fn at_once(&self, addrs: &[String], recorder: &Recorder) -> bool {
+    async fn at_once(&self, addrs: &[String], recorder: &Recorder) -> Option<u64> {
         let begin_us = recorder.now_us();
         let other = addrs.get(1).unwrap_or(&addrs[0]);
         let (one, other) = tokio::join!(self.send(&addrs[0], recorder), self.send(other, recorder));
@@ -79,7 +100,7 @@ impl DuplicatePush {
             Outcome::Failed { .. } => 0,
         };
         let (write, copy) = if known(&one) < known(&other) { (other, one) } else { (one, other) };
-        let done = matches!(write, Outcome::Done { .. });
+        let done = if let Outcome::Done { revision, .. } = write { Some(revision) } else { None };
         let Self { client, node, value, .. } = *self;
         recorder.add(Operation { client, begin_us, action: Action::Write { node, value, epoch: 1 }, outcome: write });
         recorder.add(Operation { client, begin_us, action: Action::Copy { node, value }, outcome: copy });
@@ -98,6 +119,10 @@ impl DuplicatePush {
         match tokio::time::timeout(TIMEOUT, self.ask(addr)).await {
             Ok(Ok(PushOutcome::Accepted { revision, .. })) => Outcome::Done { end_us: recorder.now_us(), revision },
             Ok(Ok(PushOutcome::Refused { message })) => Outcome::Refused { end_us: recorder.now_us(), why: message },
+            // Disaster recovery can lose the base.
+            Ok(Ok(PushOutcome::RowsNeeded)) if !self.push.deltas.is_empty() => {
+                Outcome::Failed { why: "the base of a delta is missing".to_owned() }
+            }
             Ok(Ok(PushOutcome::RowsNeeded)) => Outcome::Nonsense { what: "it needs rows that were pushed".to_owned() },
             Ok(Err(outcome)) => outcome,
             Err(_) => Outcome::Unknown { why: format!("{addr}: no answer within {} ms", TIMEOUT.as_millis()) },
@@ -110,10 +135,11 @@ impl DuplicatePush {
         let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|error| failed(error.to_string()))?;
         let secured = self.shown.clone().map(|certificates| Secured { certificates, to: None });
         let mut client = IngestClient::new(connect_lazy(&endpoint, TIMEOUT, secured));
-        let one = tokio_stream::once(SchemasSent::default().push(&self.push));
+        let one = tokio_stream::once(SchemasSent::default().delta_push(&self.push));
         let replies = client.publish(one).await.map_err(|status| unknown(status.to_string()))?;
         let reply = replies.into_inner().message().await.map_err(|status| unknown(status.to_string()))?;
         let reply = reply.ok_or_else(|| unknown("the stream ended".to_owned()))?;
+        self.level.store(reply.feature_level, Ordering::SeqCst);
         let nonsense = |invalid| Outcome::Nonsense { what: Error::from(invalid).to_string() };
         let outcome = reply.into_result().map_err(nonsense)?;
         outcome.map_err(|retry| match retry.reason {

@@ -2,6 +2,7 @@
 //!
 //! - `writers`: one node each, pushing its next value to two tables at once. Their agents occasionally crash and
 //!   restart with a new epoch.
+//! - `ledger`: a third table of each push, whose rows and schema change and exercise deltas.
 //! - `duplicate_pushes`: nodes whose pushes arrive repeatedly, at several replicas and late.
 //! - `readers`: queries to random replicas for one, some or all nodes.
 //! - `removed_nodes`: nodes that are removed and register again.
@@ -12,6 +13,7 @@
 mod changes;
 mod context;
 mod duplicate_pushes;
+mod ledger;
 mod readers;
 mod removed_nodes;
 mod writers;

@@ -7,6 +7,7 @@ use rand::Rng;
 use unum_client::{Client, Error};
 
 use super::context::{Context, NODE_TYPE, User, client_of, failed, id};
+use super::ledger;
 use crate::history::{Action, Operation, Outcome, Seen};
 
 /// One read in so many is made by a client that knows nothing: a session would hide a replica that has gone back.
@@ -81,14 +82,22 @@ async fn ask(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> 
              WHERE node_type <> '{NODE_TYPE}' OR {wanted}"
         )
     };
-    let result = client.query(&format!("{} UNION ALL {}", half("a"), half("b"))).await?;
+    let ledger =
+        format!("SELECT 'ledger', node_type, node_id, amount, slot, revision FROM cluster_ledger WHERE {wanted}");
+    let result = client.query(&format!("{} UNION ALL {} UNION ALL {ledger}", half("a"), half("b"))).await?;
+    let mut ledgers = vec![Vec::new(); nodes.len()];
     let mut halves: Vec<[Option<Seen>; 2]> = vec![[None; 2]; nodes.len()];
     for row in result.rows() {
         let name: String = row.get("node_id")?;
         let node_type: String = row.get("node_type")?;
         let place = nodes.iter().position(|node| node_type == NODE_TYPE && id(*node) == name);
         let place = place.ok_or_else(|| Error::Protocol(format!("a row of {node_type}/{name} that has none")))?;
-        let table = usize::from(row.get::<String>("half")? == "b");
+        let table = row.get::<String>("half")?;
+        if table == "ledger" {
+            ledgers[place].push((row.get("owner")?, row.get("value")?));
+            continue;
+        }
+        let table = usize::from(table == "b");
         let owner = u32::try_from(row.get::<u64>("owner")?).unwrap_or(u32::MAX);
         let value = row.get("value")?;
         let half = Seen { node: nodes[place], value, other: value, owner, revision: row.get("revision")? };
@@ -97,7 +106,19 @@ async fn ask(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> 
         }
     }
     let seen = nodes.iter().zip(halves).map(|(node, [one, other])| whole(*node, one, other));
-    Ok((seen.collect::<Result<_, Error>>()?, result.revision))
+    let seen = seen.collect::<Result<Vec<_>, Error>>()?;
+    seen.iter().zip(ledgers).try_for_each(|(seen, rows)| check_ledger(seen, rows))?;
+    Ok((seen, result.revision))
+}
+
+fn check_ledger(seen: &Seen, mut rows: Vec<(u64, u64)>) -> Result<(), Error> {
+    rows.sort_unstable();
+    let expected = if seen.value == 0 { Vec::new() } else { ledger::rows(seen.value) };
+    // Registers that differ are reported by the atomicity checker.
+    if rows == expected || seen.value != seen.other {
+        return Ok(());
+    }
+    Err(Error::Protocol(format!("the ledger of {seen:?} has {rows:?} instead of {expected:?}")))
 }
 
 /// What two tables say of one push.

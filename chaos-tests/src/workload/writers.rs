@@ -1,12 +1,15 @@
 //! Write workload: one node per writer, with simulated agent crashes and restarts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use rand::Rng;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use unum_client::Publisher;
+use unum_client::{Client, Publisher};
 
 use super::context::{Context, Endpoints, agent, failed, tables};
+use super::ledger;
 use crate::history::{Action, Operation, Outcome, Recorder};
 
 /// An agent dies after so many pushes on average, with a push on its way.
@@ -18,6 +21,13 @@ const PUSHES_OF_THE_FIRST_EPOCH: u32 = 6;
 /// What an agent that was taken for dead still tries: all but the last beside the one that took its name, and the last
 /// when that one was acknowledged.
 const PUSHES_OF_A_GHOST: u64 = 3;
+
+/// One push in this many is cancelled, after `CANCEL_MAX` at most. The next delta then has a base that may be outdated.
+const CANCELLED_ONE_IN: u32 = 30;
+const CANCEL_MAX: Duration = Duration::from_millis(10);
+
+/// One acknowledged push in this many is followed by `ALTER TABLE`.
+const ALTERED_ONE_IN: u32 = 200;
 
 /// Pushes the node's next value until it is told to stop.
 pub async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Context) {
@@ -39,6 +49,11 @@ pub async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Conte
             (haunted, begins_epoch) = (None, true);
             continue;
         }
+        if dies && !begins_epoch && context.one_in(CANCELLED_ONE_IN) {
+            let after = CANCEL_MAX.mul_f64(context.random.random());
+            push.cancel(&mut publisher, after, &context.recorder).await;
+            continue;
+        }
         // One of which no push was acknowledged may have no epoch yet, and would take the name later than the one that comes after it.
         if begins_epoch || !dies || !context.one_in(pushes) {
             let acknowledged = push.send(&mut publisher, &context.recorder).await;
@@ -47,13 +62,16 @@ pub async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Conte
                 // It waits for this; one that has panicked says so when it is joined.
                 let _ = ghost.send(());
             }
+            if acknowledged && dies && context.one_in(ALTERED_ONE_IN) {
+                alter_table(&client, &context).await;
+            }
             continue;
         }
-        let old = std::mem::replace(&mut publisher, agent(&client, node));
+        let mut old = std::mem::replace(&mut publisher, agent(&client, node));
         (epoch, begins_epoch) = (epoch + 1, true);
         if epoch > 2 && context.one_in(2) {
             // It dies with a push on its way, which may still arrive: nobody will know.
-            push.die(old, &context.recorder).await;
+            push.cancel(&mut old, Duration::from_micros(500), &context.recorder).await;
         } else {
             // It goes on beside the new one, and does not know that it is too old. Its values are its own.
             let (first, replaced) = oneshot::channel();
@@ -66,6 +84,23 @@ pub async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Conte
     // Nobody is acknowledged any more, and what ghosts did has to be in the history, too.
     drop(haunted);
     ghosts.join_all().await;
+}
+
+/// Changes the ledger's schema. Only a failure is recorded, and the checker accepts no rejection.
+async fn alter_table(client: &Client, context: &Context) {
+    let begin_us = context.recorder.now_us();
+    if let Err(error) = ledger::drop_column(client).await {
+        let outcome = match failed(&context.recorder, &error) {
+            Outcome::Unknown { why } => Outcome::Failed { why },
+            outcome => outcome,
+        };
+        context.recorder.add(Operation {
+            client: context.client,
+            begin_us,
+            action: Action::Look { newest: 0 },
+            outcome,
+        });
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -94,14 +129,13 @@ impl Push {
         acknowledged
     }
 
-    async fn die(self, mut publisher: Publisher, recorder: &Recorder) {
+    /// Sends it, and stops waiting for the answer soon.
+    async fn cancel(self, publisher: &mut Publisher, soon: Duration, recorder: &Recorder) {
         let begin_us = recorder.now_us();
-        // Long enough to be sent, too short to be answered.
-        let soon = std::time::Duration::from_micros(500);
         let outcome = match tokio::time::timeout(soon, publisher.push(tables(self.node, self.value))).await {
             Ok(Ok(ack)) => Outcome::Done { end_us: recorder.now_us(), revision: ack.revision },
             Ok(Err(error)) => failed(recorder, &error),
-            Err(_) => Outcome::Unknown { why: "the agent died".into() },
+            Err(_) => Outcome::Unknown { why: "the push was cancelled".into() },
         };
         self.record(recorder, begin_us, outcome);
     }

@@ -12,6 +12,7 @@ mod certificates;
 mod checker;
 mod cluster;
 mod corruption;
+mod deltas;
 mod demo;
 mod disk_use;
 mod dns;

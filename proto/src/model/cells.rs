@@ -1,11 +1,12 @@
 //! A row encoding for small results, whose values are read in place from a single buffer.
 
 use bytes::{Buf, Bytes};
+use serde::{Deserialize, Serialize};
 
 use super::{DataType, Invalid, Value};
 
 /// A borrowed [`Value`], with the same variants and units.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum ValueRef<'a> {
     /// SQL NULL.
     Null,
@@ -36,6 +37,33 @@ impl<'a> From<&'a Value> for ValueRef<'a> {
             Value::Text(value) => Self::Text(value),
             Value::Bytes(value) => Self::Bytes(value),
             Value::Timestamp(value) => Self::Timestamp(*value),
+        }
+    }
+}
+
+impl From<ValueRef<'_>> for Value {
+    fn from(value: ValueRef<'_>) -> Self {
+        match value {
+            ValueRef::Null => Self::Null,
+            ValueRef::Bool(value) => Self::Bool(value),
+            ValueRef::Int64(value) => Self::Int64(value),
+            ValueRef::UInt64(value) => Self::UInt64(value),
+            ValueRef::Float64(value) => Self::Float64(value),
+            ValueRef::Text(value) => Self::Text(value.to_owned()),
+            ValueRef::Bytes(value) => Self::Bytes(value.to_owned()),
+            ValueRef::Timestamp(value) => Self::Timestamp(value),
+        }
+    }
+}
+
+impl ValueRef<'_> {
+    /// See [`Value::bytes`].
+    pub fn bytes(self) -> usize {
+        match self {
+            Self::Null | Self::Bool(_) => 1,
+            Self::Int64(_) | Self::UInt64(_) | Self::Float64(_) | Self::Timestamp(_) => 8,
+            Self::Text(text) => text.len() + 4,
+            Self::Bytes(bytes) => bytes.len() + 4,
         }
     }
 }

@@ -12,6 +12,7 @@ mod cells;
 pub mod config;
 mod convert;
 mod data_type;
+mod delta;
 mod identity;
 mod ids;
 mod instance;
@@ -19,6 +20,7 @@ mod invalid;
 pub mod kill;
 pub mod limits;
 mod name;
+mod packed;
 mod placement;
 mod push;
 mod query;
@@ -38,6 +40,7 @@ pub use config::{
     MASK, ReportDetails,
 };
 pub use data_type::DataType;
+pub use delta::{DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DeltaPush, PatchError, PatchTarget, Patched, TableDelta};
 pub use identity::{AuthorityId, Identity, Principal, ROOT, Who};
 pub use ids::{ChangeId, ClusterId, QueryId, ReplicaId};
 pub use instance::{Evidence, Instance, NotRegistered, Registered, Registration};
@@ -47,6 +50,7 @@ pub use name::{
     CLUSTER_PREFIX, ColumnName, NodeKey, NodeName, PROVENANCE_COLUMNS, REPLICA_TYPE, RESERVED_TABLES, TableName,
     UserName,
 };
+pub use packed::{PackedRows, PackedRowsBuilder, RowRef, Values};
 pub use placement::{Kept, Part, Placement};
 pub use push::{
     NodeDescription, Push, PushOutcome, PushRetry, RetryReason, TableRefusal, TableSnapshot, UnchangedTable,

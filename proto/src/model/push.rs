@@ -235,7 +235,11 @@ impl Push {
         Ok(())
     }
 
-    pub(super) fn check_unchanged(&self) -> Result<(), Invalid> {
+    /// Checks the number of tables, and that no unchanged table is listed twice or also pushed.
+    ///
+    /// # Errors
+    /// Names the limit or the table.
+    pub fn check_unchanged(&self) -> Result<(), Invalid> {
         let Self { node, tables, refused, unchanged, .. } = self;
         let all = tables.len() + refused.len() + unchanged.len();
         at_most(format_args!("a push of node {}", node.key), all, PUSH_TABLES_MAX, "tables")?;
@@ -294,7 +298,7 @@ fn check_table(table: &TableSnapshot, earlier: &[TableSnapshot], node: &NodeKey)
     table.check(node)
 }
 
-fn twice(table: &TableName, node: &NodeKey) -> Invalid {
+pub(super) fn twice(table: &TableName, node: &NodeKey) -> Invalid {
     Invalid::new(format!("a push of node {node} has the table {table} twice"), "send each table once")
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::convert::parts::{required, row_from_wire};
 use super::invalid::at_most;
 use super::limits::PUSH_BYTES_MAX;
-use super::{Invalid, Placement, Push, TableRefusal, TableSchema, TableSnapshot};
+use super::{DeltaPush, Invalid, Placement, Push, TableDelta, TableRefusal, TableSchema, TableSnapshot};
 use crate::wire;
 
 /// Schemas that are numbered; later ones are sent in full each time.
@@ -49,7 +49,13 @@ impl SchemasSent {
             whole: push.whole,
             refused: push.refused.iter().map(Into::into).collect(),
             unchanged: push.unchanged.iter().map(Into::into).collect(),
+            ..wire::Push::default()
         }
+    }
+
+    /// Like [`SchemasSent::push`], for a push with deltas.
+    pub fn delta_push(&mut self, push: &DeltaPush) -> wire::Push {
+        wire::Push { deltas: push.deltas.iter().map(Into::into).collect(), ..self.push(&push.push) }
     }
 }
 
@@ -59,11 +65,22 @@ impl SchemasSeen {
     /// # Errors
     /// When the push itself is not: with the value and the remedy. Later pushes can be right.
     pub fn push(&mut self, wire: wire::Push) -> Result<Push, Invalid> {
-        let bytes = prost::Message::encoded_len(&wire);
-        let wire::Push { node, epoch, sequence, tables, whole, refused, unchanged } = wire;
-        // All of them, also behind a wrong one: the sender has numbered them.
-        let schemas: Vec<_> = tables.iter().map(|table| self.schema(table)).collect();
-        at_most("the push", bytes, PUSH_BYTES_MAX, "bytes")?;
+        match self.delta_push(wire)? {
+            DeltaPush { push, deltas } if deltas.is_empty() => Ok(push),
+            _ => Err(Invalid::new("this receiver does not support deltas", "send full snapshots")),
+        }
+    }
+
+    /// Like [`SchemasSeen::push`], for a push that may have deltas.
+    ///
+    /// # Errors
+    /// If the push as a whole is invalid.
+    pub fn delta_push(&mut self, mut wire: wire::Push) -> Result<DeltaPush, Invalid> {
+        // The sender has numbered the schemas even if the push is invalid.
+        let schemas: Vec<_> = wire.tables.iter().map(|table| self.schema(table)).collect();
+        wire.decompress_deltas()?;
+        at_most("the push", prost::Message::encoded_len(&wire), PUSH_BYTES_MAX, "bytes")?;
+        let wire::Push { node, epoch, sequence, tables, whole, refused, unchanged, deltas, .. } = wire;
         let node = required(node, "node")?.try_into()?;
         let refused = refused.into_iter().map(|refused| Err(TableRefusal::new(&refused.table, refused.why)));
         let table = |(schema, table): (Schema, wire::TableSnapshot)| {
@@ -76,7 +93,8 @@ impl SchemasSeen {
         let tables = refused.chain(schemas.into_iter().zip(tables).map(table)).collect();
         let unchanged = unchanged.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
         let push = Push { whole, unchanged, ..Push::without_refused(node, epoch, sequence, tables)? };
-        push.check_unchanged().map(|()| push)
+        push.check_unchanged()?;
+        DeltaPush::new(push, deltas.into_iter().map(TableDelta::try_from).collect::<Result<_, _>>()?)
     }
 
     fn schema(&mut self, table: &wire::TableSnapshot) -> Schema {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DataType;
+use super::{DataType, ValueRef};
 
 /// One value of a table. Its variants are those of [`DataType`], and NULL.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -45,12 +45,7 @@ impl Value {
 
     /// Returns the approximate stored size in bytes, which counts toward the row size limit.
     pub fn bytes(&self) -> usize {
-        match self {
-            Self::Null | Self::Bool(_) => 1,
-            Self::Int64(_) | Self::UInt64(_) | Self::Float64(_) | Self::Timestamp(_) => 8,
-            Self::Text(text) => text.len() + 4,
-            Self::Bytes(bytes) => bytes.len() + 4,
-        }
+        ValueRef::from(self).bytes()
     }
 }
 

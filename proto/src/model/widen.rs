@@ -3,7 +3,7 @@
 //! Booleans widen to numbers. Integers widen to other numeric types if every value is exactly representable. Every type
 //! except BLOB widens to TEXT, and every type widens to BLOB.
 
-use super::{DataType, Value};
+use super::{DataType, Value, ValueRef};
 
 /// Up to here every whole number is a double of its own.
 const DOUBLE_EXACT_MAX: u64 = 1 << 53;
@@ -27,12 +27,21 @@ impl DataType {
         known: impl Fn() -> K,
         pushed: impl Iterator<Item = &'a Value> + Clone,
     ) -> Self {
+        self.widened_by(|wider| known().all(|value| value.fits(wider)), pushed)
+    }
+
+    /// Like [`DataType::widened`], with a function that reports whether all stored values fit a type.
+    pub fn widened_by<'a>(
+        self,
+        holds_known: impl Fn(Self) -> bool,
+        pushed: impl Iterator<Item = &'a Value> + Clone,
+    ) -> Self {
         if pushed.clone().all(|value| value.fits(self)) {
             return self;
         }
         let wider = NARROWEST_FIRST.into_iter().filter(|wider| wider.is_wider_than(self));
         let mut wider = wider.filter(|wider| pushed.clone().all(|value| value.fits(*wider)));
-        wider.find(|wider| known().all(|value| value.fits(*wider))).unwrap_or(Self::Bytes)
+        wider.find(|wider| holds_known(*wider)).unwrap_or(Self::Bytes)
     }
 
     /// Whether a column of that type may become one of this.
@@ -52,6 +61,13 @@ impl DataType {
 impl Value {
     /// Whether a column of the given type can hold this value without loss.
     pub fn fits(&self, column: DataType) -> bool {
+        ValueRef::from(self).fits(column)
+    }
+}
+
+impl ValueRef<'_> {
+    /// See [`Value::fits`].
+    pub fn fits(self, column: DataType) -> bool {
         use DataType::{Bool, Bytes, Float64, Int64, Text, Timestamp, UInt64};
         match (self, column) {
             (Self::Null, _) | (_, Bytes) => true,
@@ -59,10 +75,10 @@ impl Value {
             (_, Text) => true,
             (Self::Bool(_), Bool | Int64 | UInt64 | Float64) => true,
             (Self::Int64(_), Int64) | (Self::UInt64(_), UInt64) => true,
-            (Self::Int64(value), UInt64) => *value >= 0,
-            (Self::UInt64(value), Int64) => i64::try_from(*value).is_ok(),
+            (Self::Int64(value), UInt64) => value >= 0,
+            (Self::UInt64(value), Int64) => i64::try_from(value).is_ok(),
             (Self::Int64(value), Float64) => value.unsigned_abs() <= DOUBLE_EXACT_MAX,
-            (Self::UInt64(value), Float64) => *value <= DOUBLE_EXACT_MAX,
+            (Self::UInt64(value), Float64) => value <= DOUBLE_EXACT_MAX,
             (Self::Float64(_), Float64) | (Self::Timestamp(_), Timestamp) => true,
             (_, _) => false,
         }

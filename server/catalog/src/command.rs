@@ -17,7 +17,7 @@ use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushBefore, Placements};
 use crate::rbac::ActiveRoles;
-use crate::{Abandoned, NodeStatus, Place, compression, push_encoding};
+use crate::{Abandoned, Deltas, NodeStatus, Place, compression, push_encoding};
 
 /// A command as it is.
 const VERSION: u8 = 1;
@@ -168,6 +168,14 @@ pub enum Command {
         /// What.
         command: Box<Command>,
     },
+    /// [`Command::Pushes`] with deltas.
+    #[serde(skip)]
+    DeltaPushes {
+        /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
+        received_at_us: i64,
+        /// In the order of arrival.
+        pushes: Vec<(StampedPush, Deltas)>,
+    },
     /// Raises the feature level.
     #[serde(skip)]
     SetLevel {
@@ -220,7 +228,7 @@ impl Command {
     /// The leader's wall clock when it proposed the command, microseconds since the epoch.
     pub fn at_us(&self) -> i64 {
         match self {
-            Self::Pushes { received_at_us, .. } => *received_at_us,
+            Self::Pushes { received_at_us, .. } | Self::DeltaPushes { received_at_us, .. } => *received_at_us,
             Self::Silences { at_us, .. }
             | Self::RemoveNode { at_us, .. }
             | Self::ProposeConfig { at_us, .. }
@@ -325,6 +333,7 @@ impl Command {
     fn stamp(&mut self, now_us: i64) {
         match self {
             Self::Pushes { received_at_us: at, .. }
+            | Self::DeltaPushes { received_at_us: at, .. }
             | Self::Silences { at_us: at, .. }
             | Self::RemoveNode { at_us: at, .. }
             | Self::ProposeConfig { at_us: at, .. }
@@ -363,6 +372,7 @@ impl Command {
                 current.require(FeatureLevel::V2, crate::kills::FEATURE)
             }
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
+            Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
@@ -494,6 +504,11 @@ impl Command {
                 let reports = stored::DetailedReports { command, details: details.clone() };
                 (VERSION_PROTOBUF, Kind::DetailedReports(reports))
             }
+            Self::DeltaPushes { pushes, .. } => {
+                let (pushes, deltas) = pushes.iter().map(|(push, deltas)| (push.clone(), deltas.to_stored())).unzip();
+                let command = Self::Pushes { received_at_us: 0, pushes }.encode()?;
+                (VERSION_PROTOBUF, Kind::DeltaPushes(stored::DeltaPushes { command, deltas }))
+            }
             Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
             _ => return Ok(None),
         };
@@ -528,6 +543,17 @@ impl Command {
                         Self::DetailedReports { at_us, node, reports, details }
                     }
                     _ => return Err(DecodeError::Malformed("the details do not match the reports".into())),
+                }
+            }
+            (Some(Kind::DeltaPushes(stored::DeltaPushes { command, deltas })), None)
+                if Self::level_of(&command) == FeatureLevel::V1 =>
+            {
+                let deltas = deltas.into_iter().map(Deltas::from_stored).collect::<Result<Vec<_>, _>>();
+                match (Self::decode_at(&command, true)?, deltas.map_err(DecodeError::Malformed)?) {
+                    (Self::Pushes { pushes, .. }, deltas) if pushes.len() == deltas.len() => {
+                        Self::DeltaPushes { received_at_us: at_us, pushes: pushes.into_iter().zip(deltas).collect() }
+                    }
+                    _ => return Err(DecodeError::Malformed("the deltas do not match the pushes".into())),
                 }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },

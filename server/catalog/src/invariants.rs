@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::Row;
+use unum_proto::model::{RowRef, Value};
 
 use crate::{Hashed, KnownSchema, Node};
 
@@ -24,19 +24,19 @@ pub(super) fn sequence_advances(before: Option<&Arc<Hashed<Node>>>, after: &Node
 }
 
 /// No row is wider than its table, and each of its values can be read as its column's type. An error names one.
-pub(super) fn rows_fit<'a>(schema: &KnownSchema, rows: impl IntoIterator<Item = &'a Row>) -> Result<(), String> {
+pub(super) fn rows_fit<'a>(schema: &KnownSchema, rows: impl IntoIterator<Item = RowRef<'a>>) -> Result<(), String> {
     for row in rows {
-        if row.len() > schema.columns.len() {
-            let (values, columns) = (row.len(), schema.columns.len());
+        if row.values().len() > schema.columns.len() {
+            let (values, columns) = (row.values().len(), schema.columns.len());
             return Err(format!("a row of table {} has {values} values for {columns} columns", schema.name));
         }
         if let Some((value, column)) =
-            row.iter().zip(&schema.columns).find(|(value, column)| !value.fits(column.data_type))
+            row.values().zip(&schema.columns).find(|(value, column)| !value.fits(column.data_type))
         {
             let (of, name) = (column.data_type, &column.name);
             return Err(format!(
                 "value {:?} in {}.{name} does not match column type {of}",
-                value.data_type(),
+                Value::from(value).data_type(),
                 schema.name
             ));
         }

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use unum_proto::model::{NodeKey, TableName, Value};
+use unum_proto::model::{NodeKey, TableName, ValueRef};
 use unum_proto::schemas::processlist;
 use unum_proto::stored::{Kill, KillState, KillStep, KillTarget};
 
@@ -61,9 +61,9 @@ impl State {
         let name: TableName = processlist::TABLE.name.parse().ok()?;
         let table = self.tables.get(&name)?;
         let id = table.schema.position("id")?;
-        let row = table.rows_of(node)?.find(|row| row.get(id) == Some(&Value::UInt64(session_id)))?;
-        let text = |column: &str| match table.schema.position(column).and_then(|position| row.get(position)) {
-            Some(Value::Text(text)) => text.clone(),
+        let row = table.node_rows(node).find(|row| row.value(id) == ValueRef::UInt64(session_id))?;
+        let text = |column: &str| match table.schema.position(column).map(|position| row.value(position)) {
+            Some(ValueRef::Text(text)) => text.to_owned(),
             _ => String::new(),
         };
         let repeated = self.nodes.get(node)?.repeated.iter().find(|repeated| repeated.table == name);

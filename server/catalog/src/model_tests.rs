@@ -351,8 +351,8 @@ proptest! {
         for (node, known) in &model.nodes {
             let key = key(*node);
             prop_assert_eq!(state.nodes[&key].status, known.status);
-            let rows = state.tables.values().find_map(|table| table.rows_of(&key));
-            let rows = rows.map(|rows| rows.map(|row| row[0].clone()).collect::<Vec<_>>());
+            let rows = state.tables.values().find(|table| table.snapshots.contains_key(&key));
+            let rows = rows.map(|table| table.node_rows(&key).map(|row| row.to_row().remove(0)).collect::<Vec<_>>());
             let expected = known.rows.as_ref().map(|rows| rows.iter().map(|row| (*row).into()).collect());
             prop_assert_eq!(rows, expected, "{}", key);
         }

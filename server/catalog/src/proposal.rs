@@ -8,7 +8,7 @@ use unum_proto::stored::{self, AuditEntry};
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::rbac::{ActiveRoles, Denied};
-use crate::{Abandoned, Command, Outcome, Place, Silence, StampedPush, State};
+use crate::{Abandoned, Command, Deltas, Outcome, Place, Silence, StampedPush, State};
 
 /// A command, and how to read what comes of it.
 #[derive(Debug, Clone)]
@@ -30,6 +30,14 @@ impl Proposal<Vec<PushOutcome>> {
             other => Err(other),
         };
         Self { command: Command::Pushes { received_at_us, pushes }, read }
+    }
+
+    /// Like [`Proposal::pushes`], for pushes that may have deltas. Only a batch with deltas requires feature level 2.
+    pub fn delta_pushes(received_at_us: i64, pushes: Vec<(StampedPush, Deltas)>) -> Self {
+        if pushes.iter().all(|(_, deltas)| deltas.tables.is_empty()) {
+            return Self::pushes(received_at_us, pushes.into_iter().map(|(push, _)| push).collect());
+        }
+        Self { command: Command::DeltaPushes { received_at_us, pushes }, ..Self::pushes(received_at_us, Vec::new()) }
     }
 }
 

@@ -6,7 +6,7 @@
 
 use prost::Message;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{ChangeId, NodeDescription, NodeKey, TableName, UserName, Who};
+use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableName, UserName, Who};
 use unum_proto::stored::{Kill, Level, Refusals, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
@@ -199,8 +199,8 @@ impl Hashed<KnownSchema> {
 impl Hashed<Snapshot> {
     /// A node's rows of a table.
     pub fn snapshot(node: &NodeKey, table: &TableName, value: Snapshot) -> Self {
-        let rows = value.rows.len();
-        Self::named(SNAPSHOT, (node, table), value).with_rows(rows)
+        let rest = value.came();
+        Self::with_rows((SNAPSHOT, (node, table)), value, |value| &value.rows, rest)
     }
 }
 
@@ -228,8 +228,8 @@ impl Hashed<Unused> {
 impl Hashed<Piece> {
     /// Some of a node's rows of a table.
     pub fn piece(node: &NodeKey, table: &TableName, number: u64, value: Piece) -> Self {
-        let rows = value.rows.len();
-        Self::named(PIECE, (node, table, number), value).with_rows(rows)
+        let rest = value.came;
+        Self::with_rows((PIECE, (node, table, number)), value, |value| &value.rows, rest)
     }
 }
 
@@ -331,11 +331,11 @@ impl RecordRef<'_> {
         match (key, self) {
             (_, Self::Node(node)) => encode(node),
             (_, Self::Schema(schema)) => encode(schema),
-            (_, Self::Snapshot(snapshot)) => encode(snapshot),
+            (_, Self::Snapshot(snapshot)) => encode_rows(&snapshot.rows, &snapshot.came()),
             (_, Self::ChangeKey(change_key)) => encode(change_key),
             (_, Self::Publisher(publisher)) => encode(publisher),
             (_, Self::Unused(unused)) => encode(unused),
-            (_, Self::Piece(piece)) => encode(piece),
+            (_, Self::Piece(piece)) => encode_rows(&piece.rows, &piece.came),
             (_, Self::Unfinished(begun)) => encode(begun),
             (_, Self::Account(account)) => encode(account),
             (_, Self::Revoked(until_us)) => encode(until_us),
@@ -526,6 +526,12 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![VERSION]).expect("model types always encode")
 }
 
+/// Like [`encode`] for a record that starts with rows, whose bytes are copied.
+fn encode_rows(rows: &PackedRows, rest: &impl Serialize) -> Vec<u8> {
+    let rest = postcard::to_stdvec(rest).expect("model types always encode");
+    [&encode(&rows.len())[..], rows.as_bytes(), &rest].concat()
+}
+
 fn decode<T: for<'de> Deserialize<'de>>(key: &[u8], bytes: &[u8]) -> Result<T, RecordError> {
     let key = || key.escape_ascii().to_string();
     match bytes {
@@ -587,7 +593,7 @@ mod tests {
     fn a_table_whose_name_was_reserved_since_is_read() {
         let node = NodeKey::parse("tikv", "1").unwrap();
         let key = RecordKey::Snapshot(node, TableName::of_record("nodes").unwrap());
-        let snapshot = Snapshot { rows: Vec::new(), collected_at_us: 1, received_at_us: 2, revision: 3 };
+        let snapshot = Snapshot { rows: PackedRows::default(), collected_at_us: 1, received_at_us: 2, revision: 3 };
         let bytes = RecordRef::Snapshot(&snapshot).bytes(&key);
         assert_eq!(Record::read(&key.bytes(), &bytes), Ok((key, Record::Snapshot(snapshot))));
     }

@@ -8,7 +8,9 @@ use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::limits::COLUMNS_MAX;
-use unum_proto::model::{Column, DataType, FeatureLevel, NodeKey, Placement, TableSchema, TableSnapshot, Value};
+use unum_proto::model::{
+    Column, DataType, FeatureLevel, NodeKey, Placement, TableSchema, TableSnapshot, Value, ValueRef,
+};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use crate::State;
@@ -76,6 +78,10 @@ impl KnownSchema {
         self.schema.columns.iter().zip(&self.facts)
     }
 
+    pub(super) fn facts(&self, position: usize) -> &ColumnFacts {
+        &self.facts[position]
+    }
+
     /// The same without a column; none if that is the only one.
     pub(super) fn without(&self, position: usize) -> Option<Self> {
         let mut left = self.clone();
@@ -131,7 +137,8 @@ impl KnownSchema {
             } else if is_marked && !matches!(column.data_type, DataType::Text | DataType::Bytes) {
                 (known, ColumnFacts { has_type: true, widened: Some(widening(column.data_type)) })
             } else {
-                match known.widened(|| state.values_beside(pushed, node, position), values.clone()) {
+                let holds_known = |wider| state.values_beside(pushed, node, position).all(|value| value.fits(wider));
+                match known.widened_by(holds_known, values.clone()) {
                     same if same == known => continue,
                     wider => (wider, ColumnFacts { has_type: true, widened: Some(widening(known)) }),
                 }
@@ -151,17 +158,22 @@ impl KnownSchema {
 
 impl State {
     /// The values of a column that will be there beside those of a push: not those that it replaces.
-    fn values_beside(&self, pushed: &TableSnapshot, node: &NodeKey, position: usize) -> impl Iterator<Item = &Value> {
+    fn values_beside(
+        &self,
+        pushed: &TableSnapshot,
+        node: &NodeKey,
+        position: usize,
+    ) -> impl Iterator<Item = ValueRef<'_>> {
         let name = &pushed.schema.name;
         let goes = pushed.placement == Placement::WHOLE;
         let table = self.tables.get(name).into_iter();
         let own = table.clone().flat_map(|table| &table.snapshots);
-        let own = own.filter(move |(owner, _)| !goes || *owner != node).flat_map(|(_, snapshot)| &snapshot.rows);
+        let own = own.filter(move |(owner, _)| !goes || *owner != node).flat_map(|(_, snapshot)| snapshot.rows.refs());
         let pieces = table.flat_map(|table| &table.pieces);
         let unfinished = self.unfinished.iter().filter(move |((_, table), _)| table == name);
         let unfinished = unfinished.map(|((owner, _), unfinished)| (owner, unfinished.pieces()));
         let pieces = pieces.chain(unfinished).filter(move |(owner, _)| !goes || *owner != node);
-        let rows = own.chain(pieces.flat_map(|(_, pieces)| pieces.all_rows()));
-        rows.filter_map(move |row| row.get(position))
+        let rows = own.chain(pieces.flat_map(|(_, pieces)| pieces.row_refs()));
+        rows.map(move |row| row.value(position))
     }
 }

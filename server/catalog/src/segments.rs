@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{NodeKey, Row, TableName};
+use unum_proto::model::{NodeKey, PackedRows, Row, RowRef, TableName};
 
 use crate::{Hashed, Snapshot, State, Table};
 
@@ -18,7 +18,7 @@ use crate::{Hashed, Snapshot, State, Table};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Piece {
     /// As those of [`Snapshot`].
-    pub rows: Vec<Row>,
+    pub rows: PackedRows,
     /// None: with the next piece that says it. Then these are rows of a part, and visible since the last one came.
     pub came: Option<Came>,
 }
@@ -73,7 +73,16 @@ pub struct Unfinished {
     pub(super) pieces: Pieces,
 }
 
-/// Rows that came together.
+/// Rows that became visible together.
+#[derive(Debug, Clone, Copy)]
+pub struct PackedRun<'a> {
+    /// As in [`Snapshot`].
+    pub rows: &'a PackedRows,
+    /// Their times and revision.
+    pub came: Came,
+}
+
+/// A decoded [`PackedRun`].
 #[derive(Debug, Clone, Copy)]
 pub struct Run<'a> {
     /// As those of [`Snapshot`].
@@ -133,7 +142,7 @@ impl Pieces {
 
     pub(super) fn push(&mut self, piece: Arc<Hashed<Piece>>) {
         self.rows += piece.rows.len() as u64;
-        self.bytes += bytes_of(&piece.rows);
+        self.bytes += piece.rows.value_bytes();
         self.kept += piece.part().bytes;
         self.list.push_back(piece);
     }
@@ -142,7 +151,7 @@ impl Pieces {
     pub(super) fn pop_first(&mut self) -> Option<(u64, Arc<Hashed<Piece>>)> {
         let piece = self.list.pop_front()?;
         self.rows -= piece.rows.len() as u64;
-        self.bytes -= bytes_of(&piece.rows);
+        self.bytes -= piece.rows.value_bytes();
         self.kept -= piece.part().bytes;
         self.first += 1;
         Some((self.first - 1, piece))
@@ -153,7 +162,7 @@ impl Pieces {
         self.pop_first();
         self.first -= 1;
         self.rows += piece.rows.len() as u64;
-        self.bytes += bytes_of(&piece.rows);
+        self.bytes += piece.rows.value_bytes();
         self.kept += piece.part().bytes;
         self.list.push_front(piece);
     }
@@ -163,28 +172,35 @@ impl Pieces {
         self.list.iter().enumerate().find_map(|(at, piece)| Some((at + 1, piece.came?)))
     }
 
-    fn runs(&self) -> Vec<Run<'_>> {
+    fn runs(&self) -> Vec<PackedRun<'_>> {
         let mut came = None;
         let mut runs = Vec::with_capacity(self.list.len());
         for piece in self.list.iter().rev() {
             came = piece.came.or(came);
-            runs.extend(came.map(|came| Run { rows: &piece.rows, came }));
+            runs.extend(came.map(|came| PackedRun { rows: &piece.rows, came }));
         }
         runs.reverse();
         runs
     }
 
-    /// All their rows.
+    /// The rows of all pieces.
+    pub fn row_refs(&self) -> impl Iterator<Item = RowRef<'_>> {
+        self.list.iter().flat_map(|piece| piece.rows.refs())
+    }
+
+    /// The rows of all pieces, decoded.
+    #[deprecated(note = "use `row_refs`, which does not decode and keep a copy of the rows")]
     pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
-        self.list.iter().flat_map(|piece| &piece.rows)
+        self.list.iter().flat_map(|piece| piece.rows.iter())
     }
 }
 
-fn bytes_of(rows: &[Row]) -> u64 {
-    rows.iter().flatten().map(|value| value.bytes() as u64).sum()
-}
-
 impl Snapshot {
+    /// Compares by value, as `apply` always has: a NaN differs from itself.
+    pub(super) fn has_rows_of(&self, other: &PackedRows) -> bool {
+        self.rows.len() == other.len() && self.rows.refs().zip(other.refs()).all(|(a, b)| a.values().eq(b.values()))
+    }
+
     /// When its rows came.
     pub fn came(&self) -> Came {
         Came { collected_at_us: self.collected_at_us, received_at_us: self.received_at_us, revision: self.revision }
@@ -192,23 +208,48 @@ impl Snapshot {
 }
 
 impl Table {
-    /// A node's rows, in the order in which they came.
-    pub fn runs<'a>(&'a self, node: &NodeKey, snapshot: &'a Snapshot) -> impl Iterator<Item = Run<'a>> + use<'a> {
+    /// A node's rows, in arrival order.
+    pub fn packed_runs<'a>(
+        &'a self,
+        node: &NodeKey,
+        snapshot: &'a Snapshot,
+    ) -> impl Iterator<Item = PackedRun<'a>> + use<'a> {
         let pieces = if snapshot.rows.is_empty() { self.pieces.get(node) } else { None };
-        let own = pieces.is_none().then(|| Run { rows: &snapshot.rows, came: snapshot.came() });
+        let own = pieces.is_none().then(|| PackedRun { rows: &snapshot.rows, came: snapshot.came() });
         own.into_iter().chain(pieces.map(Pieces::runs).unwrap_or_default())
     }
 
-    /// The rows of a node; none if it has nothing in the table.
-    pub fn rows_of<'a>(&'a self, node: &NodeKey) -> Option<impl Iterator<Item = &'a Row> + use<'a>> {
-        let snapshot = self.snapshots.get(node)?;
-        Some(self.runs(node, snapshot).flat_map(|run| run.rows))
+    /// A node's rows; none if it has not pushed the table.
+    pub fn node_rows<'a>(&'a self, node: &NodeKey) -> impl Iterator<Item = RowRef<'a>> + use<'a> {
+        let runs = self.snapshots.get(node).map(|snapshot| self.packed_runs(node, snapshot));
+        runs.into_iter().flatten().flat_map(|run| run.rows.refs())
     }
 
-    /// All rows of all nodes.
+    /// The rows of all nodes.
+    pub fn row_refs(&self) -> impl Iterator<Item = RowRef<'_>> {
+        let own = self.snapshots.values().flat_map(|snapshot| snapshot.rows.refs());
+        own.chain(self.pieces.values().flat_map(Pieces::row_refs))
+    }
+
+    /// A node's rows, decoded.
+    #[deprecated(note = "use `packed_runs`, which does not decode and keep a copy of the rows")]
+    pub fn runs<'a>(&'a self, node: &NodeKey, snapshot: &'a Snapshot) -> impl Iterator<Item = Run<'a>> + use<'a> {
+        self.packed_runs(node, snapshot).map(|run| Run { rows: run.rows, came: run.came })
+    }
+
+    /// A node's rows, decoded; `None` if it has not pushed the table.
+    #[deprecated(note = "use `node_rows`, which does not decode and keep a copy of the rows")]
+    pub fn rows_of<'a>(&'a self, node: &NodeKey) -> Option<impl Iterator<Item = &'a Row> + use<'a>> {
+        Some(self.packed_runs(node, self.snapshots.get(node)?).flat_map(|run| run.rows.iter()))
+    }
+
+    /// The rows of all nodes, decoded.
+    #[deprecated(note = "use `row_refs`, which does not decode and keep a copy of the rows")]
     pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
-        let own = self.snapshots.values().flat_map(|snapshot| &snapshot.rows);
-        own.chain(self.pieces.values().flat_map(Pieces::all_rows))
+        self.snapshots
+            .iter()
+            .flat_map(|(node, snapshot)| self.packed_runs(node, snapshot))
+            .flat_map(|run| run.rows.iter())
     }
 }
 

@@ -198,11 +198,11 @@ impl State {
         }
         pieces.put_into(&mut tables)?;
         for table in tables.values() {
-            invariants::rows_fit(&table.schema, table.all_rows())?;
+            invariants::rows_fit(&table.schema, table.row_refs())?;
         }
         for ((_, name), unfinished) in &state.unfinished {
             let table = tables.get(name).ok_or_else(|| format!("parts of table {name}, which has no schema"))?;
-            invariants::rows_fit(&table.schema, unfinished.pieces().all_rows())?;
+            invariants::rows_fit(&table.schema, unfinished.pieces().row_refs())?;
         }
         let drawn = |mut table: Table| {
             table.columnar = Chunks::of(&table.snapshots, &table.pieces);

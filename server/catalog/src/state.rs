@@ -8,7 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{
-    ChangeId, FeatureLevel, NodeDescription, NodeKey, Row, TableName, TableRefusal, UserName, Who, limits,
+    ChangeId, FeatureLevel, NodeDescription, NodeKey, PackedRows, TableName, TableRefusal, UserName, Who, limits,
 };
 use unum_proto::stored::{Kill, Level, Refusals, TargetDetails, View};
 
@@ -164,7 +164,7 @@ pub struct Table {
 pub struct Snapshot {
     /// In the column order of the table's schema; a row may be shorter than a schema that has grown since, and have values
     /// of types that a column had before it became wider.
-    pub rows: Vec<Row>,
+    pub rows: PackedRows,
     /// The node's wall clock when it read the rows, microseconds since the epoch.
     pub collected_at_us: i64,
     /// The leader's wall clock when it took them in.
@@ -214,8 +214,7 @@ impl Table {
 
     /// Bytes of the values of these rows.
     pub fn bytes(&self) -> u64 {
-        let values = self.snapshots.values().flat_map(|snapshot| snapshot.rows.iter().flatten());
-        let own = values.map(|value| value.bytes() as u64).sum::<u64>();
+        let own = self.snapshots.values().map(|snapshot| snapshot.rows.value_bytes()).sum::<u64>();
         own + self.pieces.values().map(Pieces::bytes).sum::<u64>()
     }
 }

@@ -7,7 +7,8 @@
 use std::ops::{AddAssign, Deref, SubAssign};
 
 use serde::Serialize;
-use xxhash_rust::xxh3::xxh3_64;
+use unum_proto::model::PackedRows;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 /// What a row takes in memory besides its values.
 pub const ROW_BYTES: u64 = 24;
@@ -48,10 +49,22 @@ impl<T: Serialize> Hashed<T> {
         Self { part: part_of(kind, &value), value }
     }
 
-    /// The same of a record that has rows: an empty one takes memory, too.
-    pub(super) fn with_rows(mut self, rows: usize) -> Self {
-        self.part.bytes += ROW_BYTES * rows as u64;
-        self
+    /// A named record that starts with rows, followed by `rest`. It has the hash that [`Hashed::named`] would give it,
+    /// without encoding the rows again. An empty row takes memory, too.
+    pub(super) fn with_rows(
+        (kind, name): (u8, impl Serialize),
+        value: T,
+        rows: impl Fn(&T) -> &PackedRows,
+        rest: impl Serialize,
+    ) -> Self {
+        let rows = rows(&value);
+        let head = postcard::to_extend(&(name, rows.len()), vec![kind]).expect("model types always encode");
+        let tail = postcard::to_stdvec(&rest).expect("model types always encode");
+        let parts = [&head[..], rows.as_bytes(), &tail[..]];
+        let mut hasher = Xxh3Default::new();
+        parts.iter().for_each(|part| hasher.update(part));
+        let bytes = parts.iter().map(|part| part.len() as u64).sum::<u64>() + ROW_BYTES * rows.len() as u64;
+        Self { part: Part { hash: hasher.digest(), bytes }, value }
     }
 
     /// A record whose value does not have its name.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{ColumnName, TableName, Value};
+use unum_proto::model::{ColumnName, TableName, ValueRef};
 
 use crate::{State, Table};
 
@@ -34,8 +34,7 @@ impl Table {
     pub fn is_unused(&self, column: Option<&ColumnName>) -> bool {
         let Some(column) = column else { return self.snapshots.is_empty() };
         let Some(position) = self.schema.position(column.as_str()) else { return false };
-        !self.snapshots.is_empty()
-            && self.all_rows().all(|row| row.get(position).is_none_or(|value| *value == Value::Null))
+        !self.snapshots.is_empty() && self.row_refs().all(|row| row.value(position) == ValueRef::Null)
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, FeatureLevel, NodeKey, Row, TableName, Value};
+use unum_proto::model::{DataType, FeatureLevel, NodeKey, RowRef, TableName, ValueRef};
 
 use crate::apply::Transition;
 use crate::{ColumnFacts, Hashed, KnownSchema, State, Widened};
@@ -29,9 +29,9 @@ impl KnownSchema {
 }
 
 /// The first string in a column of these rows.
-pub(crate) fn first_string<'a>(rows: impl IntoIterator<Item = &'a Row>, position: usize) -> Option<&'a str> {
-    rows.into_iter().find_map(|row| match row.get(position) {
-        Some(Value::Text(text)) => Some(text.as_str()),
+pub(crate) fn first_string<'a>(rows: impl IntoIterator<Item = RowRef<'a>>, position: usize) -> Option<&'a str> {
+    rows.into_iter().find_map(|row| match row.value(position) {
+        ValueRef::Text(text) => Some(text),
         _ => None,
     })
 }
@@ -43,8 +43,8 @@ impl State {
         let (_, previous) = table.schema.widened_to_text().find(|(widened, _)| *widened == position)?;
         let fits = |data_type: &DataType| {
             let uploads = self.all_unfinished().filter(|(_, table, _)| *table == name);
-            let mut rows = table.all_rows().chain(uploads.flat_map(|(.., upload)| upload.pieces().all_rows()));
-            rows.all(|row| row.get(position).is_none_or(|value| value.fits(*data_type)))
+            let mut rows = table.row_refs().chain(uploads.flat_map(|(.., upload)| upload.pieces().row_refs()));
+            rows.all(|row| row.value(position).fits(*data_type))
         };
         [previous, DataType::Int64, DataType::UInt64, DataType::Float64, DataType::Timestamp].into_iter().find(fits)
     }
@@ -52,8 +52,7 @@ impl State {
     /// The widened TEXT columns in which a node has strings.
     pub(crate) fn columns_kept_wide_by(&self, node: &NodeKey, name: &TableName) -> Vec<usize> {
         let Some(table) = self.tables.get(name) else { return Vec::new() };
-        let has_string =
-            |position: &usize| first_string(table.rows_of(node).into_iter().flatten(), *position).is_some();
+        let has_string = |position: &usize| first_string(table.node_rows(node), *position).is_some();
         table.schema.widened_to_text().map(|(position, _)| position).filter(has_string).collect()
     }
 }
@@ -74,6 +73,7 @@ impl Transition<'_> {
 #[cfg(test)]
 mod tests {
     use unum_proto::model::DataType::{Float64, Int64, Text};
+    use unum_proto::model::Value;
     use unum_proto::model::{Kept, NodeDescription, Part, Placement, Push, TableSchema, TableSnapshot};
 
     use super::*;

@@ -42,6 +42,8 @@ pub enum Bug {
     RewordRefusal,
     /// A command of the newest feature level is written before the upgrade is finalized.
     UngatedCommand,
+    /// A delta is applied to whatever rows are stored.
+    WrongBase,
 }
 
 /// The variable that names the bug.
@@ -50,7 +52,7 @@ pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
-    const ALL: [(&'static str, Self); 18] = [
+    const ALL: [(&'static str, Self); 19] = [
         ("skip-barrier", Self::SkipBarrier),
         ("reuse-round", Self::ReuseRound),
         ("trust-own-lead", Self::TrustOwnLead),
@@ -69,6 +71,7 @@ impl Bug {
         ("ignore-revision", Self::IgnoreRevision),
         ("reword-refusal", Self::RewordRefusal),
         ("ungated-command", Self::UngatedCommand),
+        ("wrong-base", Self::WrongBase),
     ];
 }
 

@@ -6,6 +6,7 @@
 
 mod answer;
 mod call;
+mod delta;
 mod everything;
 mod log_entry;
 mod mysql;
@@ -33,12 +34,13 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
     Target { name: "store_record", run: store_record::run, seeds: store_record::seeds },
     Target { name: "call", run: call::run, seeds: call::seeds },
+    Target { name: "delta", run: delta::run, seeds: delta::seeds },
     Target { name: "sql", run: sql::run, seeds: sql::seeds },
     Target { name: "rows", run: rows::run, seeds: rows::seeds },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
@@ -60,7 +62,7 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 impl Target {
     /// The target of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        static ALL: [Target; 10] = TARGETS;
+        static ALL: [Target; 11] = TARGETS;
         ALL.iter().find(|target| target.name == name)
     }
 

@@ -1,152 +1,236 @@
-//! Detection of unchanged tables, which a push references by name and revision instead of resending their rows.
+//! The tables that the catalog has acknowledged, which later pushes refer to instead of resending their rows.
+//!
+//! An unchanged table is sent as a name and a revision. From feature level 2 on, a changed table is sent as a delta.
 
-use std::collections::HashMap;
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
-use unum_proto::model::{Placement, Push, TableName, TableRefusal, TableSnapshot, UnchangedTable, Value};
+use unum_proto::model::limits::{PUSH_BYTES_MAX, ROW_BYTES_MAX};
+use unum_proto::model::{
+    DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, FeatureLevel, PackedRows, Placement, Row, TableDelta, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
+};
 
-/// Tables that the catalog has from this publisher. Only what was acknowledged is here: whoever does not know what came of a push
-/// sends the next one whole.
+/// The size of all deltas of a push. The rest of the push remains for tables that are sent in full.
+const DELTAS_BYTES_MAX: usize = PUSH_BYTES_MAX * 5 / 8;
+
+/// The size of a table that is kept as a base. Stored rows can be larger, because they have other nodes' columns.
+const BASE_BYTES_MAX: usize = DELTA_TABLE_BYTES_MAX * 2 / 3;
+
+/// The most pushes that go without deltas after the catalog has repeatedly asked for full snapshots.
+const PAUSE_MAX: u32 = 15;
+
+/// The last acknowledged snapshot of each table.
 #[derive(Debug, Default)]
-pub(super) struct Pushed {
-    /// Another one in each process, so that nobody can make rows that look like others.
-    hashes: RandomState,
-    tables: HashMap<TableName, Brought>,
+pub(super) struct Bases {
+    tables: HashMap<TableName, Base>,
+    /// Whether a push is unanswered. A replica may acknowledge a push of unchanged tables without logging it, which
+    /// would not keep the unanswered one from being applied later.
+    has_unanswered: bool,
+    /// The pause after the next rejection.
+    next_pause: u32,
+    /// The remaining pushes without deltas.
+    pause: u32,
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Brought {
-    content: u64,
-    /// Of the push that brought the rows.
+#[derive(Debug)]
+struct Base {
+    schema: Arc<TableSchema>,
+    rows: PackedRows,
     revision: u64,
+    /// A table that was uploaded in parts cannot be declared unchanged.
+    is_multipart: bool,
 }
 
-/// A push without the tables that are as they were, and those.
-#[derive(Debug, Clone)]
-pub(super) struct Lean {
-    pub(super) push: Push,
-    pub(super) unchanged: Vec<TableSnapshot>,
+/// How the tables of a push are sent.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Plan {
+    pub(super) unchanged: Vec<UnchangedTable>,
+    pub(super) deltas: Vec<TableDelta>,
+    /// The tables that will be bases once the push is acknowledged, and the others that it replaces or appends to.
+    written: Vec<(Arc<TableSchema>, Option<PackedRows>)>,
 }
 
-impl From<Push> for Lean {
-    fn from(push: Push) -> Self {
-        Self { push, unchanged: Vec::new() }
+impl Plan {
+    /// Whether the push depends on rows that the catalog may no longer have.
+    pub(super) fn has_references(&self) -> bool {
+        !self.unchanged.is_empty() || !self.deltas.is_empty()
+    }
+
+    /// Whether a table is sent as unchanged or as a delta.
+    pub(super) fn refers_to(&self, table: &str) -> bool {
+        let mut names = self.unchanged.iter().map(|one| &one.table).chain(self.deltas.iter().map(|one| &one.table));
+        names.any(|name| name.as_str() == table)
+    }
+
+    /// Keeps the tables that are sent in full from becoming bases.
+    pub(super) fn without_bases(mut self) -> Self {
+        let is_delta = |schema: &TableSchema| self.deltas.iter().any(|delta| delta.table == schema.name);
+        self.written.iter_mut().filter(|(schema, _)| !is_delta(schema)).for_each(|(_, rows)| *rows = None);
+        self
+    }
+
+    /// The size of the deltas.
+    pub(super) fn delta_bytes(&self) -> usize {
+        self.deltas.iter().map(TableDelta::bytes_at_most).sum()
     }
 }
 
-impl Lean {
-    /// The push with all of its rows.
-    pub(super) fn whole(self) -> Push {
-        let Self { mut push, unchanged } = self;
-        push.tables.extend(unchanged);
-        push.unchanged.clear();
-        push
-    }
-}
-
-impl Pushed {
-    /// Leaves out what the catalog has.
-    pub(super) fn lean(&self, mut push: Push) -> Lean {
-        let revision_of = |table: &TableSnapshot| {
-            let brought = self.tables.get(&table.schema.name)?;
-            (is_plain(table) && brought.content == self.content(table)).then_some(brought.revision)
-        };
-        let (mut tables, mut unchanged) = (Vec::new(), Vec::new());
-        for table in std::mem::take(&mut push.tables) {
-            match revision_of(&table) {
-                Some(revision) => {
-                    let (name, collected_at_us) = (table.schema.name.clone(), table.collected_at_us);
-                    push.unchanged.push(UnchangedTable { table: name, revision, collected_at_us });
-                    unchanged.push(table);
+impl Bases {
+    /// Compares tables with their bases. The push counts as unanswered until [`Bases::acknowledged`].
+    pub(super) fn plan(&mut self, tables: &[TableSnapshot], level: FeatureLevel) -> Plan {
+        let follows_unanswered = std::mem::replace(&mut self.has_unanswered, true);
+        let sends_deltas = level >= FeatureLevel::V2 && self.pause == 0;
+        self.pause = self.pause.saturating_sub(1);
+        // Invalid tables are sent in full, which reports the error.
+        let names: HashSet<_> = tables.iter().map(|table| &table.schema.name).collect();
+        let has_duplicate = names.len() < tables.len();
+        let mut plan = Plan::default();
+        for table in tables {
+            let TableSnapshot { schema, collected_at_us, .. } = table;
+            let rows = if has_duplicate { None } else { packed(table) };
+            let base = self.tables.get(&schema.name).filter(|base| base.schema == *schema);
+            if let (Some(base), Some(rows)) = (base, &rows) {
+                if *rows == base.rows && !base.is_multipart && !follows_unanswered {
+                    let (table, revision) = (schema.name.clone(), base.revision);
+                    plan.unchanged.push(UnchangedTable { table, revision, collected_at_us: *collected_at_us });
+                    continue;
                 }
-                None => tables.push(table),
+                if sends_deltas {
+                    let delta = TableDelta::between(schema, (&base.rows, base.revision), rows, *collected_at_us);
+                    if plan.delta_bytes() + delta.bytes_at_most() <= DELTAS_BYTES_MAX {
+                        plan.deltas.push(delta);
+                    }
+                }
             }
+            plan.written.push((Arc::clone(schema), rows));
         }
-        push.tables = tables;
-        Lean { push, unchanged }
+        plan
     }
 
-    /// A push was accepted at that revision, without these tables.
-    pub(super) fn accepted(&mut self, push: &Push, revision: u64, refused: &[TableRefusal]) {
-        for table in &push.tables {
-            let name = &table.schema.name;
-            let is_there = !refused.iter().any(|refusal| refusal.table == name.as_str());
-            if is_there && is_plain(table) {
-                let brought = Brought { content: self.content(table), revision };
-                self.tables.insert(name.clone(), brought);
-            } else {
-                self.tables.remove(name);
-            }
+    /// Records an accepted push. `last` are the tables that its last message had in full or in part.
+    pub(super) fn acknowledged(&mut self, plan: Plan, last: &[TableSnapshot], revision: u64, refused: &[TableRefusal]) {
+        self.has_unanswered = false;
+        if !plan.deltas.is_empty() {
+            self.next_pause = 0;
+        }
+        for (schema, rows) in plan.written {
+            let name = schema.name.clone();
+            let is_multipart = last.iter().any(|table| table.schema.name == name && table.placement.part.is_some());
+            match rows.filter(|_| !refused.iter().any(|refusal| refusal.table == name.as_str())) {
+                Some(rows) => self.tables.insert(name, Base { schema, rows, revision, is_multipart }),
+                None => self.tables.remove(&name),
+            };
         }
     }
 
-    fn content(&self, table: &TableSnapshot) -> u64 {
-        let mut hasher = self.hashes.build_hasher();
-        for column in &table.schema.columns {
-            (column.name.as_str(), column.data_type.to_string(), &column.comment).hash(&mut hasher);
+    /// Corrects the revision of a table that became visible before the rest of its push.
+    pub(super) fn stored_at(&mut self, table: &TableName, revision: u64) {
+        if let Some(base) = self.tables.get_mut(table) {
+            base.revision = revision;
         }
-        for row in &table.rows {
-            hasher.write_usize(row.len());
-            row.iter().for_each(|value| hash(value, &mut hasher));
-        }
-        hasher.finish()
+    }
+
+    /// Records that the catalog asked for full snapshots. If it keeps asking, sending deltas first only adds work.
+    pub(super) fn rejected(&mut self) {
+        self.tables.clear();
+        // The first push of the pause is the replacement.
+        (self.pause, self.next_pause) = (self.next_pause + 1, (2 * self.next_pause + 1).min(PAUSE_MAX));
     }
 }
 
-/// Whether it is all rows of its table.
-fn is_plain(table: &TableSnapshot) -> bool {
-    table.placement == Placement::WHOLE
-}
-
-fn hash(value: &Value, hasher: &mut impl Hasher) {
-    std::mem::discriminant(value).hash(hasher);
-    match value {
-        Value::Null => {}
-        Value::Bool(value) => value.hash(hasher),
-        Value::Int64(value) | Value::Timestamp(value) => value.hash(hasher),
-        Value::UInt64(value) => value.hash(hasher),
-        Value::Float64(value) => value.to_bits().hash(hasher),
-        Value::Text(value) => value.hash(hasher),
-        Value::Bytes(value) => value.hash(hasher),
+/// The rows of a valid snapshot that can be a base.
+fn packed(table: &TableSnapshot) -> Option<PackedRows> {
+    if table.placement != Placement::WHOLE || table.rows.len() > DELTA_ROWS_MAX {
+        return None;
     }
+    let mut total = 0;
+    let is_valid = |row: &Row| {
+        let bytes: usize = row.iter().map(Value::bytes).sum();
+        total += bytes;
+        bytes <= ROW_BYTES_MAX && total <= BASE_BYTES_MAX && table.schema.check_row(row).is_ok()
+    };
+    table.rows.iter().all(is_valid).then(|| PackedRows::trimmed(&table.rows))
 }
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::{DataType, Kept, NodeDescription, NodeKey, TableSchema};
+    use unum_proto::model::{DataType, Kept};
 
     use super::*;
 
-    fn table(name: &str, value: i64) -> TableSnapshot {
+    const V1: FeatureLevel = FeatureLevel::V1;
+    const V2: FeatureLevel = FeatureLevel::V2;
+
+    fn table(name: &str, value: impl Into<Value>) -> TableSnapshot {
         let schema = TableSchema::of(name, &[("a", DataType::Int64, "")]).unwrap();
-        TableSnapshot::new(schema.into(), vec![vec![value.into()]], value)
+        TableSnapshot::new(schema.into(), vec![vec![value.into()]], 1)
     }
 
-    fn push(tables: Vec<TableSnapshot>) -> Push {
-        Push::new(NodeDescription::new(NodeKey::parse("db", "1").unwrap()), 1, 1, tables).unwrap()
+    /// The references of a push: `=` for an unchanged table, `+` for a delta, and the base revision.
+    fn references(plan: &Plan) -> String {
+        let unchanged = plan.unchanged.iter().map(|one| format!("{}={}", one.table, one.revision));
+        let deltas = plan.deltas.iter().map(|one| format!("{}+{}", one.table, one.base_revision));
+        unchanged.chain(deltas).collect::<Vec<_>>().join(" ")
     }
 
-    fn left_out(lean: &Lean) -> Vec<(&str, u64)> {
-        lean.push.unchanged.iter().map(|unchanged| (unchanged.table.as_str(), unchanged.revision)).collect()
+    fn push(bases: &mut Bases, tables: &[TableSnapshot], level: FeatureLevel, revision: u64) -> String {
+        let plan = bases.plan(tables, level);
+        let references = references(&plan);
+        bases.acknowledged(plan, &[], revision, &[TableRefusal::new("refused", "")]);
+        references
     }
 
     #[test]
-    fn only_what_was_acknowledged_and_is_the_same_is_left_out() {
-        let (mut pushed, refused) = (Pushed::default(), [TableRefusal::new("refused", "")]);
-        let log = table("log", 1).added(Kept::ALL);
-        let first = push(vec![table("a", 1), table("b", 1), table("refused", 1), log.clone()]);
-        assert!(left_out(&pushed.lean(first.clone())).is_empty());
-        pushed.accepted(&first, 5, &refused);
-        let second = push(vec![table("a", 1), table("b", 2), table("refused", 1), log]);
-        let lean = pushed.lean(second.clone());
-        assert_eq!(left_out(&lean), [("a", 5)]);
-        assert_eq!(lean.push.tables.len(), 3);
-        pushed.accepted(&lean.push, 6, &refused);
-        let by_name = |mut push: Push| {
-            push.tables.sort_by(|a, b| a.schema.name.cmp(&b.schema.name));
-            push
+    fn only_acknowledged_snapshots_are_referenced() {
+        let mut bases = Bases::default();
+        let tables = |b: i64| [table("a", 1), table("b", b), table("refused", 1), table("log", 1).added(Kept::ALL)];
+        assert_eq!(push(&mut bases, &tables(1), V1, 5), "");
+        assert_eq!(push(&mut bases, &tables(2), V1, 6), "a=5");
+        assert_eq!(push(&mut bases, &tables(2), V1, 7), "a=5 b=6");
+        assert_eq!(push(&mut bases, &tables(3), V2, 8), "a=5 b+6");
+        assert_eq!(push(&mut bases, &tables(4), V2, 9), "a=5 b+8");
+    }
+
+    #[test]
+    fn invalid_tables_and_new_schemas_are_sent_in_full() {
+        let other = TableSchema::of("a", &[("b", DataType::Int64, "")]).unwrap();
+        for tables in [
+            vec![table("a", "text")],
+            vec![table("a", 1), table("a", 1)],
+            vec![TableSnapshot { schema: other.into(), ..table("a", 1) }],
+        ] {
+            let mut bases = Bases::default();
+            push(&mut bases, &[table("a", 1)], V2, 5);
+            assert_eq!(push(&mut bases, &tables, V2, 6), "");
+        }
+    }
+
+    #[test]
+    fn no_table_is_declared_unchanged_after_an_unanswered_push() {
+        for (level, expected) in [(V1, ""), (V2, "a+5")] {
+            let mut bases = Bases::default();
+            push(&mut bases, &[table("a", 1)], level, 5);
+            bases.plan(&[table("a", 2)], level);
+            assert_eq!(push(&mut bases, &[table("a", 1)], level, 7), expected);
+            assert_eq!(push(&mut bases, &[table("a", 1)], level, 8), "a=7");
+        }
+    }
+
+    #[test]
+    fn repeated_rejections_pause_deltas_for_longer() {
+        let mut bases = Bases::default();
+        let mut sends_delta = |value: &i64| {
+            let tables = [table("a", *value)];
+            let mut plan = bases.plan(&tables, V2);
+            let is_delta = !plan.deltas.is_empty();
+            if is_delta {
+                bases.rejected();
+                plan = bases.plan(&tables, V2);
+            }
+            bases.acknowledged(plan, &[], 1, &[]);
+            is_delta
         };
-        assert_eq!(by_name(lean.whole()), by_name(second.clone()));
-        assert_eq!(left_out(&pushed.lean(second)), [("a", 5), ("b", 6)]);
+        assert_eq!((0..50).filter(&mut sends_delta).collect::<Vec<_>>(), [1, 2, 4, 8, 16, 32, 48]);
     }
 }

@@ -8,22 +8,25 @@
 //! A push that fails with [`Error::OutcomeUnknown`] may have been applied; [`Publisher::settle`] resolves it. The next
 //! push supersedes it, except for rows of append-only tables.
 
+mod bases;
 mod instance;
 mod parts;
 mod registration;
-mod unchanged;
+mod send;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use instance::{OwnInstance, state_directory};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout_at};
-use unum_proto::model::{FeatureLevel, Instance, NodeDescription, Push, PushOutcome, TableRefusal, TableSnapshot};
+use tokio::time::Instant;
+use unum_proto::model::{FeatureLevel, Instance, NodeDescription, TableRefusal, TableSnapshot};
 
-use self::unchanged::{Lean, Pushed};
+use self::bases::Bases;
+use self::send::Prepared;
 use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, Subscription};
 use crate::kill::{KillOutcome, KillServer, SessionKill};
-use crate::retry::{Attempt, Repeat, Time};
+use crate::retry::{Repeat, Time};
 use crate::session::Session;
 use crate::transport::{self, Endpoint, Endpoints, PublishStream};
 use crate::{Error, retry};
@@ -58,8 +61,8 @@ pub struct Publisher {
     epoch: Option<u64>,
     sequence: u64,
     /// A push that may have been applied.
-    unsettled: Option<Lean>,
-    pushed: Pushed,
+    unsettled: Option<Arc<Prepared>>,
+    bases: Bases,
     /// What the last answer noted.
     noted: Vec<String>,
     feature_level: FeatureLevel,
@@ -79,7 +82,7 @@ impl Publisher {
             epoch: None,
             sequence: 0,
             unsettled: None,
-            pushed: Pushed::default(),
+            bases: Bases::default(),
             noted: Vec::new(),
             feature_level: FeatureLevel::V1,
             timeout,
@@ -130,9 +133,9 @@ impl Publisher {
         F: Fn(ConfigRequest) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ConfigOutcome> + Send + 'static,
     {
-        let apply = std::sync::Arc::new(apply);
+        let apply = Arc::new(apply);
         self.on_config_changes(move |requests| {
-            let apply = std::sync::Arc::clone(&apply);
+            let apply = Arc::clone(&apply);
             async move {
                 let mut outcomes = Vec::with_capacity(requests.len());
                 for request in requests {
@@ -192,7 +195,8 @@ impl Publisher {
     /// the push size limit is sent in several parts, each with the full timeout. In that case a large `config` table is
     /// sent separately and becomes visible first.
     ///
-    /// A snapshot replaces the node's rows in the table, unless it is marked with [`TableSnapshot::added`].
+    /// A snapshot replaces the node's rows in the table, unless it is marked with [`TableSnapshot::added`]. Always pass
+    /// whole tables: the publisher keeps a compact copy of each, and sends only what changed.
     ///
     /// # Errors
     /// - [`Error::Refused`] if the push as a whole is rejected.
@@ -200,33 +204,7 @@ impl Publisher {
     /// - [`Error::Deadline`] if the push was not applied in time.
     /// - [`Error::OutcomeUnknown`] if it may have been applied. See [`Publisher::settle`].
     pub async fn push(&mut self, tables: Vec<TableSnapshot>) -> Result<Ack, Error> {
-        let parts::Pushes { before, last, mut refused } = parts::of(tables);
-        let is_refused = |refused: &[TableRefusal], table: &TableSnapshot| {
-            refused.iter().any(|refusal| refusal.table == table.schema.name.as_str())
-        };
-        for part in before {
-            if !is_refused(&refused, &part) {
-                let name = part.schema.name.clone();
-                let ack = self.push_once(vec![part], &refused).await?;
-                // The answer repeats what the push itself says is left out.
-                refused.extend(ack.refused.into_iter().filter(|refusal| refusal.table == name.as_str()));
-            }
-        }
-        let last = last.into_iter().filter(|table| !is_refused(&refused, table)).collect();
-        self.push_once(last, &refused).await
-    }
-
-    async fn push_once(&mut self, tables: Vec<TableSnapshot>, refused: &[TableRefusal]) -> Result<Ack, Error> {
-        let (epoch, deadline) = self.begin().await?;
-        let is_known = |name: &str| {
-            let pushed = tables.iter().map(|table| table.schema.name.as_str());
-            pushed.chain(refused.iter().map(|refusal| refusal.table.as_str())).any(|known| known == name)
-        };
-        let left_out = self.left_out.iter().filter(|refusal| !is_known(&refusal.table));
-        let left_out: Vec<_> = refused.iter().chain(left_out).cloned().map(Err).collect();
-        let tables = left_out.into_iter().chain(tables.into_iter().map(Ok)).collect();
-        let push = Push::without_refused(self.node.clone(), epoch, self.sequence, tables)?;
-        self.send(push, deadline).await
+        self.send(tables, false).await
     }
 
     /// Like [`Publisher::push`], but rejects the whole push if any table is rejected.
@@ -234,20 +212,7 @@ impl Publisher {
     /// # Errors
     /// Those of [`Publisher::push`], and [`Error::Refused`] if a table is rejected.
     pub async fn push_whole(&mut self, tables: Vec<TableSnapshot>) -> Result<Ack, Error> {
-        let parts::Pushes { before, last, refused } = parts::of(tables);
-        if let Some(refusal) = refused.into_iter().next() {
-            return Err(Error::Refused(format!("table {}: {}", refusal.table, refusal.why)));
-        }
-        for part in before {
-            self.push_whole_once(vec![part]).await?;
-        }
-        self.push_whole_once(last).await
-    }
-
-    async fn push_whole_once(&mut self, tables: Vec<TableSnapshot>) -> Result<Ack, Error> {
-        let (epoch, deadline) = self.begin().await?;
-        let push = Push::new(self.node.clone(), epoch, self.sequence, tables)?;
-        self.send(Push { whole: true, ..push }, deadline).await
+        self.send(tables, true).await
     }
 
     /// Resends the last push if its outcome is unknown, and returns its acknowledgement. The push is applied only once.
@@ -257,7 +222,7 @@ impl Publisher {
     /// Those of [`Publisher::push`]. After [`Error::OutcomeUnknown`], call it again.
     pub async fn settle(&mut self) -> Result<Option<Ack>, Error> {
         let Some(push) = self.unsettled.clone() else { return Ok(None) };
-        match self.send_lean(push.clone(), Instant::now() + self.timeout).await {
+        match self.finish(Arc::clone(&push), Instant::now() + self.timeout).await {
             // This attempt did nothing, but the first one may still have been applied.
             Err(Error::Unreachable { last, .. } | Error::Deadline { last, .. }) => {
                 self.unsettled = Some(push);
@@ -291,17 +256,6 @@ impl Publisher {
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await
     }
 
-    /// The epoch and the sequence of the next push, which has until then.
-    async fn begin(&mut self) -> Result<(u64, Instant), Error> {
-        let deadline = Instant::now() + self.timeout;
-        let epoch = match self.epoch {
-            Some(epoch) => epoch,
-            None => self.register_until(deadline).await?,
-        };
-        self.sequence += 1;
-        Ok((epoch, deadline))
-    }
-
     async fn register_until(&mut self, deadline: Instant) -> Result<u64, Error> {
         let mut evidence = self.instance.instance.evidence().clone();
         evidence.ip.clone_from(&self.node.ip);
@@ -309,90 +263,7 @@ impl Publisher {
         let (node, take_over) = (self.node.key.clone(), self.take_over);
         let epoch = registration::register(&self.endpoints, node, instance, take_over, deadline).await?;
         (self.epoch, self.sequence) = (Some(epoch), 0);
-        self.pushed = Pushed::default();
+        self.bases = Bases::default();
         Ok(epoch)
     }
-
-    async fn send(&mut self, push: Push, deadline: Instant) -> Result<Ack, Error> {
-        push.check_size()?;
-        self.send_lean(self.pushed.lean(push), deadline).await
-    }
-
-    async fn send_lean(&mut self, mut lean: Lean, deadline: Instant) -> Result<Ack, Error> {
-        // Whoever does not wait for the answer, or has none, knows nothing of what the catalog has.
-        let mut pushed = std::mem::take(&mut self.pushed);
-        let sent = match self.send_until(&lean.push, deadline).await {
-            // The catalog has other rows by now.
-            Ok(None) => {
-                lean = lean.whole().into();
-                let sent = self.send_until(&lean.push, deadline).await;
-                sent.and_then(|ack| {
-                    ack.ok_or_else(|| Error::Protocol("the replica requested rows that were already sent".to_owned()))
-                })
-            }
-            Ok(Some(ack)) => Ok(ack),
-            Err(error) => Err(error),
-        };
-        if let Some(stream) = self.stream.get_mut() {
-            self.feature_level = stream.feature_level;
-        }
-        if let Ok(Ack { revision, refused, notes, .. }) = &sent
-            // What is taken in another way than it is sent is told each time.
-            && notes.is_empty()
-        {
-            pushed.accepted(&lean.push, *revision, refused);
-            self.pushed = pushed;
-        }
-        if let Ok(Ack { notes, .. }) = &sent
-            && self.noted != *notes
-        {
-            notes.iter().for_each(|note| tracing::warn!(node = %lean.push.node.key, "{note}"));
-            self.noted.clone_from(notes);
-        }
-        // Parts that nobody sees yet are pushed again from the first.
-        let is_visible = lean.push.tables.iter().all(|table| table.placement.is_visible());
-        let is_unsettled = is_visible && matches!(sent, Err(Error::OutcomeUnknown { .. }));
-        self.unsettled = is_unsettled.then_some(lean);
-        sent
-    }
-
-    /// None: the catalog has other rows of a table that is unchanged.
-    async fn send_until(&self, push: &Push, deadline: Instant) -> Result<Option<Ack>, Error> {
-        let stream = &self.stream;
-        let attempt = |endpoint: Endpoint, Time { share: time, .. }: Time| async move {
-            let mut stream = stream.lock().await;
-            match send(&mut stream, &endpoint, push, time).await? {
-                PushOutcome::Accepted { revision, duplicate, refused, notes } => {
-                    Ok(Some(Ack { revision, duplicate, refused, notes }))
-                }
-                PushOutcome::RowsNeeded => Ok(None),
-                PushOutcome::Refused { message } => Err(Attempt::Final(Error::Refused(message))),
-            }
-        };
-        let time = deadline.saturating_duration_since(Instant::now());
-        let ack = retry::over_endpoints(&self.endpoints, time, Repeat::Idempotent, attempt).await?;
-        ack.iter().for_each(|ack| self.session.saw(ack.revision));
-        Ok(ack)
-    }
-}
-
-/// Sends over the open stream, or opens one to the endpoint. The stream is kept only when the reply came: neither a
-/// failure nor a caller that gives up in between leaves a reply for the next push.
-async fn send(
-    stream: &mut Option<PublishStream>,
-    endpoint: &Endpoint,
-    push: &Push,
-    time: Duration,
-) -> Result<PushOutcome, Attempt> {
-    let deadline = Instant::now() + time;
-    let late = || format!("{}: no answer within {} ms", endpoint.addr, time.as_millis());
-    let usable = stream.take().filter(|open| open.addr == endpoint.addr);
-    let usable = usable.and_then(PublishStream::still_open);
-    let mut open = match usable {
-        Some(open) => open,
-        None => timeout_at(deadline, PublishStream::open(endpoint)).await.map_err(|_| Attempt::Retry(late()))??,
-    };
-    let outcome = timeout_at(deadline, open.push(push)).await.map_err(|_| Attempt::Unknown(late()))??;
-    *stream = Some(open);
-    Ok(outcome)
 }

@@ -19,16 +19,17 @@ pub(super) struct Pushes {
     pub(super) refused: Vec<TableRefusal>,
 }
 
-/// The tables in as few pushes as their sizes allow; nearly always one.
-pub(super) fn of(tables: Vec<TableSnapshot>) -> Pushes {
+/// The tables in as few pushes as their sizes allow; nearly always one. The last push has `reserved` bytes of
+/// other content.
+pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
     const ROOM: usize = PUSH_BYTES_MAX - AROUND_BYTES;
     let fits_rows = |table: &TableSnapshot| table.rows.len() <= SNAPSHOT_ROWS_MAX;
     let bytes: usize = tables.iter().map(TableSnapshot::wire_bytes_at_most).sum();
-    if bytes <= ROOM && tables.iter().all(fits_rows) {
+    if bytes + reserved <= ROOM && tables.iter().all(fits_rows) {
         return Pushes { last: tables, ..Pushes::default() };
     }
     // Of the last push each table has its share.
-    let share = ROOM / tables.len().max(1);
+    let share = (ROOM - reserved) / tables.len().max(1);
     let mut pushes = Pushes::default();
     for table in tables {
         let bytes = table.wire_bytes_at_most();
@@ -105,7 +106,7 @@ mod tests {
             (0..64).map(|number| table(&format!("t{number}"), 20, 1_000)).collect(),
             vec![table("a", 0, 0)],
         ] {
-            let pushes = of(tables.clone());
+            let pushes = of(tables.clone(), 0);
             let node = NodeDescription::new(NodeKey::parse("db", "1").unwrap());
             let alone = pushes.before.iter().map(|table| vec![table.clone()]);
             for push in alone.chain([pushes.last.clone()]) {
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_configuration_is_never_cut() {
-        let pushes = of(vec![table(CONFIG_TABLE, 9, 60_000), table("b", 1, 1)]);
+        let pushes = of(vec![table(CONFIG_TABLE, 9, 60_000), table("b", 1, 1)], 0);
         assert!(pushes.refused[0].why.contains("publish fewer keys"), "{pushes:?}");
         assert_eq!((pushes.before.len(), pushes.last.len()), (0, 1));
     }

@@ -7,7 +7,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{FeatureLevel, NodeKey, Push, PushOutcome, Registered, Registration, RetryReason, SchemasSent};
+use unum_proto::model::{
+    DeltaPush, FeatureLevel, NodeKey, PushOutcome, Registered, Registration, RetryReason, SchemasSent,
+};
 use unum_proto::wire;
 use unum_proto::wire::ingest_client::IngestClient;
 
@@ -91,9 +93,11 @@ impl PublishStream {
     }
 
     /// Sends one push and reads its reply.
-    pub(crate) async fn push(&mut self, push: &Push) -> Result<PushOutcome, Attempt> {
+    pub(crate) async fn push(&mut self, push: &DeltaPush) -> Result<PushOutcome, Attempt> {
         let addr = &self.addr;
-        let sent = self.pushes.send(self.schemas.push(push)).await;
+        let mut message = self.schemas.delta_push(push);
+        message.compress_deltas();
+        let (push, sent) = (&push.push, self.pushes.send(message).await);
         sent.map_err(|_| Attempt::Retry(format!("{addr}: the stream closed before the push was sent")))?;
         let reply = self.replies.message().await.map_err(|status| to_attempt(addr, &status))?;
         let reply = reply

@@ -4,6 +4,7 @@
 
 mod admin;
 mod config;
+mod delta;
 mod instance;
 mod kill;
 pub(super) mod parts;
@@ -269,6 +270,7 @@ impl From<&Push> for wire::Push {
             whole: push.whole,
             refused: push.refused.iter().map(Into::into).collect(),
             unchanged: push.unchanged.iter().map(Into::into).collect(),
+            ..Self::default()
         }
     }
 }
@@ -306,7 +308,7 @@ impl wire::PushReply {
             }
             Ok(PushOutcome::Refused { message }) => Reply::Refused(wire::PushRefused { message }),
             Ok(PushOutcome::RowsNeeded) => Reply::Unavailable(wire::PushUnavailable {
-                message: "a table marked as unchanged differs from the catalog's copy; push all rows".to_owned(),
+                message: "an unchanged table or a delta does not match the stored rows; push all rows".to_owned(),
                 retry_after_ms: 0,
                 reason: wire::PushUnavailableReason::RowsNeeded.into(),
             }),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, FeatureLevel, NodeKey, TableName, Value};
+use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, FeatureLevel, NodeKey, PackedRows, TableName, Value};
 
 use super::Transition;
 use crate::columnar::narrowed;
@@ -54,9 +54,9 @@ impl Transition<'_> {
             return Ok(false);
         }
         for node in table.snapshots.keys() {
-            let mut values = table.rows_of(node).into_iter().flatten().filter_map(|row| row.get(position));
+            let mut values = table.node_rows(node).map(|row| Value::from(row.value(position)));
             if let Some(value) = values.find(|value| narrowed(value, of).is_none()) {
-                return Err(cannot_be(name, column, node, value, of));
+                return Err(cannot_be(name, column, node, &value, of));
             }
         }
         let schema = table.schema.with_type(position, of);
@@ -95,9 +95,8 @@ impl Transition<'_> {
             table.pieces.insert(node.clone(), self.altered_pieces(node, name, pieces, &alter));
         }
         for (node, snapshot) in &before.snapshots {
-            let mut rows = snapshot.rows.clone();
-            rows.iter_mut().for_each(&alter);
-            if again == PushAgain::Altered && rows == snapshot.rows {
+            let rows = altered_rows(&snapshot.rows, &alter);
+            if again == PushAgain::Altered && snapshot.has_rows_of(&rows) {
                 continue;
             }
             // The node knows no such revision, and pushes all again.
@@ -122,12 +121,17 @@ impl Transition<'_> {
         let mut pieces = Pieces::from(before.first());
         self.forget_pieces(before);
         for (number, piece) in before.numbered() {
-            let mut piece = Piece::clone(piece);
-            piece.rows.iter_mut().for_each(&alter);
+            let piece = Piece { rows: altered_rows(&piece.rows, &alter), came: piece.came };
             pieces.push(self.write_piece(node, name, number, piece));
         }
         pieces
     }
+}
+
+fn altered_rows(rows: &PackedRows, alter: impl Fn(&mut Vec<Value>)) -> PackedRows {
+    let mut rows = rows.to_rows();
+    rows.iter_mut().for_each(alter);
+    rows.into()
 }
 
 fn no_column(table: &TableName, column: &ColumnName) -> String {

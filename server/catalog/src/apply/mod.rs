@@ -6,6 +6,7 @@
 //! - `push`: applies a push atomically and at most once.
 //! - `rows`: replaces rows, appends them, or stages them until the last part arrives.
 //! - `unchanged`: handles tables that a push declares unchanged.
+//! - `delta`: computes the rows of tables that a push sends as changes.
 //! - `departure`: marks nodes as down, removes them and garbage-collects them.
 //! - `registration`: grants and releases a publisher's lease on a node name.
 //! - `audit`: appends a change's audit log entry.
@@ -17,6 +18,7 @@
 
 mod alter_table;
 mod audit;
+mod delta;
 mod departure;
 mod drop_table;
 mod level;
@@ -32,7 +34,7 @@ use unum_proto::model::{NodeKey, TableName, UserName};
 
 pub(super) use self::alter_table::PushAgain;
 use crate::state_hash::Part;
-use crate::{Command, DecodeError, Hashed, Node, Outcome, State, Table};
+use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
 /// What came of one command.
 #[derive(Debug)]
@@ -92,7 +94,10 @@ impl State {
         let mut transition = Transition { state: self, at_us: command.at_us(), by, wanted_changed: false };
         let outcome = match command {
             Command::Pushes { pushes, .. } => {
-                Outcome::Pushes(pushes.into_iter().map(|push| transition.push(push)).collect())
+                Outcome::Pushes(pushes.into_iter().map(|push| transition.push(push, Deltas::default())).collect())
+            }
+            Command::DeltaPushes { pushes, .. } => {
+                Outcome::Pushes(pushes.into_iter().map(|(push, deltas)| transition.push(push, deltas)).collect())
             }
             Command::Silences { silences, .. } => {
                 let changed = silences.iter().filter(|silence| transition.silence(silence));

@@ -4,22 +4,28 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, PushOutcome, Row, TableName, TableSchema, TableSnapshot, Value};
+use unum_proto::model::{
+    CONFIG_TABLE, NodeKey, PackedRows, PackedRowsBuilder, Push, PushOutcome, Row, TableName, TableSchema,
+    TableSnapshot, Value, ValueRef,
+};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use super::rows::Placed;
 use crate::refusal::{as_text, refusal};
 use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
-use crate::{Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, Table, invariants};
+use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, Table, invariants};
 
 /// What `cluster_t` says of nodes, unless `t` had such a column first.
 const STATUS: &str = "status";
 
 impl Transition<'_> {
-    pub(super) fn push(&mut self, stamped: StampedPush) -> PushOutcome {
-        if let Err(invalid) = stamped.push.check() {
+    pub(super) fn push(&mut self, stamped: StampedPush, deltas: Deltas) -> PushOutcome {
+        if let Err(invalid) = stamped.push.check().and_then(|()| stamped.push.check_deltas(&deltas.tables)) {
             return PushOutcome::Refused { message: invalid.to_string() };
+        }
+        if !deltas.tables.is_empty() && self.state.has_declined(&stamped) {
+            return PushOutcome::RowsNeeded;
         }
         if let Some(outcome) = self.state.decided_before(&stamped) {
             return outcome;
@@ -27,6 +33,10 @@ impl Transition<'_> {
         if !self.state.has_unchanged(&stamped.push) {
             return PushOutcome::RowsNeeded;
         }
+        let patched = match self.patch(&stamped, deltas) {
+            Ok(patched) => patched,
+            Err(outcome) => return outcome,
+        };
         let StampedPush { push, content_hash } = stamped;
         if planted(Bug::RefuseLegal) && push.sequence % 5 == 0 {
             return PushOutcome::Refused { message: format!("sequence {}", push.sequence) };
@@ -52,6 +62,7 @@ impl Transition<'_> {
             return PushOutcome::Refused { message };
         }
         let visible = taken.iter().map(|(table, _)| table).filter(|table| table.placement.is_visible());
+        let visible = visible.map(|table| &table.schema.name).chain(patched.iter().map(|(name, _)| name));
         let mut node = Node {
             description: push.node,
             status: NodeStatus::Up,
@@ -89,6 +100,9 @@ impl Transition<'_> {
         for (snapshot, grown) in taken.into_iter().take(applied) {
             self.put_snapshot(&key, snapshot, grown);
         }
+        for (name, placed) in patched.into_iter().take(applied) {
+            self.replace_rows(&key, &name, placed);
+        }
         push.unchanged.iter().for_each(|unchanged| self.repeat_rows(&key, &unchanged.table));
         PushOutcome::Accepted { revision: self.state.revision, duplicate: false, refused, notes: Vec::new() }
     }
@@ -121,17 +135,23 @@ impl Transition<'_> {
         }
         let TableSnapshot { schema: of_push, rows, collected_at_us, placement } = pushed;
         let schema = &self.state.tables[&name].schema;
-        let rows = align(schema, &of_push, rows);
-        let fit = invariants::rows_fit(schema, &rows);
+        let rows = align(schema, &of_push, &rows);
+        let fit = invariants::rows_fit(schema, rows.refs());
         assert!(fit.is_ok(), "{fit:?}");
+        self.replace_rows(node, &name, Placed { rows, collected_at_us, placement, changed_in_place: None });
+    }
+
+    /// Stores rows, and narrows the columns that only the replaced rows kept wide.
+    fn replace_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
+        let placement = placed.placement;
         // Appends and removals leave narrowing to the leader's sweep, to avoid scanning a long log with every push.
         let replaces = placement.is_visible() && placement.added.is_none();
-        let kept_wide = if replaces { self.state.columns_kept_wide_by(node, &name) } else { Vec::new() };
-        self.place_rows(node, &name, Placed { rows, collected_at_us, placement });
+        let kept_wide = if replaces { self.state.columns_kept_wide_by(node, name) } else { Vec::new() };
+        self.place_rows(node, name, placed);
         if !kept_wide.is_empty() {
-            let still_wide = self.state.columns_kept_wide_by(node, &name);
+            let still_wide = self.state.columns_kept_wide_by(node, name);
             let released = kept_wide.into_iter().filter(|position| !still_wide.contains(position));
-            released.for_each(|position| self.restore_type(&name, position));
+            released.for_each(|position| self.restore_type(name, position));
         }
     }
 }
@@ -274,30 +294,21 @@ impl State {
     }
 }
 
-/// Rows in the table's column order. Columns that the node did not push are NULL; where nothing else follows, the row ends.
-fn align(table: &TableSchema, pushed: &TableSchema, rows: Vec<Row>) -> Vec<Row> {
+/// Rows in the table's column order, without trailing NULLs. Columns that the node did not push are NULL.
+fn align(table: &TableSchema, pushed: &TableSchema, rows: &[Row]) -> PackedRows {
     let same = table.columns.iter().zip(&pushed.columns).all(|(a, b)| a.name == b.name)
         && pushed.columns.len() <= table.columns.len();
-    let mut rows = rows;
-    if !same {
-        let positions: Vec<_> = table.columns.iter().map(|c| pushed.position(c.name.as_str())).collect();
-        for row in &mut rows {
-            let value = |position: &Option<usize>| position.map_or(Value::Null, |p| row[p].clone());
-            *row = positions.iter().map(value).collect();
-        }
+    if same {
+        return PackedRows::trimmed(rows);
     }
-    rows.iter_mut().for_each(end_at_last_value);
-    rows
-}
-
-/// Tables that several kinds of databases fill have many columns, and most rows none of the last ones.
-fn end_at_last_value(row: &mut Row) {
-    const SPARE_MAX: usize = 8;
-    let end = row.iter().rposition(|value| *value != Value::Null).map_or(0, |last| last + 1);
-    row.truncate(end);
-    if row.capacity() - end > SPARE_MAX {
-        row.shrink_to_fit();
+    let positions: Vec<_> = table.columns.iter().map(|column| pushed.position(column.name.as_str())).collect();
+    let mut aligned = PackedRowsBuilder::default();
+    for row in rows {
+        let value = |position: &Option<usize>| position.map_or(&Value::Null, |position| &row[position]);
+        let end = positions.iter().rposition(|position| *value(position) != Value::Null).map_or(0, |last| last + 1);
+        aligned.push(positions[..end].iter().map(value).map(ValueRef::from));
     }
+    aligned.finish()
 }
 
 #[cfg(test)]
@@ -343,7 +354,7 @@ mod tests {
         refused(apply(&mut state, push("1", 5, 1, A, vec![1i64.into()])), "the earlier sequence 1");
         assert_eq!(apply(&mut state, push("1", 6, 1, A, vec![3i64.into()])), accepted(7, false));
         let table = state.tables.values().next().unwrap();
-        assert_eq!(table.snapshots.values().next().unwrap().rows, [[Value::Int64(3)]]);
+        assert_eq!(table.snapshots.values().next().unwrap().rows.to_rows(), [[Value::Int64(3)]]);
     }
 
     #[test]
@@ -354,7 +365,7 @@ mod tests {
         let table = state.tables.values().next().unwrap();
         let names: Vec<_> = table.schema.columns.iter().map(|c| c.name.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
-        let rows: Vec<_> = table.snapshots.values().flat_map(|s| s.rows.clone()).collect();
+        let rows: Vec<_> = table.snapshots.values().flat_map(|s| s.rows.to_rows()).collect();
         assert_eq!(rows, [vec![Value::Int64(1)], vec![Value::Int64(2), "x".into()]]);
     }
 

@@ -3,29 +3,31 @@
 use std::sync::Arc;
 
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, Row, TableName, TableSnapshot};
+use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, PackedRows, Part, Placement, TableName, TableSnapshot};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use crate::refusal::refusal;
 use crate::segments::{Begun, Came, Piece, Pieces, Unfinished};
 use crate::state::{PIECES_MAX, UNFINISHED_MAX};
-use crate::{Abandoned, Hashed, Node, Snapshot, State, Table};
+use crate::{Abandoned, Hashed, Node, Snapshot, State, Table, columnar};
 
 /// As much as a log ever has, whoever asks for more.
 const KEPT_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
 
 /// Rows of a push, in the order of the table's columns.
 pub(super) struct Placed {
-    pub(super) rows: Vec<Row>,
+    pub(super) rows: PackedRows,
     pub(super) collected_at_us: i64,
     pub(super) placement: Placement,
+    /// If they are the stored rows with other values in some columns: those columns.
+    pub(super) changed_in_place: Option<Vec<usize>>,
 }
 
 impl Transition<'_> {
     /// Rows for a table that is there.
     pub(super) fn place_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
-        let Placed { rows, collected_at_us, placement: Placement { part, added } } = placed;
+        let Placed { rows, collected_at_us, placement: Placement { part, added }, changed_in_place } = placed;
         if let Some(part @ Part { is_last: false, .. }) = part {
             return self.keep_part(node, name, part, rows);
         }
@@ -48,14 +50,14 @@ impl Transition<'_> {
                     self.add_piece(node, name, &mut log, Piece { rows, came: Some(came) });
                 }
                 self.cut_log(node, name, &mut log, kept.at_most(KEPT_MAX));
-                (Vec::new(), Some(log))
+                (PackedRows::default(), Some(log))
             }
             (parts, None) => {
                 before.iter().for_each(|pieces| self.forget_pieces(pieces));
                 match parts {
                     Some(mut pieces) => {
                         self.add_piece(node, name, &mut pieces, Piece { rows, came: Some(came) });
-                        (Vec::new(), Some(pieces))
+                        (PackedRows::default(), Some(pieces))
                     }
                     None => (rows, None),
                 }
@@ -63,10 +65,17 @@ impl Transition<'_> {
         };
         let Came { received_at_us, revision, .. } = came;
         let snapshot = Snapshot { rows: own, collected_at_us, received_at_us, revision };
-        self.put_rows(node, name, snapshot, pieces.filter(|pieces| !pieces.is_empty()));
+        self.put_rows(node, name, snapshot, pieces.filter(|pieces| !pieces.is_empty()), changed_in_place);
     }
 
-    fn put_rows(&mut self, node: &NodeKey, name: &TableName, snapshot: Snapshot, pieces: Option<Pieces>) {
+    fn put_rows(
+        &mut self,
+        node: &NodeKey,
+        name: &TableName,
+        snapshot: Snapshot,
+        pieces: Option<Pieces>,
+        changed_in_place: Option<Vec<usize>>,
+    ) {
         let snapshot = Hashed::snapshot(node, name, snapshot);
         let added = snapshot.part();
         let table = self.table_mut(name);
@@ -74,7 +83,12 @@ impl Transition<'_> {
             table.pieces.insert(node.clone(), pieces);
         }
         let before = table.snapshots.insert(node.clone(), Arc::new(snapshot));
-        table.columnar.changed(node, before.is_none(), &table.snapshots, &table.pieces);
+        match changed_in_place {
+            Some(columns) => {
+                table.columnar.repeated(node, columns.into_iter().chain(columnar::times_and_revision(&table.schema)));
+            }
+            None => table.columnar.changed(node, before.is_none(), &table.snapshots, &table.pieces),
+        }
         self.state.replaced(before.as_ref().map(|before| before.part()), Some(added));
         if name.as_str() == CONFIG_TABLE {
             let table = Arc::clone(&self.state.tables[name]);
@@ -88,7 +102,7 @@ impl Transition<'_> {
     }
 
     /// A part that others follow: nobody sees it yet.
-    fn keep_part(&mut self, node: &NodeKey, name: &TableName, part: Part, rows: Vec<Row>) {
+    fn keep_part(&mut self, node: &NodeKey, name: &TableName, part: Part, rows: PackedRows) {
         if part.number == 1 {
             self.abandon(node, name);
         }
@@ -214,7 +228,7 @@ impl Transition<'_> {
             if over > 0 {
                 let number = log.first();
                 self.forget_piece(&first);
-                let piece = Piece { rows: first.rows[over..].to_vec(), came: first.came };
+                let piece = Piece { rows: first.rows.refs().skip(over).collect(), came: first.came };
                 log.replace_first(self.write_piece(node, name, number, piece));
             }
             break;
@@ -263,7 +277,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::{DataType, NodeDescription, Push, PushOutcome, TableSchema, Value};
+    use unum_proto::model::{DataType, NodeDescription, Push, PushOutcome, RowRef, TableSchema, ValueRef};
 
     use super::*;
     use crate::{Command, Outcome, Record, StampedPush};
@@ -304,13 +318,14 @@ mod tests {
         fn read(&self) -> Vec<(i64, u64)> {
             let Some(table) = self.state.tables.get(&name()) else { return Vec::new() };
             let Some(snapshot) = table.snapshots.get(&key()) else { return Vec::new() };
-            let value = |row: &Row| match row[0] {
-                Value::Int64(value) => value,
+            let value = |row: RowRef<'_>| match row.value(0) {
+                ValueRef::Int64(value) => value,
                 _ => panic!("{row:?}"),
             };
-            let run =
-                |run: crate::Run<'_>| run.rows.iter().map(|row| (value(row), run.came.revision)).collect::<Vec<_>>();
-            table.runs(&key(), snapshot).flat_map(run).collect()
+            let run = |run: crate::PackedRun<'_>| {
+                run.rows.refs().map(|row| (value(row), run.came.revision)).collect::<Vec<_>>()
+            };
+            table.packed_runs(&key(), snapshot).flat_map(run).collect()
         }
 
         fn is_restored(&self) {

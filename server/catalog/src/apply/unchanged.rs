@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, TableName, TableSnapshot, UnchangedTable};
+use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, TableName, UnchangedTable};
 
 use super::Transition;
 use crate::{NodeStatus, Repeated, State, columnar};
@@ -42,12 +42,11 @@ impl State {
         &self,
         node: &NodeKey,
         unchanged: &[UnchangedTable],
-        new: impl Iterator<Item = &'a TableSnapshot> + Clone,
+        new: impl Iterator<Item = &'a TableName> + Clone,
         at_us: i64,
     ) -> Vec<Repeated> {
         let is_told = |table: &TableName| {
-            new.clone().any(|new| new.schema.name == *table)
-                || unchanged.iter().any(|unchanged| unchanged.table == *table)
+            new.clone().any(|new| new == table) || unchanged.iter().any(|unchanged| unchanged.table == *table)
         };
         let known = self.nodes.get(node).into_iter().flat_map(|known| &known.repeated);
         let now = |unchanged: &UnchangedTable| Repeated {
@@ -76,7 +75,7 @@ impl Transition<'_> {
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::{DataType, NodeDescription, PushOutcome, TableSchema};
+    use unum_proto::model::{DataType, NodeDescription, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;
     use crate::change::CatalogChange;

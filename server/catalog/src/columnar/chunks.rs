@@ -1,6 +1,6 @@
 //! The columnar cache of a pushed table: lazily built chunks, each with the rows of a few dozen nodes.
 //!
-//! A push invalidates one chunk; the others are shared with the previous state. Only requested columns are built. For a
+//! A push invalidates one chunk, or only its changed columns; the rest is shared with the previous state. Only requested columns are built. For a
 //! full scan, the chunks of a column are concatenated and cached until the table changes.
 //!
 //! The cache is not replicated state: the assignment of nodes to chunks has no meaning and is not hashed.
@@ -14,7 +14,7 @@ use unum_proto::model::NodeKey;
 
 use super::{build_column, columns};
 use crate::widening::first_string;
-use crate::{Hashed, NodeStatus, Pieces, Run, Snapshot, State, Table};
+use crate::{Hashed, NodeStatus, PackedRun, Pieces, Snapshot, State, Table};
 
 /// Nodes of one chunk; one that has more is split. A push makes the next query build so many rows again.
 const NODES_MAX: usize = 128;
@@ -25,6 +25,9 @@ const NODES_MIN: usize = NODES_MAX / 4;
 /// A node with more bytes in the table has a chunk of its own: others are not built again with it, and a chunk's texts stay
 /// far below what one Arrow array can have.
 const SHARED_BYTES_MAX: u64 = 1024 * 1024;
+
+/// So does a node with more rows, because a busy fleet changes some node of every shared chunk between two queries.
+const SHARED_ROWS_MAX: u64 = 256;
 
 /// A column of more bytes is not put into one piece: it would be there twice, and a text column has its limit.
 const WHOLE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -96,7 +99,7 @@ impl Chunks {
     /// The chunks of a table that has these rows.
     pub fn of(snapshots: &Snapshots, pieces: &NodePieces) -> Self {
         // Half full, so that the next nodes find room.
-        let by_first = parted(snapshots.keys(), NODES_MAX / 2, pieces).collect();
+        let by_first = parted(snapshots.keys(), NODES_MAX / 2, (snapshots, pieces)).collect();
         Self { by_first, whole: Arc::default() }
     }
 
@@ -113,9 +116,9 @@ impl Chunks {
         if from != first {
             self.by_first.remove(&first);
         }
-        if !pieces.is_empty() {
+        if !pieces.is_empty() || is_large(node, (snapshots, pieces)) {
             let covered = snapshots.range::<_, NodeKey>(&from..).take(nodes).map(|(key, _)| key);
-            self.by_first.extend(parted(covered, NODES_MAX, pieces));
+            self.by_first.extend(parted(covered, NODES_MAX, (snapshots, pieces)));
             return;
         }
         if nodes <= NODES_MAX {
@@ -129,12 +132,12 @@ impl Chunks {
         self.by_first.insert(middle, Chunk::of(nodes - half));
     }
 
-    /// A node's rows are as they were, and were read again: only these columns show it.
-    pub fn repeated(&mut self, node: &NodeKey, times: impl Iterator<Item = usize> + Clone) {
-        self.whole = Arc::new(self.whole.without(times.clone()));
+    /// Invalidates some columns of a node whose rows were neither added, removed nor moved.
+    pub fn repeated(&mut self, node: &NodeKey, changed: impl Iterator<Item = usize> + Clone) {
+        self.whole = Arc::new(self.whole.without(changed.clone()));
         let Some((first, chunk)) = self.covering(node) else { return };
         let Chunk { nodes, rows, nodes_up, columns } = &*chunk;
-        let columns = columns.without(times);
+        let columns = columns.without(changed);
         let again = Chunk { nodes: *nodes, rows: rows.clone(), nodes_up: nodes_up.clone(), columns };
         self.by_first.insert(first, Arc::new(again));
     }
@@ -173,17 +176,26 @@ impl Chunks {
     }
 }
 
+/// Whether a node gets a chunk of its own.
+fn is_large(node: &NodeKey, (snapshots, pieces): (&Snapshots, &NodePieces)) -> bool {
+    match pieces.get(node) {
+        Some(pieces) => pieces.bytes() > SHARED_BYTES_MAX || pieces.rows() > SHARED_ROWS_MAX,
+        None => snapshots.get(node).is_some_and(|snapshot| {
+            snapshot.rows.len() as u64 > SHARED_ROWS_MAX || snapshot.rows.as_bytes().len() as u64 > SHARED_BYTES_MAX
+        }),
+    }
+}
+
 /// Chunks of at most so many of these nodes.
 fn parted<'a>(
     nodes: impl Iterator<Item = &'a NodeKey>,
     most: usize,
-    pieces: &NodePieces,
+    rows: (&Snapshots, &NodePieces),
 ) -> impl Iterator<Item = (NodeKey, Arc<Chunk>)> {
-    let is_alone = |node: &NodeKey| pieces.get(node).is_some_and(|pieces| pieces.bytes() > SHARED_BYTES_MAX);
     let mut chunks: Vec<(&NodeKey, usize)> = Vec::new();
     let mut is_full = true;
     for node in nodes {
-        let alone = is_alone(node);
+        let alone = is_large(node, rows);
         match chunks.last_mut() {
             Some((_, nodes)) if !is_full && !alone && *nodes < most => *nodes += 1,
             _ => chunks.push((node, 1)),
@@ -218,9 +230,9 @@ impl<'a> ChunkView<'a> {
         from.map(|(node, snapshot)| (node, snapshot.value()))
     }
 
-    fn runs(&self) -> impl Iterator<Item = (&'a NodeKey, Run<'a>)> + use<'a> {
+    fn runs(&self) -> impl Iterator<Item = (&'a NodeKey, PackedRun<'a>)> + use<'a> {
         let table = self.table;
-        self.nodes_covered().flat_map(|(node, snapshot)| table.runs(node, snapshot).map(move |run| (node, run)))
+        self.nodes_covered().flat_map(|(node, snapshot)| table.packed_runs(node, snapshot).map(move |run| (node, run)))
     }
 
     /// Its rows.
@@ -280,7 +292,7 @@ pub fn nodes_with_strings<'a>(
     position: usize,
 ) -> impl Iterator<Item = &'a NodeKey> {
     chunks(state, table).flat_map(move |view| {
-        let has_string = |node: &&NodeKey| first_string(table.rows_of(node).into_iter().flatten(), position).is_some();
+        let has_string = |node: &&NodeKey| first_string(table.node_rows(node), position).is_some();
         let find = || view.nodes_covered().map(|(node, _)| node).filter(has_string).cloned().collect();
         view.chunk.columns.get(table, position).nodes_with_strings.get_or_init(find)
     })

@@ -13,9 +13,9 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef, TimeUnit};
 pub use cell::{build, converted, narrowed};
-use unum_proto::model::{DataType, NodeKey, Row, TableName, TableSchema, ValueRef};
+use unum_proto::model::{DataType, NodeKey, RowRef, TableName, TableSchema, ValueRef};
 
-use crate::{Came, Run, State, Table};
+use crate::{Came, PackedRun, State, Table};
 
 /// Where a row comes from: the columns that every `cluster_T` ends with, unless the table has one of that name.
 const PROVENANCE: [(&str, DataType, &str); 6] = [
@@ -63,8 +63,17 @@ pub fn is_provenance(table: &Table, column: &str) -> bool {
 
 /// Which columns of `cluster_T` say when its rows were read and taken in.
 pub fn times(schema: &TableSchema) -> impl Iterator<Item = usize> + Clone + '_ {
-    let is_time = |(_, (name, ..)): &(usize, (&str, DataType, &str))| matches!(*name, "collected_at" | "received_at");
-    provenance(schema).enumerate().filter(is_time).map(|(position, _)| schema.columns.len() + position)
+    positions(schema, &["collected_at", "received_at"])
+}
+
+/// The provenance columns of `cluster_T` that change with every push of new rows.
+pub(crate) fn times_and_revision(schema: &TableSchema) -> impl Iterator<Item = usize> + Clone + '_ {
+    positions(schema, &["collected_at", "received_at", "revision"])
+}
+
+fn positions<'a>(schema: &'a TableSchema, names: &'static [&str]) -> impl Iterator<Item = usize> + Clone + 'a {
+    let named = provenance(schema).enumerate().filter(|(_, (name, ..))| names.contains(name));
+    named.map(|(position, _)| schema.columns.len() + position)
 }
 
 /// The columns of `T`.
@@ -88,15 +97,15 @@ fn build_column<'a>(
     state: &'a State,
     table: &'a Table,
     position: usize,
-    runs: impl Iterator<Item = (&'a NodeKey, Run<'a>)>,
+    runs: impl Iterator<Item = (&'a NodeKey, PackedRun<'a>)>,
 ) -> ArrayRef {
     let own = table.schema.columns.len();
     if let Some(column) = table.schema.columns.get(position) {
-        let rows = runs.flat_map(|(_, run)| run.rows);
-        return build(column.data_type, rows.map(move |row| row.get(position).map_or(ValueRef::Null, ValueRef::from)));
+        let rows = runs.flat_map(|(_, run)| run.rows.refs());
+        return build(column.data_type, rows.map(move |row| row.value(position)));
     }
     let (name, data_type, _) = provenance(&table.schema).nth(position - own).expect("a column of the table");
-    let cell = move |(node, run): (&'a NodeKey, Run<'a>)| {
+    let cell = move |(node, run): (&'a NodeKey, PackedRun<'a>)| {
         std::iter::repeat_n(provenance_cell(state, &table.schema.name, name, node, run.came), run.rows.len())
     };
     build(data_type, runs.flat_map(cell))
@@ -120,10 +129,13 @@ fn provenance_cell<'a>(state: &'a State, table: &TableName, name: &str, node: &'
 
 /// The rows of one node.
 pub fn local_batch(table: &Table, node: &NodeKey) -> RecordBatch {
-    let rows: Vec<&Row> = table.rows_of(node).into_iter().flatten().collect();
-    let columns = table.schema.columns.iter().enumerate().map(|(position, column)| {
-        build(column.data_type, rows.iter().map(|row| row.get(position).map_or(ValueRef::Null, ValueRef::from)))
-    });
+    let rows: Vec<RowRef<'_>> = table.node_rows(node).collect();
+    let columns = table
+        .schema
+        .columns
+        .iter()
+        .enumerate()
+        .map(|(position, column)| build(column.data_type, rows.iter().map(|row| row.value(position))));
     batch(local_schema(table), columns.collect(), rows.len())
 }
 

@@ -104,7 +104,7 @@ impl Transition<'_> {
     /// A node has pushed its configuration: what was different until now is history.
     pub(crate) fn config_pushed(&mut self, node: &NodeKey, table: &Table, before: Option<&Arc<Hashed<Snapshot>>>) {
         let Some(after) = table.snapshots.get(node) else { return };
-        if before.is_some_and(|before| before.rows == after.rows) {
+        if before.is_some_and(|before| before.has_rows_of(&after.rows)) {
             return self.compare_with_wanted(node);
         }
         if before.is_none() && !self.state.config.since.contains_key(node) {
@@ -112,8 +112,8 @@ impl Transition<'_> {
             self.put_config(ConfigRecordKey::Since(node.clone()), Some(ConfigRecord::Since(since)));
             self.inherit_settings(node);
         }
-        let rows = before.map(|before| parse(&table.schema, &before.rows)).unwrap_or_default();
-        let now = parse(&table.schema, &after.rows);
+        let rows = before.map(|before| parse(&table.schema, before.rows.refs())).unwrap_or_default();
+        let now = parse(&table.schema, after.rows.refs());
         let value = |row: Option<&ConfigRow<'_>>| row.and_then(|row| row.value).map(str::to_owned);
         let keys: BTreeSet<&str> = rows.keys().chain(now.keys()).copied().collect();
         for key in keys {

@@ -6,7 +6,7 @@
 //! `apply` uses these rules from feature level 2 on. They are part of the data format.
 
 use unum_proto::model::config::parse_boolean;
-use unum_proto::model::{ConfigType, FeatureLevel, NodeKey, TableName, Value};
+use unum_proto::model::{ConfigType, FeatureLevel, NodeKey, TableName, ValueRef};
 
 use super::rows::{config_row, config_rows};
 use crate::State;
@@ -31,10 +31,10 @@ impl Database {
     pub fn of(state: &State, node: &NodeKey) -> Option<Self> {
         let table = state.tables.get(&"sources".parse::<TableName>().ok()?)?;
         let kind = table.schema.position("kind")?;
-        table.snapshots.get(node)?.rows.iter().find_map(|row| match row.get(kind)? {
-            Value::Text(kind) if kind == "mysql" => Some(Self::Mysql),
-            Value::Text(kind) if kind == "postgres" => Some(Self::Postgres),
-            Value::Text(kind) if kind == "redis" => Some(Self::Redis),
+        table.snapshots.get(node)?.rows.refs().find_map(|row| match row.value(kind) {
+            ValueRef::Text("mysql") => Some(Self::Mysql),
+            ValueRef::Text("postgres") => Some(Self::Postgres),
+            ValueRef::Text("redis") => Some(Self::Redis),
             _ => None,
         })
     }

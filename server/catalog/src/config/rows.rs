@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, Row, TableName, TableSchema, Value};
+use unum_proto::model::{
+    CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, RowRef, TableName, TableSchema, ValueRef,
+};
 
 use crate::State;
 
@@ -21,7 +23,7 @@ pub struct ConfigRow<'a> {
 pub fn config_rows<'a>(state: &'a State, node: &NodeKey) -> Option<BTreeMap<&'a str, ConfigRow<'a>>> {
     let table = state.tables.get(&CONFIG_TABLE.parse::<TableName>().ok()?)?;
     let snapshot = table.snapshots.get(node)?;
-    Some(parse(&table.schema, &snapshot.rows))
+    Some(parse(&table.schema, snapshot.rows.refs()))
 }
 
 /// One key of a node, without a look at the others.
@@ -29,27 +31,27 @@ pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<Con
     let table = state.tables.get(&CONFIG_TABLE.parse::<TableName>().ok()?)?;
     let snapshot = table.snapshots.get(node)?;
     let position = table.schema.position("key")?;
-    let row = snapshot.rows.iter().find(|row| matches!(row.get(position), Some(Value::Text(own)) if own == key))?;
-    parse(&table.schema, std::slice::from_ref(row)).into_values().next()
+    let row = snapshot.rows.refs().find(|row| row.value(position) == ValueRef::Text(key))?;
+    parse(&table.schema, [row]).into_values().next()
 }
 
 /// The keys of rows of such a table. What has no key is left out.
-pub fn parse<'a>(schema: &TableSchema, rows: &'a [Row]) -> BTreeMap<&'a str, ConfigRow<'a>> {
+pub fn parse<'a>(schema: &TableSchema, rows: impl IntoIterator<Item = RowRef<'a>>) -> BTreeMap<&'a str, ConfigRow<'a>> {
     let position = |name: &str| schema.position(name);
     let (Some(key), Some(value)) = (position("key"), position("value")) else { return BTreeMap::new() };
     let (data_type, secret) = (position("type"), position("secret"));
-    let text = |row: &'a Row, position: Option<usize>| match position.and_then(|position| row.get(position)) {
-        Some(Value::Text(text)) => Some(text.as_str()),
+    let text = |row: RowRef<'a>, position: Option<usize>| match position.map(|position| row.value(position)) {
+        Some(ValueRef::Text(text)) => Some(text),
         _ => None,
     };
-    let one = |row: &'a Row| {
+    let one = |row: RowRef<'a>| {
         let shown = text(row, Some(value));
-        let is_secret = secret.and_then(|at| row.get(at)) == Some(&Value::Bool(true)) || shown == Some(MASK);
+        let is_secret = secret.is_some_and(|at| row.value(at) == ValueRef::Bool(true)) || shown == Some(MASK);
         // A type that nobody here knows is no reason to refuse values.
         let data_type = text(row, data_type).and_then(|name| name.parse().ok()).unwrap_or(ConfigType::Text);
         Some((text(row, Some(key))?, ConfigRow { value: shown, data_type, secret: is_secret }))
     };
-    rows.iter().filter_map(one).collect()
+    rows.into_iter().filter_map(one).collect()
 }
 
 impl ConfigRow<'_> {

@@ -48,6 +48,7 @@ impl State {
             Command::StepConfig { change, .. } => configure(&rights, self.nodes_of_change(*change)),
             // Nobody asks for these: they are what the leader finds out, and what nodes say.
             Command::Pushes { .. }
+            | Command::DeltaPushes { .. }
             | Command::Silences { .. }
             | Command::ReportConfig { .. }
             | Command::DetailedReports { .. }

@@ -35,13 +35,15 @@ pub enum AlarmKind {
     DuplicateReplica,
     /// The round trip to a member is close to the heartbeat interval, or longer: its milliseconds.
     PeerLatency,
+    /// The push queue keeps rejecting pushes: how many in five seconds.
+    Overloaded,
     /// No member has a key for signing certificates.
     NoSigner,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -54,6 +56,7 @@ impl AlarmKind {
         Self::CertificateEnds,
         Self::DuplicateReplica,
         Self::PeerLatency,
+        Self::Overloaded,
         Self::NoSigner,
     ];
 
@@ -72,6 +75,7 @@ impl AlarmKind {
             Self::CertificateEnds => "certificate_ends",
             Self::DuplicateReplica => "duplicate_replica",
             Self::PeerLatency => "peer_latency",
+            Self::Overloaded => "overloaded",
             Self::NoSigner => "no_signer",
         }
     }
@@ -147,6 +151,11 @@ impl fmt::Display for Alarm {
                 f,
                 "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
                  elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+            ),
+            AlarmKind::Overloaded => write!(
+                f,
+                "pushes arrive faster than they can be committed, and {value} were told to retry in the last 5 s; push \
+                 less often or give the replicas more CPU or faster disks"
             ),
             AlarmKind::NoSigner => write!(
                 f,

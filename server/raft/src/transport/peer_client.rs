@@ -5,8 +5,8 @@ use std::time::Duration;
 use tonic::transport::Channel;
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{
-    Address, Build, ChangeRequest, ClusterId, FeatureLevel, Push, PushOutcome, PushRetry, QueryId, ReplicaId,
-    SchemasSent,
+    Address, Build, ChangeRequest, ClusterId, DeltaPush, FeatureLevel, Push, PushOutcome, PushRetry, QueryId,
+    ReplicaId, SchemasSent,
 };
 use unum_proto::wire::admin_client::AdminClient;
 use unum_proto::wire::replica_client::ReplicaClient;
@@ -260,9 +260,28 @@ impl PeerClient {
         pushes: impl ExactSizeIterator<Item = &'a Push>,
         timeout: Duration,
     ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
-        let pushes_sent = pushes.len();
         let mut schemas = SchemasSent::default();
-        let pushes = pushes.map(|push| schemas.push(push)).collect();
+        self.relay_encoded(to, pushes.map(|push| schemas.push(push)).collect(), timeout).await
+    }
+
+    /// Like [`Self::relay`], for pushes that may have deltas.
+    pub async fn relay_with_deltas<'a>(
+        &self,
+        to: To<'_>,
+        pushes: impl Iterator<Item = &'a DeltaPush>,
+        timeout: Duration,
+    ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
+        let mut schemas = SchemasSent::default();
+        self.relay_encoded(to, pushes.map(|push| schemas.delta_push(push)).collect(), timeout).await
+    }
+
+    async fn relay_encoded(
+        &self,
+        to: To<'_>,
+        pushes: Vec<wire::Push>,
+        timeout: Duration,
+    ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
+        let pushes_sent = pushes.len();
         let request = wire::RelayRequest { cluster_id: self.cluster_id.get(), from: self.me.into(), pushes };
         let (mut client, addr) = self.client(to)?;
         let replies = in_time(&addr, timeout, client.relay(request)).await?.replies;
@@ -359,6 +378,7 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::CertificateEnds, wire::alarm::Kind::CertificateEnds),
     (AlarmKind::DuplicateReplica, wire::alarm::Kind::DuplicateReplica),
     (AlarmKind::PeerLatency, wire::alarm::Kind::PeerLatency),
+    (AlarmKind::Overloaded, wire::alarm::Kind::Overloaded),
     (AlarmKind::NoSigner, wire::alarm::Kind::NoSigner),
 ];
 

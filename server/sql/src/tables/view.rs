@@ -257,7 +257,7 @@ impl Listed<'_> {
     pub(crate) fn rows(&self, own: &NodeKey) -> Option<u64> {
         match self.source {
             Source::System(_) | Source::View(_) => None,
-            Source::Local(table) => Some(table.rows_of(own).map_or(0, |rows| rows.count() as u64)),
+            Source::Local(table) => Some(table.held_by(own).rows),
             Source::Cluster(table) => Some(table.rows() as u64),
         }
     }

@@ -43,8 +43,10 @@ impl wire::ingest_server::Ingest for IngestApi {
             .map_ok(move |push| {
                 let (service, who, address) = (service.clone(), Arc::clone(&who), Arc::clone(&address));
                 let sequence = push.sequence;
+                metrics::counter!("unum_push_received_bytes_total")
+                    .increment(prost::Message::encoded_len(&push) as u64);
                 // In the order of the stream, which numbers its schemas.
-                let push = schemas.push(push);
+                let push = schemas.delta_push(push);
                 async move {
                     let outcome = service.push_as(&who, push, &address).await.map_err(from_propose)?;
                     let feature_level = service.feature_level().get();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
-use unum_proto::model::{Address, Principal, Push, SchemasSeen, Who};
+use unum_proto::model::{Address, DeltaPush, Principal, SchemasSeen, Who};
 use unum_proto::wire;
 use unum_raft::transport::error::InboundError;
 use unum_raft::transport::{Kill, Report, ReportAnswer, stores_from_wire, stores_to_wire};
@@ -171,9 +171,9 @@ impl wire::replica_server::Replica for ReplicaApi {
         let (_, wire::RelayRequest { cluster_id, pushes, .. }) = heard_from(request, |request| request.from)?;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let mut schemas = SchemasSeen::default();
-        let pushes: Vec<Push> =
-            pushes.into_iter().map(|push| schemas.push(push)).collect::<Result<_, _>>().map_err(from_invalid)?;
-        let sequences: Vec<u64> = pushes.iter().map(|push| push.sequence).collect();
+        let pushes: Vec<DeltaPush> =
+            pushes.into_iter().map(|push| schemas.delta_push(push)).collect::<Result<_, _>>().map_err(from_invalid)?;
+        let sequences: Vec<u64> = pushes.iter().map(|push| push.push.sequence).collect();
         let outcomes = self.ingest.relayed(pushes).await.map_err(from_propose)?;
         let replies = sequences.into_iter().zip(outcomes).map(|(seq, outcome)| wire::PushReply::new(seq, outcome));
         Ok(Response::new(wire::RelayReply { replies: replies.collect() }))

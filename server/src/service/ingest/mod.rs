@@ -16,6 +16,7 @@
 //! Pushes that change nothing bypass batching; see `unchanged`.
 
 mod outcome;
+mod overload;
 mod queue;
 pub mod quota;
 pub mod registration;
@@ -35,12 +36,15 @@ use unum_common::disk::DiskSpace;
 use unum_common::fault_injection::{Bug, planted};
 use unum_common::rate_limit::RateLimiter;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Principal, Push, PushOutcome, PushRetry, RetryReason};
+use unum_proto::model::{
+    DeltaPush, FeatureLevel, Invalid, NodeKey, Principal, Push, PushOutcome, PushRetry, RetryReason,
+};
 use unum_raft::transport::PeerError;
 use unum_raft::{Group, Leader, ProposeError, Route};
 
 pub use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
+use self::overload::ShedPushes;
 use self::queue::{BATCH_PUSHES, Entrance, Queue, Waiting};
 use self::unchanged::{UnchangedPushes, Written};
 use crate::service::auth::principal::speaks_for;
@@ -90,7 +94,8 @@ pub struct IngestService {
 impl IngestService {
     /// A service, and the loop that has to be run for it.
     pub fn new(group: Group, disk: DiskSpace, limits: Tunable<Limits>) -> (Self, impl Future<Output = ()> + Send) {
-        let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica());
+        let shed = ShedPushes::default();
+        let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
         let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
         let (rates, repeats) = Default::default();
         let service = Self { group, own, relayed, disk, limits, rates, repeats };
@@ -98,6 +103,7 @@ impl IngestService {
         let run = async move {
             let (group, quotas) = (group_of_run, Arc::new(Quotas::new(limits_of_run)));
             tokio::join!(
+                shed.watch(group.clone()),
                 run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting),
                 run(group, quotas, Origin::Relay, relayed_waiting),
                 of_repeats.write_repeats()
@@ -123,18 +129,22 @@ impl IngestService {
     pub async fn push_as(
         &self,
         who: &Principal,
-        push: Result<Push, Invalid>,
+        push: Result<DeltaPush, Invalid>,
         address: &str,
     ) -> Result<Outcome, ProposeError> {
         let outcome = match push {
             Ok(push) => {
-                speaks_for(&self.group, who, &push.node.key).await?;
+                speaks_for(&self.group, who, &push.push.node.key).await?;
                 self.push(push, address).await
             }
             Err(invalid) => Ok(PushOutcome::Refused { message: invalid.to_string() }),
         };
         let reason = match &outcome {
-            Ok(PushOutcome::Accepted { .. } | PushOutcome::RowsNeeded) => return Ok(outcome),
+            Ok(PushOutcome::Accepted { .. }) => return Ok(outcome),
+            Ok(PushOutcome::RowsNeeded) => {
+                metrics::counter!("unum_push_fallbacks_total").increment(1);
+                return Ok(outcome);
+            }
             Ok(PushOutcome::Refused { .. }) => "Refused".to_owned(),
             Err(retry) => format!("{:?}", retry.reason),
         };
@@ -143,8 +153,8 @@ impl IngestService {
     }
 
     /// Ingests a push without authorization. Frontends use [`Self::push_as`].
-    pub async fn push(&self, push: Push, address: &str) -> Outcome {
-        let mut outcome = self.submit(push, address).await?;
+    pub async fn push(&self, push: impl Into<DeltaPush>, address: &str) -> Outcome {
+        let mut outcome = self.submit(push.into(), address).await?;
         match &mut outcome {
             PushOutcome::Accepted { refused, .. } => refused.iter_mut().for_each(|one| one.why = reworded(&one.why)),
             PushOutcome::Refused { message } => *message = reworded(message),
@@ -153,19 +163,22 @@ impl IngestService {
         Ok(outcome)
     }
 
-    async fn submit(&self, mut push: Push, address: &str) -> Outcome {
+    async fn submit(&self, mut message: DeltaPush, address: &str) -> Outcome {
+        let DeltaPush { push, deltas, .. } = &mut message;
         self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
-        let mut notes = timestamps::without_impossible(&mut push);
+        let mut notes = timestamps::without_impossible(push);
         if notes.is_empty()
-            && let Some(accepted) = self.repeats.accept(&self.group, &push).await
+            && deltas.is_empty()
+            && let Some(accepted) = self.repeats.accept(&self.group, push).await
         {
             return Ok(accepted);
         }
-        notes.extend(widening::notes(&self.group.state_reader().newest(), &push));
+        notes.extend(widening::notes(&self.group.state_reader().newest(), push));
         let node = push.node.key.clone();
         let unwritten = self.repeats.unwritten(&node);
         // In this order: what comes later makes it a push of before.
-        let (before, mut outcome) = futures::join!(async { self.write(unwritten?).await.ok() }, self.write(push));
+        let (before, mut outcome) =
+            futures::join!(async { self.write(unwritten?.into()).await.ok() }, self.write(message));
         if before.is_some() {
             self.repeats.wrote_unwritten(&node);
         }
@@ -176,8 +189,8 @@ impl IngestService {
     }
 
     /// Takes in a push that came here.
-    async fn write(&self, push: Push) -> Outcome {
-        let written = Written::by(&push, Instant::now());
+    async fn write(&self, push: DeltaPush) -> Outcome {
+        let written = Written::by(&push.push, Instant::now()).filter(|_| push.deltas.is_empty());
         let outcome = self.take_in(push, &self.own).await;
         if let (Ok(PushOutcome::Accepted { duplicate: false, .. }), Some(written)) = (&outcome, written) {
             self.repeats.written(written);
@@ -185,13 +198,19 @@ impl IngestService {
         outcome
     }
 
-    async fn take_in(&self, push: Push, entrance: &Entrance) -> Outcome {
+    async fn take_in(&self, mut push: DeltaPush, entrance: &Entrance) -> Outcome {
         let replica = self.group.replica();
         if let Some(why) = self.disk.exhausted() {
             return Err(exhausted(format!("replica {replica}: {why}")));
         }
-        let push = conformed(push);
-        if let Some(message) = self.limits.get().over_nodes(&self.group.state_reader().newest(), &push.node) {
+        // This replica may only lag, so the publisher should try another one.
+        if !push.deltas.is_empty()
+            && let Err(invalid) = self.feature_level().require(FeatureLevel::V2, "delta pushes")
+        {
+            return Err(not_written(invalid.to_string()));
+        }
+        push.push = conformed(push.push);
+        if let Some(message) = self.limits.get().over_nodes(&self.group.state_reader().newest(), &push.push.node) {
             return Ok(PushOutcome::Refused { message });
         }
         entrance.wait(push).await
@@ -200,20 +219,21 @@ impl IngestService {
     /// Writes which nodes were heard of, as long as the replica runs.
     async fn write_repeats(self) {
         loop {
-            let write = async |push| {
+            let write = async |push: Push| {
                 // One that is not written is followed by the next one of its node.
-                let _ = self.write(push).await;
+                let _ = self.write(push.into()).await;
             };
             futures::stream::iter(self.repeats.due().await).for_each_concurrent(BATCH_PUSHES, write).await;
         }
     }
 
     /// Takes in pushes that another replica relayed. Refused by all but the leader: a relay goes one hop.
-    pub async fn relayed(&self, mut pushes: Vec<Push>) -> Result<Vec<Outcome>, ProposeError> {
+    pub async fn relayed(&self, pushes: Vec<impl Into<DeltaPush>>) -> Result<Vec<Outcome>, ProposeError> {
         self.group.must_lead()?;
+        let mut pushes: Vec<DeltaPush> = pushes.into_iter().map(Into::into).collect();
         if planted(Bug::StampRelay) {
             let key = || NodeKey::parse("unum", &self.group.replica().to_string()).expect("a legal key");
-            pushes.iter_mut().for_each(|push| push.node.key = key());
+            pushes.iter_mut().for_each(|push| push.push.node.key = key());
         }
         Ok(futures::future::join_all(pushes.into_iter().map(|push| self.take_in(push, &self.relayed))).await)
     }
@@ -231,6 +251,8 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         let Some(batch) = queue.batch().await else { return };
         metrics::counter!("unum_push_batches_total").increment(1);
         metrics::counter!("unum_pushes_total").increment(batch.len() as u64);
+        let deltas = batch.iter().map(|waiting| waiting.push.deltas.len() as u64).sum();
+        metrics::counter!("unum_push_deltas_total").increment(deltas);
         let (group, quotas) = (group.clone(), Arc::clone(&quotas));
         // It ends by itself: each way through `decide` is bounded, and dropping the group's Raft ends the waits.
         tokio::spawn(async move {
@@ -282,11 +304,12 @@ async fn commit(
     deadline: Instant,
 ) -> Result<Vec<Outcome>, PushRetry> {
     let reader = group.state_reader();
-    let (over, _on_their_way) = quotas.admit(batch.iter().map(|waiting| &waiting.push), &reader);
+    let (over, _on_their_way) = quotas.admit(batch.iter().map(|waiting| &waiting.push.push), &reader);
     let state = reader.newest();
     let taken = batch.iter().zip(&over).filter(|(_, over)| over.is_none());
-    let pushes: Vec<_> = taken.map(|(waiting, _)| quotas.stamped(waiting.push.clone(), &state, group)).collect();
-    let proposal = Proposal::pushes(clock::now_us(), pushes);
+    let pushes: Vec<_> =
+        taken.map(|(waiting, _)| quotas.stamped_with_deltas(waiting.push.clone(), &state, group)).collect();
+    let proposal = Proposal::delta_pushes(clock::now_us(), pushes);
     match tokio::time::timeout_at(deadline, group.propose(&proposal)).await {
         Ok(Ok(outcomes)) => {
             let mut outcomes = outcomes.into_iter();
@@ -320,7 +343,7 @@ async fn relay(
         tokio::time::sleep(RELAY_GRACE).await;
     };
     let relayed = tokio::select! {
-        relayed = group.peer_client().relay(leader.to(), pushes, time) => relayed,
+        relayed = group.peer_client().relay_with_deltas(leader.to(), pushes, time) => relayed,
         () = replaced => Err(PeerError::NoAnswer("it lost leadership before responding".into())),
     };
     let outcomes = match relayed {

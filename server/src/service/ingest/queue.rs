@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
-use unum_proto::model::{Push, ReplicaId, TableSchema, TableSnapshot, Value, limits};
+use unum_proto::model::{DeltaPush, Push, ReplicaId, TableDelta, TableSchema, TableSnapshot, Value, limits};
 
 use super::outcome::{Outcome, exhausted, unknown};
+use super::overload::ShedPushes;
 
 /// A batch that has this many bytes is closed. Half of it is 0.8 to 0.9 × as many pushes of 1 KiB; more delays what is behind it.
 const BATCH_BYTES: usize = 128 * 1024;
@@ -31,7 +32,7 @@ const UNCHANGED_BYTES: usize = 20;
 
 /// A push, and who waits for it.
 pub(super) struct Waiting {
-    pub(super) push: Push,
+    pub(super) push: DeltaPush,
     /// Its own, without its schemas: a batch has each of those once.
     bytes: usize,
     since: Instant,
@@ -54,6 +55,7 @@ pub(super) struct Entrance {
     replica: ReplicaId,
     pushes: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
+    shed: ShedPushes,
 }
 
 /// The pushes that wait, in the order in which they came.
@@ -62,32 +64,37 @@ pub(super) struct Queue {
     pushes: mpsc::Receiver<Waiting>,
     /// The first that had no room in the last batch.
     held_back: Option<Waiting>,
+    shed: ShedPushes,
 }
 
 /// Two queues that share the bytes they may hold.
-pub(super) fn two(replica: ReplicaId) -> [(Entrance, Queue); 2] {
+pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(Entrance, Queue); 2] {
     let room = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
     [(); 2].map(|()| {
         let (sender, pushes) = mpsc::channel(QUEUED_PUSHES_MAX);
-        let entrance = Entrance { replica, pushes: sender, room: Arc::clone(&room) };
-        (entrance, Queue { replica, pushes, held_back: None })
+        let entrance = Entrance { replica, pushes: sender, room: Arc::clone(&room), shed: shed.clone() };
+        (entrance, Queue { replica, pushes, held_back: None, shed: shed.clone() })
     })
 }
 
 impl Entrance {
     /// Returns when the push is decided, or not known to be.
-    pub(super) async fn wait(&self, push: Push) -> Outcome {
+    pub(super) async fn wait(&self, push: DeltaPush) -> Outcome {
         let replica = self.replica;
-        let bytes = push_bytes(&push);
-        let kept = bytes + push.tables.iter().map(|table| schema_bytes(&table.schema)).sum::<usize>();
+        let bytes = push_bytes(&push.push) + push.deltas.iter().map(TableDelta::bytes_at_most).sum::<usize>();
+        let kept = bytes + push.push.tables.iter().map(|table| schema_bytes(&table.schema)).sum::<usize>();
         let room = u32::try_from(kept).ok().and_then(|kept| Arc::clone(&self.room).try_acquire_many_owned(kept).ok());
+        let full = |message| {
+            self.shed.count();
+            exhausted(message)
+        };
         let room = room.ok_or_else(|| {
-            exhausted(format!("more than {QUEUED_BYTES_MAX} bytes of pushes are queued at replica {replica}"))
+            full(format!("more than {QUEUED_BYTES_MAX} bytes of pushes are queued at replica {replica}"))
         })?;
         let (answer, outcome) = oneshot::channel();
         self.pushes
             .try_send(Waiting { push, bytes, since: Instant::now(), answer, room })
-            .map_err(|_| exhausted(format!("more than {QUEUED_PUSHES_MAX} pushes are queued at replica {replica}")))?;
+            .map_err(|_| full(format!("more than {QUEUED_PUSHES_MAX} pushes are queued at replica {replica}")))?;
         // A batch that is dropped on its way may be in the log.
         outcome.await.unwrap_or_else(|_| Err(unknown("the replica is stopping".into())))
     }
@@ -148,6 +155,10 @@ impl Queue {
 
     fn give_back(&self, late: Waiting) {
         metrics::counter!("unum_pushes_late_total").increment(1);
+        // A cancelled push is no sign of overload.
+        if late.since.elapsed() >= WAIT_MAX {
+            self.shed.count();
+        }
         let (replica, waited) = (self.replica, WAIT_MAX.as_millis());
         late.answer(Err(exhausted(format!(
             "replica {replica} could not write the push within {waited} ms: the cluster is overloaded or has no quorum"
@@ -158,7 +169,7 @@ impl Queue {
 /// How much larger a push makes a batch that has these schemas already.
 fn grows_by(waiting: &Waiting, schemas: &mut Vec<Arc<TableSchema>>) -> usize {
     let mut bytes = waiting.bytes;
-    for table in &waiting.push.tables {
+    for table in &waiting.push.push.tables {
         if !schemas.contains(&table.schema) {
             bytes += schema_bytes(&table.schema);
             schemas.push(Arc::clone(&table.schema));
@@ -190,15 +201,15 @@ mod tests {
 
     use super::*;
 
-    fn push(number: usize, labels: usize) -> Push {
+    fn push(number: usize, labels: usize) -> DeltaPush {
         let mut node = NodeDescription::new(NodeKey::parse("test", &format!("n{number}")).unwrap());
         node.labels = (0..labels).map(|label| (format!("{label:0>256}"), "ü".repeat(256))).collect();
-        Push::new(node, 1, 1, Vec::new()).unwrap()
+        Push::new(node, 1, 1, Vec::new()).unwrap().into()
     }
 
     #[tokio::test]
     async fn a_batch_of_the_largest_descriptions_is_still_one_log_entry() {
-        let [(entrance, mut queue), _] = two(1.into());
+        let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
         let pushes = (0..=BATCH_PUSHES).map(|number| entrance.wait(push(number, limits::LABELS_MAX)));
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
         assert!(pushes.as_mut().now_or_never().is_none(), "all of them wait");
@@ -206,7 +217,7 @@ mod tests {
         while decided <= BATCH_PUSHES {
             let batch = queue.batch().await.unwrap();
             decided += batch.len();
-            let pushes = batch.into_iter().map(|waiting| StampedPush::new(waiting.push)).collect();
+            let pushes = batch.into_iter().map(|waiting| StampedPush::new(waiting.push.push)).collect();
             let entry = Command::Pushes { received_at_us: 0, pushes }.encode().unwrap();
             assert!(Command::decode(&entry).is_ok());
         }
@@ -215,7 +226,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_waited_too_long_or_for_nobody_is_not_written() {
-        let [(entrance, mut queue), _] = two(7.into());
+        let [(entrance, mut queue), _] = two(7.into(), &ShedPushes::default());
         let mut late = std::pin::pin!(entrance.wait(push(1, 0)));
         assert!(late.as_mut().now_or_never().is_none());
         let mut first = queue.pushes.try_recv().unwrap();

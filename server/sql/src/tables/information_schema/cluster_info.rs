@@ -1,7 +1,7 @@
 //! `information_schema.cluster_info`: all nodes (TiDB-compatible).
 
 use unum_catalog::{Node, NodeStatus, Publisher};
-use unum_proto::model::{Row, TableName, Value};
+use unum_proto::model::{Row, TableName, ValueRef};
 use unum_proto::typed_rows;
 
 use super::pushed;
@@ -45,9 +45,9 @@ fn rows(view: &View) -> Vec<Row> {
     let node_info = "node_info".parse::<TableName>().ok().and_then(|name| view.table(&name));
     let reported_start = |node: &Node| {
         let table = node_info.as_ref()?;
-        let info = table.rows_of(&node.description.key).into_iter().flatten().next()?;
-        match info.get(table.schema.position("started_at")?)? {
-            Value::Timestamp(at) => Some(node.received_at_us.min(*at)),
+        let info = table.node_rows(&node.description.key).next()?;
+        match info.value(table.schema.position("started_at")?) {
+            ValueRef::Timestamp(at) => Some(node.received_at_us.min(at)),
             _ => None,
         }
     };

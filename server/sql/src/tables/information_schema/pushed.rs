@@ -1,7 +1,7 @@
 //! Fills TiDB-compatible tables from pushed tables, matching column names case-insensitively.
 
+use unum_catalog::Node;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Hashed, Node, Snapshot};
 use unum_proto::model::{DataType, NodeKey, Row, TableName, Value};
 use unum_proto::schemas;
 
@@ -75,17 +75,17 @@ pub fn mapped_rows(view: &View, name: &str, columns: &[Column], mapping: &[Mappi
         table.schema.position(&source.to_lowercase())
     };
     let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
-    let of_node = |(key, snapshot): (&NodeKey, &std::sync::Arc<Hashed<Snapshot>>)| -> Vec<Row> {
+    let of_node = |key: &NodeKey| -> Vec<Row> {
         let Some(node) = view.state.nodes.get(key) else { return Vec::new() };
         let value = |row: &Row, (name, data_type, _): &(&str, DataType, &str), position: Option<usize>| match *name {
             "TYPE" => key.node_type.as_str().into(),
             "INSTANCE" => instance(node).into(),
             _ => convert(position.and_then(|position| row.get(position)), *data_type),
         };
-        let row = |row: &Row| columns.iter().zip(&positions).map(|(column, at)| value(row, column, *at)).collect();
-        table.runs(key, snapshot).flat_map(|run| run.rows).map(row).collect()
+        let row = |row: Row| columns.iter().zip(&positions).map(|(column, at)| value(&row, column, *at)).collect();
+        table.node_rows(key).map(|packed| row(packed.to_row())).collect()
     };
-    table.snapshots.iter().flat_map(of_node).collect()
+    table.snapshots.keys().flat_map(of_node).collect()
 }
 
 /// A pushed value as the type that TiDB's column has; NULL if it is no such value.

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use unum_catalog::{ROW_BYTES, StampedPush, State, Unfinished};
+use unum_catalog::{Deltas, ROW_BYTES, StampedPush, State, Unfinished};
 use unum_common::fair_share::share_of_bytes;
 use unum_common::rate_limit::RateLimiter;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{
-    Column, Kept, NodeDescription, NodeKey, Push, PushRetry, REPLICA_TYPE, RetryReason, TableRefusal, TableSnapshot,
-    Value,
+    Column, DeltaPush, Kept, NodeDescription, NodeKey, Push, PushRetry, REPLICA_TYPE, RetryReason, TableRefusal,
+    TableSnapshot, Value,
 };
 use unum_raft::{Group, StateReader};
 
@@ -86,6 +86,26 @@ impl Quotas {
         let limits = self.limits.get();
         let limits = Limits { catalog_bytes: group.voters_hold(limits.catalog_bytes), ..limits };
         limits.stamped(push, state, &self.of_addresses)
+    }
+
+    /// Like [`Quotas::stamped`], and tells `apply` how much the deltas may add.
+    pub fn stamped_with_deltas(&self, push: DeltaPush, state: &State, group: &Group) -> (StampedPush, Deltas) {
+        let stamped = self.stamped(push.push, state, group);
+        let room = if push.deltas.is_empty() { 0 } else { self.room(&stamped.push, state, group) };
+        stamped.with_deltas(push.deltas, room)
+    }
+
+    /// The bytes that a node may add besides the full snapshots of this push.
+    fn room(&self, push: &Push, state: &State, group: &Group) -> u64 {
+        let (limits, key) = (self.limits.get(), &push.node.key);
+        let catalog_bytes = group.voters_hold(limits.catalog_bytes);
+        let of_node = limits.node_bytes.saturating_sub(state.held_by(key).bytes + state.unfinished_bytes(key));
+        let mut room = of_node.min(catalog_bytes.saturating_sub(state.bytes()));
+        let share = share_of_bytes(catalog_bytes);
+        if state.bytes() + room > share {
+            room = room.min(share.saturating_sub(self.of_addresses.bytes(state, &push.node.ip).min(state.bytes())));
+        }
+        room.saturating_sub(push.tables.iter().map(bytes).sum())
     }
 }
 

@@ -1,0 +1,99 @@
+//! Delta pushes through the SDK and real replicas: what they cost, and when they fall back to full snapshots.
+
+use unum_chaos_tests::counter::publisher;
+use unum_chaos_tests::harness::cluster::Cluster;
+use unum_client::{Client, DataType, Kept, Table, TableSnapshot, Value};
+
+/// The size of this table requires several parts.
+const ROWS: u64 = 6_000;
+
+fn statements(counts: impl Fn(u64) -> Value) -> TableSnapshot {
+    let of = counts(0).data_type().unwrap();
+    let table = Table::new("statements", &[("text", DataType::Text, ""), ("calls", of, "")]).unwrap();
+    (0..ROWS).fold(table, |table, row| table.row([format!("{row:0100}").into(), counts(row)])).snapshot()
+}
+
+/// Row `n` has `n` calls, and the row `busy` has `more` in addition.
+fn with_busy(busy: u64, more: u64) -> TableSnapshot {
+    statements(|row| (row + if row == busy { more } else { 0 }).into())
+}
+
+async fn extra_calls(client: &Client) -> anyhow::Result<u64> {
+    let result =
+        client.query("SELECT COUNT(*) AS n, CAST(SUM(calls) AS UNSIGNED) AS calls FROM cluster_statements").await?;
+    let row = result.rows().next().unwrap();
+    assert_eq!(row.get::<u64>("n")?, ROWS);
+    Ok(row.get::<u64>("calls")? - ROWS * (ROWS - 1) / 2)
+}
+
+fn total(cluster: &Cluster, metric: &str) -> f64 {
+    cluster.members.iter().filter_map(|member| cluster.metric(member.id, metric)).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_costs_what_changed_across_failover_and_restart() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let client = cluster.client_of_all()?;
+    let mut node = publisher(&client, "a");
+    node.push(vec![with_busy(0, 0)]).await?;
+    let received = |cluster: &Cluster| total(cluster, "unum_push_received_bytes_total");
+    assert!(received(&cluster) > 600_000.0);
+    for turn in 1..=3 {
+        // The replica that is killed has received none of the bytes that are counted.
+        let leader = cluster.leader(1).await?;
+        cluster.kill(leader)?;
+        let before = received(&cluster);
+        node.push(vec![with_busy(turn * 1_000, turn)]).await?;
+        let sent = received(&cluster) - before;
+        assert!((1.0..10_000.0).contains(&sent), "{sent} bytes, with retries");
+        cluster.spawn(leader)?;
+        cluster.wait_until_answers(leader).await?;
+        assert_eq!(extra_calls(&cluster.client(leader)?).await?, turn);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_is_resent_in_full_when_its_base_is_gone_and_appends_once() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut node = publisher(&client, "a");
+    let event =
+        || Table::new("events", &[("n", DataType::Int64, "")]).unwrap().row([1.into()]).snapshot().added(Kept::ALL);
+    node.push(vec![with_busy(0, 0), event()]).await?;
+    let statements = ["DROP TABLE cluster_statements", "ALTER TABLE cluster_statements MODIFY calls DOUBLE"];
+    for (turn, statement) in (1..).zip(statements) {
+        client.query(statement).await?;
+        node.push(vec![with_busy(7, 2 * turn), event()]).await?;
+        assert_eq!(extra_calls(&client).await?, 2 * turn);
+        assert_eq!(total(&cluster, "unum_push_fallbacks_total"), turn as f64);
+        node.push(vec![with_busy(8, 2 * turn + 1), event()]).await?;
+        assert_eq!(extra_calls(&client).await?, 2 * turn + 1);
+    }
+    assert_eq!(client.query("SELECT n FROM cluster_events").await?.row_count(), 5);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deltas_respect_quotas_and_keep_their_warnings() -> anyhow::Result<()> {
+    let cluster = Cluster::start_with(1, "[limits]\nnode_bytes_max = 1048576").await?;
+    let client = cluster.client(1)?;
+    let mut node = publisher(&client, "a");
+    let table = |rows: usize, at_us: i64| {
+        let table = Table::new("t", &[("text", DataType::Text, ""), ("at", DataType::Timestamp, "")]).unwrap();
+        let row = |table: Table, row| table.row([format!("{row:010000}").into(), Value::Timestamp(at_us)]);
+        vec![(0..rows).fold(table, row).snapshot()]
+    };
+    node.push(table(20, 1)).await?;
+    let notes = node.push(table(20, -1)).await?.notes;
+    assert!(notes[0].starts_with("20 values are outside the years 1970 to 9999"), "{notes:?}");
+    // Each step adds 200 kB.
+    for rows in [20, 40, 60, 80, 100] {
+        assert_eq!(node.push(table(rows, 1)).await?.refused, []);
+    }
+    assert!(total(&cluster, "unum_push_deltas_total") >= 5.0);
+    let refused = node.push(table(120, 1)).await?.refused;
+    assert!(refused[0].why.contains("limits.node_bytes_max"), "{refused:?}");
+    assert_eq!(client.query("SELECT at FROM cluster_t").await?.row_count(), 100);
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Conversion and compression of deltas.
+
+use prost::Message;
+
+use crate::model::limits::PUSH_BYTES_MAX;
+use crate::model::{Invalid, TableDelta, TableName};
+use crate::wire;
+
+/// Compressing fewer bytes saves less than it costs.
+const COMPRESS_FROM_BYTES: usize = 1024;
+
+const DEFLATE_LEVEL: u8 = 1;
+
+impl From<&TableDelta> for wire::TableDelta {
+    fn from(delta: &TableDelta) -> Self {
+        let columns = delta.columns.iter();
+        Self {
+            table: delta.table.to_string(),
+            base_revision: delta.base_revision,
+            base_rows: delta.base_rows,
+            collected_at_us: delta.collected_at_us,
+            operations: delta.operations.clone(),
+            columns: columns
+                .map(|(name, values)| wire::ColumnDelta { name: name.to_string(), values: values.clone() })
+                .collect(),
+        }
+    }
+}
+
+impl TryFrom<wire::TableDelta> for TableDelta {
+    type Error = Invalid;
+
+    fn try_from(wire: wire::TableDelta) -> Result<Self, Invalid> {
+        let wire::TableDelta { table, base_revision, base_rows, collected_at_us, operations, columns } = wire;
+        let columns = columns.into_iter().map(|column| Ok((column.name.parse()?, column.values)));
+        let columns = columns.collect::<Result<_, Invalid>>()?;
+        Ok(Self { table: TableName::of_push(&table)?, base_revision, base_rows, collected_at_us, operations, columns })
+    }
+}
+
+impl wire::Push {
+    /// Moves the deltas to `compressed_deltas` if they are large enough to gain from it.
+    pub fn compress_deltas(&mut self) {
+        if self.deltas.iter().map(Message::encoded_len).sum::<usize>() >= COMPRESS_FROM_BYTES {
+            let plain = wire::TableDeltas { deltas: std::mem::take(&mut self.deltas) }.encode_to_vec();
+            self.compressed_deltas = miniz_oxide::deflate::compress_to_vec(&plain, DEFLATE_LEVEL);
+        }
+    }
+
+    /// Moves `compressed_deltas` to `deltas`.
+    pub(in crate::model) fn decompress_deltas(&mut self) -> Result<(), Invalid> {
+        if self.compressed_deltas.is_empty() {
+            return Ok(());
+        }
+        let invalid = |why: &dyn std::fmt::Display| {
+            let remedy =
+                format!("send a raw DEFLATE stream of a TableDeltas message of at most {PUSH_BYTES_MAX} bytes");
+            Invalid::new(format!("cannot read compressed_deltas: {why}"), remedy)
+        };
+        let compressed = std::mem::take(&mut self.compressed_deltas);
+        let plain = miniz_oxide::inflate::decompress_to_vec_with_limit(&compressed, PUSH_BYTES_MAX);
+        let plain = plain.map_err(|error| invalid(&error))?;
+        self.deltas.extend(wire::TableDeltas::decode(&plain[..]).map_err(|error| invalid(&error))?.deltas);
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! Applying the deltas of a push.
+//!
+//! A delta only changes rows. Whatever else a push can cause, such as a new column, a wider type, a warning or a quota
+//! error, is left to a full snapshot: `apply` answers [`PushOutcome::RowsNeeded`], and the publisher sends one.
+
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+
+use unum_common::fault_injection::{Bug, planted};
+use unum_proto::model::limits::TIMES_US;
+use unum_proto::model::{
+    ColumnName, DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DataType, NodeKey, PatchError, PatchTarget, Placement,
+    PushOutcome, TableDelta, TableName, ValueRef,
+};
+
+use super::Transition;
+use super::rows::Placed;
+use crate::{Deltas, KnownSchema, Node, ROW_BYTES, StampedPush, State};
+
+impl PatchTarget for KnownSchema {
+    fn position(&self, column: &ColumnName) -> Option<usize> {
+        // A full snapshot is checked to name its own node.
+        let is_identity = self.name.as_str() == "node_info" && matches!(column.as_str(), "node_type" | "id");
+        self.columns.iter().position(|known| known.name == *column).filter(|_| !is_identity)
+    }
+
+    fn accepts(&self, position: usize, value: ValueRef<'_>) -> bool {
+        let (data_type, facts) = (self.columns[position].data_type, self.facts(position));
+        let is_widened = facts.widening(data_type).is_some();
+        match value {
+            ValueRef::Null => true,
+            _ if !facts.has_type || !value.fits(data_type) => false,
+            ValueRef::Timestamp(at_us) if !TIMES_US.contains(&at_us) => false,
+            // Strings and other types in one column are recorded in the schema, or cause a warning.
+            ValueRef::Text(_) if data_type == DataType::Text => !is_widened,
+            _ => data_type != DataType::Text || is_widened,
+        }
+    }
+}
+
+impl State {
+    /// Whether this push was answered with [`PushOutcome::RowsNeeded`] by [`Transition::decline`].
+    pub(super) fn has_declined(&self, stamped: &StampedPush) -> bool {
+        let push = &stamped.push;
+        self.nodes.get(&push.node.key).is_some_and(|node| {
+            (node.epoch, node.sequence, node.content_hash) == (push.epoch, push.sequence, !stamped.content_hash)
+        })
+    }
+
+    fn has_base(&self, node: &NodeKey, delta: &TableDelta) -> bool {
+        let base = self.tables.get(&delta.table).and_then(|table| table.snapshots.get(node));
+        base.is_some_and(|base| base.revision == delta.base_revision || planted(Bug::WrongBase))
+            && !self.is_audit_log(node, &delta.table)
+    }
+
+    /// The rows that a delta yields, and by how many bytes they exceed its base.
+    fn patched(&self, node: &NodeKey, delta: &TableDelta) -> Result<(Placed, i64), PatchError> {
+        let table = &self.tables[&delta.table];
+        let held = table.held_by(node);
+        let is_too_large =
+            held.rows > DELTA_ROWS_MAX as u64 || held.bytes - ROW_BYTES * held.rows > DELTA_TABLE_BYTES_MAX as u64;
+        if is_too_large || !TIMES_US.contains(&delta.collected_at_us) {
+            return Err(PatchError::Mismatch);
+        }
+        let base = match table.pieces.contains_key(node) {
+            true => Cow::Owned(table.node_rows(node).collect()),
+            false => Cow::Borrowed(&table.snapshots[node].rows),
+        };
+        let patched = delta.apply(&base, table.schema.value())?;
+        let [before, after] =
+            [&*base, &patched.rows].map(|rows| (rows.as_bytes().len() as u64 + ROW_BYTES * rows.len() as u64) as i64);
+        let placed = Placed {
+            rows: patched.rows,
+            collected_at_us: delta.collected_at_us,
+            placement: Placement::WHOLE,
+            changed_in_place: patched.changed_in_place,
+        };
+        Ok((placed, after - before))
+    }
+}
+
+impl Transition<'_> {
+    /// The new rows of each table that has a delta, or the outcome of a push whose deltas cannot be applied.
+    pub(super) fn patch(
+        &mut self,
+        stamped: &StampedPush,
+        deltas: Deltas,
+    ) -> Result<Vec<(TableName, Placed)>, PushOutcome> {
+        let node = &stamped.push.node.key;
+        if !deltas.tables.iter().all(|delta| self.state.has_base(node, delta)) {
+            return Err(PushOutcome::RowsNeeded);
+        }
+        let mut room = i64::try_from(deltas.growth_bytes_max).unwrap_or(i64::MAX);
+        let mut tables = Vec::with_capacity(deltas.tables.len());
+        for delta in deltas.tables {
+            match self.state.patched(node, &delta) {
+                Ok((placed, growth)) => {
+                    room = room.saturating_sub(growth);
+                    tables.push((delta.table, placed));
+                }
+                Err(PatchError::Malformed(why)) => {
+                    let message = format!("invalid delta for table {}: {why}; send a full snapshot", delta.table);
+                    return Err(PushOutcome::Refused { message });
+                }
+                Err(_) => return Err(self.decline(stamped)),
+            }
+        }
+        if room < 0 { Err(self.decline(stamped)) } else { Ok(tables) }
+    }
+
+    /// Uses up the sequence number of a push without applying it.
+    ///
+    /// A missing base never returns, but a schema or a quota can change. A delayed copy of this push could then be
+    /// applied in addition to the full snapshot that replaces it.
+    fn decline(&mut self, stamped: &StampedPush) -> PushOutcome {
+        let push = &stamped.push;
+        if let Some(known) = self.state.nodes.get(&push.node.key) {
+            let (epoch, sequence, content_hash) = (push.epoch, push.sequence, !stamped.content_hash);
+            self.put_node(Node { epoch, sequence, content_hash, ..Node::clone(known) });
+        }
+        PushOutcome::RowsNeeded
+    }
+}

@@ -1,0 +1,45 @@
+//! The deltas of a push as part of a command, and their encoding in a log entry.
+
+use prost::Message;
+use unum_proto::model::{Invalid, TableDelta};
+use unum_proto::{stored, wire};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::StampedPush;
+
+/// The deltas that are applied with one push.
+#[derive(Debug, Clone, PartialEq, Default)]
+#[non_exhaustive]
+pub struct Deltas {
+    /// One per table.
+    pub tables: Vec<TableDelta>,
+    /// The bytes by which they may enlarge the node's tables. Quotas are settings of the leader, which cannot know the
+    /// size of the result without applying the deltas, so it passes the limit to `apply`.
+    pub growth_bytes_max: u64,
+}
+
+impl StampedPush {
+    /// Adds deltas to the content hash, and returns them for [`crate::Proposal::delta_pushes`].
+    pub fn with_deltas(mut self, tables: Vec<TableDelta>, growth_bytes_max: u64) -> (Self, Deltas) {
+        if !tables.is_empty() {
+            self.content_hash = xxh3_64_with_seed(&encoded(&tables), self.content_hash);
+        }
+        (self, Deltas { tables, growth_bytes_max })
+    }
+}
+
+fn encoded(tables: &[TableDelta]) -> Vec<u8> {
+    wire::TableDeltas { deltas: tables.iter().map(Into::into).collect() }.encode_to_vec()
+}
+
+impl Deltas {
+    pub(super) fn to_stored(&self) -> stored::PushDeltas {
+        stored::PushDeltas { tables: encoded(&self.tables), growth_bytes_max: self.growth_bytes_max }
+    }
+
+    pub(super) fn from_stored(stored: stored::PushDeltas) -> Result<Self, String> {
+        let tables = wire::TableDeltas::decode(&stored.tables[..]).map_err(|error| error.to_string())?.deltas;
+        let tables = tables.into_iter().map(TableDelta::try_from).collect::<Result<_, Invalid>>();
+        Ok(Self { tables: tables.map_err(|invalid| invalid.to_string())?, growth_bytes_max: stored.growth_bytes_max })
+    }
+}

@@ -1,0 +1,80 @@
+//! Fuzz target for deltas, from the message that a publisher sends to the rows that the catalog stores.
+//!
+//! The first piece of an input is the operations, and the others are the values of each column. Whatever the catalog
+//! accepts must be readable and survive a Raft snapshot.
+
+use prost::Message;
+use unum_catalog::columnar::local_batch;
+use unum_catalog::{Command, Proposal, Record, StampedPush, State};
+use unum_proto::model::{
+    FeatureLevel, NodeDescription, NodeKey, PackedRows, Push, SchemasSeen, TableDelta, TableSchema, Value,
+};
+use unum_proto::wire;
+
+use crate::everything;
+use crate::pieces::{joined, pieces};
+
+/// A state at feature level 2, and its node and table with a column of each type.
+fn base() -> (State, NodeKey, TableSchema) {
+    let mut state = everything::state();
+    state.apply(state.revision + 1, Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });
+    let schema = TableSchema::clone(
+        &state.tables[&"load".parse::<unum_proto::model::TableName>().expect("a legal name")].schema,
+    );
+    (state, NodeKey::parse("tikv", "a").expect("a legal name"), schema)
+}
+
+pub fn run(input: &[u8]) {
+    let (mut state, node, schema) = base();
+    let stored = &state.tables[&schema.name].snapshots[&node];
+    let mut parts = pieces(input);
+    let operations = parts.next().unwrap_or_default().to_vec();
+    let columns = schema.columns.iter().zip(parts);
+    let delta = wire::TableDelta {
+        table: schema.name.to_string(),
+        base_revision: stored.revision,
+        base_rows: stored.rows.len() as u32,
+        collected_at_us: 1,
+        operations,
+        columns: columns
+            .map(|(column, values)| wire::ColumnDelta { name: column.name.to_string(), values: values.to_vec() })
+            .collect(),
+    };
+    let push = Push::new(NodeDescription::new(node.clone()), 1, 2, Vec::new()).expect("a legal push");
+    let empty = wire::Push::from(&push);
+    let mut message = wire::Push { deltas: vec![delta], ..empty.clone() };
+    message.compress_deltas();
+    // The input also serves as a compressed stream, and as a whole message.
+    let others = [Some(wire::Push { compressed_deltas: input.to_vec(), ..empty }), wire::Push::decode(input).ok()];
+    for message in [message].into_iter().chain(others.into_iter().flatten()) {
+        let Ok(push) = SchemasSeen::default().delta_push(message) else { continue };
+        let proposal = Proposal::delta_pushes(1, vec![StampedPush::new(push.push).with_deltas(push.deltas, u64::MAX)]);
+        let Ok(entry) = proposal.command().encode() else { continue };
+        state.apply_entry(state.revision + 1, &entry).expect("this version wrote the entry");
+    }
+    let table = &state.tables[&schema.name];
+    assert_eq!(local_batch(table, &node).num_rows(), table.node_rows(&node).count());
+    let records =
+        state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).expect("a record"));
+    assert_eq!(State::restore(state.revision, records).expect("a consistent state").hash(), state.hash());
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    let (state, node, schema) = base();
+    let base = &state.tables[&schema.name].snapshots[&node].rows;
+    let first = base.row(0).to_row();
+    let changed = vec![
+        false.into(),
+        8i64.into(),
+        3u64.into(),
+        0.5.into(),
+        "y".into(),
+        Value::Bytes(vec![1]),
+        Value::Timestamp(9),
+    ];
+    let seed = |rows: Vec<Vec<Value>>| {
+        let delta = TableDelta::between(&schema, (base, 0), &PackedRows::trimmed(&rows), 1);
+        joined([&delta.operations].into_iter().chain(delta.columns.iter().map(|(_, values)| values)))
+    };
+    [vec![changed.clone()], vec![Vec::new(), first.clone()], vec![first, changed.clone(), changed]].map(seed).into()
+}

@@ -1,0 +1,33 @@
+//! The `overloaded` alarm, raised while the push queue keeps rejecting pushes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use unum_common::ticker;
+use unum_raft::{AlarmKind, Group, Route};
+
+const PERIOD: Duration = Duration::from_secs(5);
+
+/// Counts the pushes that found the queue full or timed out in it. Clones share the count.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ShedPushes(Arc<AtomicU64>);
+
+impl ShedPushes {
+    pub(super) fn count(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Maintains the alarm as long as the replica runs. It takes two consecutive periods, because an election also
+    /// delays pushes; a longer absence of the leader has its own alarm.
+    pub(super) async fn watch(self, group: Group) {
+        let mut previous = 0;
+        loop {
+            ticker::next(PERIOD).await;
+            let shed = self.0.swap(0, Ordering::Relaxed);
+            let shed = if matches!(group.route(), Route::Nowhere) { 0 } else { shed };
+            group.raise(AlarmKind::Overloaded, (previous > 0 && shed > 0).then_some(shed));
+            previous = shed;
+        }
+    }
+}
