@@ -10,6 +10,7 @@ mod chaos;
 mod disk;
 mod disk_use;
 mod failover;
+mod fleet;
 mod identities;
 mod load;
 mod mysql;
@@ -40,6 +41,7 @@ pub const ALL: &[Trial] = &[
     split_brain::TRIAL,
     wan::TRIAL,
     sources::TRIAL,
+    fleet::TRIAL,
 ];
 
 impl Trial {

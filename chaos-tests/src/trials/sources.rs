@@ -51,7 +51,7 @@ fn statement(kind: Kind, number: usize) -> String {
 }
 
 /// Creates the tables and runs every statement once. Returns the URL for the agent.
-fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
+pub(super) fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
     let address = format!("127.0.0.1:{}", server.port);
     if kind == Kind::Redis {
         return Ok(format!("redis://{address}"));
@@ -69,7 +69,7 @@ fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
 }
 
 /// Runs statements until it is dropped.
-async fn load(kind: Kind, server: &Database) -> anyhow::Result<()> {
+pub(super) async fn load(kind: Kind, server: &Database) -> anyhow::Result<()> {
     let mut client = tokio::process::Command::from(server.interactive_client());
     let mut client = client.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true).spawn()?;
     let (mut input, mut ticks) = (client.stdin.take().context("no pipe")?, tokio::time::interval(PAUSE));
@@ -80,21 +80,34 @@ async fn load(kind: Kind, server: &Database) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) -> anyhow::Result<()> {
-    let database = server.process_id().context("the database is not running")?;
-    let baseline = percent(database, BASELINE).await?;
-    let (id, source) = (format!("{kind:?}").to_lowercase(), url.split(':').next().unwrap_or_default());
+fn node_id(kind: Kind) -> String {
+    format!("{kind:?}").to_lowercase()
+}
+
+/// The number of rows that a healthy source reads.
+async fn rows(cluster: &Cluster, kind: Kind) -> Option<u64> {
+    let healthy = format!("SELECT `rows` FROM cluster_sources WHERE node_id = '{}' AND state = 'ok'", node_id(kind));
+    cluster.client(1).ok()?.query(&healthy).await.ok()?.rows().next()?.get("rows").ok()
+}
+
+/// Starts the agent of the node `db/<kind>`, and waits for its first reading.
+pub(super) async fn start_agent(cluster: &Cluster, kind: Kind, url: &str) -> anyhow::Result<Process> {
+    let (id, source) = (node_id(kind), url.split(':').next().unwrap_or_default());
     let (file, endpoints) = (cluster.dir().join(format!("{id}.toml")), cluster.endpoints());
     let node = format!("[[node]]\ntype = 'db'\nid = '{id}'\n[[node.source]]\nkind = '{source}'\nurl = '{url}'");
     std::fs::write(&file, format!("endpoints = {endpoints:?}\nstate_dir = {:?}\n{node}", cluster.dir().join(&id)))?;
     let args = ["agent".into(), "--config".into(), file.display().to_string()];
     let agent = Process::spawn(&binary("unum")?, &args, &file.with_extension("log"))?;
-    let client = cluster.client(1)?;
-    let healthy = format!("SELECT `rows` FROM cluster_sources WHERE node_id = '{id}' AND state = 'ok'");
-    let rows = async || client.query(&healthy).await.ok()?.rows().next()?.get::<u64>("rows").ok();
-    until("the source is read", &rows).await?;
+    until("the source is read", async || rows(cluster, kind).await).await?;
+    Ok(agent)
+}
+
+async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) -> anyhow::Result<()> {
+    let database = server.process_id().context("the database is not running")?;
+    let baseline = percent(database, BASELINE).await?;
+    let (id, agent) = (node_id(kind), start_agent(cluster, kind, url).await?);
     let (in_agent, in_database) = tokio::try_join!(percent(agent.id(), MONITORED), percent(database, MONITORED))?;
-    let rows = rows().await;
+    let rows = rows(cluster, kind).await;
     ensure!(rows.is_some(), "{id} is no longer ok: {}", agent.log());
     tell(&format!(
         "{id}: {} rows; agent {in_agent:.2}% of a core, database {:.2}% ({baseline:.2}% without the agent, {in_database:.2}% with it)",

@@ -1,6 +1,6 @@
 //! Smoke test of `unum bench` on a small cluster: every workload runs and reports in both output formats.
 
-use unum_chaos_tests::harness::cluster::{Cluster, binary, run};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, run, until};
 
 const NODES: &str = "20";
 
@@ -49,5 +49,34 @@ async fn every_work_runs_and_says_what_it_did() -> anyhow::Result<()> {
     let args = ["bench", "scan", "--nodes", NODES, "--endpoints", "127.0.0.1:1", "--timeout", "1s"];
     let nobody = run(&binary("unum")?, &args, "")?;
     assert_eq!((nobody.code, nobody.stdout.as_str()), (Some(3), ""), "{}", nobody.stderr);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recorded_node_is_replayed_as_a_fleet() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (member, file) = (cluster.member(1), cluster.dir().join("recording").display().to_string());
+    let args = ["agent", "--endpoints", &member.addr, "--node-type", "host", "--id", "a", "--interval", "500ms"];
+    let _agent = Process::spawn(&binary("unum")?, &args.map(str::to_owned), &cluster.dir().join("agent.log"))?;
+    let client = cluster.client(1)?;
+    let count = async |sql: &str| client.query(sql).await.ok().map(|result| result.row_count());
+    until("the agent pushes", async || count("SELECT 1 FROM nodes WHERE id = 'a'").await.filter(|n| *n == 1)).await?;
+
+    let unum = binary("unum")?;
+    let common = ["--endpoints", &member.addr, "--recording", &file, "--seconds", "2"];
+    let record = |node| run(&unum, &[&["bench", "record", "--of-node", node], &common[..]].concat(), "").unwrap();
+    assert!(record("host/b").stderr.contains("unknown node host/b"));
+    // A busy machine may not complete two readings in that time.
+    until("two readings are recorded", async || record("host/a").code.filter(|code| *code == 0)).await?;
+
+    let reports = bench("fleet", &[&common[..], &["--interval", "500ms", "--metrics", &member.http_addr]].concat())?;
+    assert_eq!(reports[0]["work"], "fleet-push");
+    assert!(reports[0]["sent_bytes_per_op"].as_f64().unwrap() > 0.0, "{reports:?}");
+    assert_eq!(reports.last().unwrap()["work"], "fleet-node");
+    assert_eq!(count("SELECT DISTINCT id FROM cluster_node_info WHERE node_type = 'bench_fleet'").await, Some(20));
+
+    std::fs::write(&file, &std::fs::read(&file)?[..100])?;
+    let truncated = run(&unum, &[&["bench", "fleet"], &common[..]].concat(), "")?;
+    assert!(truncated.stderr.contains("it is truncated or damaged"), "{}", truncated.stderr);
     Ok(())
 }

@@ -1,7 +1,10 @@
 //! The arguments of `unum bench`.
 
+use std::path::PathBuf;
+use std::time::Duration;
+
 use clap::{Args, ValueEnum};
-use unum_sdk::Consistency;
+use unum_sdk::{Consistency, NodeKey};
 
 use super::protocol::Protocol;
 use crate::Connection;
@@ -10,6 +13,7 @@ use crate::Connection;
 ///
 /// The benchmark first pushes node_info (and processlist, for join) for --nodes synthetic nodes of the types bench_pd,
 /// bench_tidb, bench_tiflash and bench_tikv. These nodes remain in the catalog, so use a dedicated cluster.
+/// The fleet workload pushes nodes of the type bench_fleet instead, and record only reads.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
     /// Workload to run.
@@ -49,9 +53,22 @@ pub struct BenchArgs {
     /// Push identical rows every time, to simulate agents whose tables do not change (push, mixed).
     #[arg(long)]
     pub(super) unchanged: bool,
-    /// Queries per second, on a fixed schedule (mixed).
-    #[arg(long, default_value_t = 100.0)]
-    pub(super) select_rate: f64,
+    /// Queries per second, on a fixed schedule. The default is 100 for mixed and 1 for fleet, where 0 means none.
+    #[arg(long)]
+    pub(super) select_rate: Option<f64>,
+    /// File to write (record) or to replay (fleet). Repeat it to replay several kinds of node in equal shares.
+    #[arg(long, value_name = "FILE")]
+    pub(super) recording: Vec<PathBuf>,
+    /// Node to record (record).
+    #[arg(long, value_name = "TYPE/ID", value_parser = node_key)]
+    pub(super) of_node: Option<NodeKey>,
+    /// Time between two readings of a node (fleet). With 0s, --clients readings are in flight at all times.
+    #[arg(long, default_value = "5s", value_parser = interval)]
+    pub(super) interval: Duration,
+    /// Run the baseline against this PostgreSQL server instead of Unum (fleet). Drops and recreates the schema
+    /// unum_bench, and opens --clients connections without TLS.
+    #[arg(long, value_name = "URL")]
+    pub(super) postgres: Option<String>,
     /// Number of endpoints that accept requests but never respond (fanout).
     #[arg(long, default_value_t = 0)]
     pub(super) hanging: u32,
@@ -61,6 +78,16 @@ pub struct BenchArgs {
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(super) format: ReportFormat,
+}
+
+fn node_key(text: &str) -> Result<NodeKey, String> {
+    let (node_type, id) = text.split_once('/').ok_or("expected TYPE/ID, for example mysql/db1")?;
+    NodeKey::parse(node_type, id).map_err(|invalid| invalid.to_string())
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if interval > Duration::from_secs(3600) { Err("the limit is 1h".to_owned()) } else { Ok(interval) }
 }
 
 /// What `unum bench` does.
@@ -82,6 +109,10 @@ pub enum Work {
     Mixed,
     /// Baseline without Unum: query --nodes in-process gRPC endpoints in parallel for one row each.
     Fanout,
+    /// Save the tables of one real node after each of its pushes, for fleet. The file contains the node's data.
+    Record,
+    /// Replay recordings as --nodes nodes, while typical queries run.
+    Fleet,
 }
 
 /// How results are shown.
@@ -116,6 +147,8 @@ impl Work {
             Self::Push => "push",
             Self::Mixed => "mixed",
             Self::Fanout => "fanout",
+            Self::Record => "record",
+            Self::Fleet => "fleet",
         }
     }
 }

@@ -6,6 +6,7 @@
 mod args;
 mod clients;
 mod fanout;
+mod fleet;
 mod load;
 mod nodes;
 mod protocol;
@@ -34,10 +35,11 @@ const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 
 pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
-        if matches!(args.work, Work::Push | Work::Fanout) {
-            return Err(Error::Refused(
-                "--protocol does not apply to the push and fanout workloads; omit it".to_owned(),
-            ));
+        if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet) {
+            return Err(Error::Refused(format!(
+                "--protocol does not apply to the {} workload; omit it",
+                args.work.name()
+            )));
         }
         if args.connection.certs.is_some() || args.connection.user.is_some() {
             let why =
@@ -45,21 +47,20 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
             return Err(Error::Refused(why.to_owned()));
         }
     }
+    if args.work == Work::Record {
+        return fleet::record(&args).await;
+    }
     let seconds = Duration::from_secs(args.seconds);
     let mut reports = Vec::new();
     if args.work == Work::Fanout {
         let row = Nodes::new(program, 1, args.row_bytes, Pushed::default()).await?.node_info(0, 0);
         let measured = fanout::run(args.nodes, &row, args.hanging, args.clients, seconds).await?;
         reports.push(Report::new("fanout", &args, measured, None));
+    } else if args.work == Work::Fleet {
+        reports = fleet::run(&args, &clients(&args, &chosen(&args).await?)?).await?;
     } else {
         let endpoints = chosen(&args).await?;
-        let clients = Clients {
-            endpoints: &endpoints,
-            timeout: args.connection.timeout,
-            consistency: args.consistency,
-            certificates: args.connection.certificates()?,
-            cluster_id: args.connection.cluster_id,
-        };
+        let clients = clients(&args, &endpoints)?;
         let tables = if args.work == Work::Join { args.tables.max(2) } else { args.tables };
         let pushed = Pushed { tables, value: args.work == Work::KeyValue, unchanged: args.unchanged };
         let nodes = Arc::new(Nodes::new(program, args.nodes, args.row_bytes, pushed).await?);
@@ -75,7 +76,7 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
             Work::Mixed => {
                 let rate = args.rate.unwrap_or(f64::from(args.nodes) / PUSH_INTERVAL.as_secs_f64());
                 let pushes = work::push(&nodes, publishers, Some(rate), args.clients as usize, seconds);
-                let selects = work::paced_selects(&nodes, askers, args.select_rate, seconds);
+                let selects = work::paced_selects(&nodes, askers, args.select_rate.unwrap_or(100.0), seconds);
                 let (pushes, selects) = tokio::join!(pushes, selects);
                 vec![("mixed-push", pushes), ("mixed-select", selects)]
             }
@@ -89,6 +90,16 @@ pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
         None => Ok(()),
         Some(error) => Err(Error::Refused(format!("some operations failed; first error: {error}"))),
     }
+}
+
+fn clients<'a>(args: &BenchArgs, endpoints: &'a [String]) -> Result<Clients<'a>, Error> {
+    Ok(Clients {
+        endpoints,
+        timeout: args.connection.timeout,
+        consistency: args.consistency,
+        certificates: args.connection.certificates()?,
+        cluster_id: args.connection.cluster_id,
+    })
 }
 
 /// The endpoints to load: those of the replica that was chosen.

@@ -29,6 +29,8 @@ pub struct Report {
     server_cpu_us_per_op: Option<f64>,
     /// Bytes that all replicas wrote an operation, as the kernel counts them: whole blocks of its cache.
     written_bytes_per_op: Option<f64>,
+    /// Bytes of pushes that clients sent per operation.
+    sent_bytes_per_op: Option<f64>,
     /// The largest resident memory of any replica at the end, MB.
     resident_mb_max: Option<f64>,
     /// Why the first error was one.
@@ -44,7 +46,7 @@ impl Report {
             |value: Option<clap::builder::PossibleValue>| value.map_or_else(String::new, |v| v.get_name().to_owned());
         let per_op = |all: f64| round(all / latencies.len().max(1) as f64);
         Self {
-            system: "unum",
+            system: if args.postgres.is_some() { "postgres" } else { "unum" },
             work: work.to_owned(),
             replica: name(args.replica.to_possible_value()),
             consistency: args.consistency.to_string(),
@@ -60,6 +62,7 @@ impl Report {
             errors,
             server_cpu_us_per_op: used.map(|used| per_op(used.cpu_s * 1e6)),
             written_bytes_per_op: used.map(|used| per_op(used.written_bytes)),
+            sent_bytes_per_op: used.and_then(|used| used.received_bytes).map(per_op),
             resident_mb_max: used.map(|used| round(used.resident_bytes_max / 1e6)),
             first_error,
         }
@@ -92,6 +95,7 @@ impl ReportFormat {
                     "server CPU us/op",
                     "written B/op",
                     "RSS MB",
+                    "sent B/op",
                 ]);
                 let ms = |us: u64| format!("{:.2}", us as f64 / 1000.0);
                 let known = |number: Option<f64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
@@ -107,6 +111,7 @@ impl ReportFormat {
                         known(report.server_cpu_us_per_op),
                         known(report.written_bytes_per_op),
                         known(report.resident_mb_max),
+                        known(report.sent_bytes_per_op),
                     ]);
                 }
                 table.to_string()

@@ -19,6 +19,8 @@ pub struct Usage {
     pub cpu_s: f64,
     /// Bytes that went to the disk.
     pub written_bytes: f64,
+    /// Bytes of pushes that clients sent. Version 0.1.0 does not count them.
+    pub received_bytes: Option<f64>,
     /// The largest resident memory of any, bytes.
     pub resident_bytes_max: f64,
 }
@@ -35,6 +37,8 @@ impl Usage {
             let value = |name: &str| metric(&text, name).ok_or_else(|| refused(format!("metric {name} not found")));
             sum.cpu_s += value("process_cpu_seconds_total")?;
             sum.written_bytes += value("unum_disk_written_bytes_total")?;
+            let received = metric(&text, "unum_push_received_bytes_total");
+            sum.received_bytes = sum.received_bytes.into_iter().chain(received).reduce(|sum, more| sum + more);
             sum.resident_bytes_max = sum.resident_bytes_max.max(value("process_resident_memory_bytes")?);
         }
         Ok((!addresses.is_empty()).then_some(sum))
@@ -42,7 +46,12 @@ impl Usage {
 
     /// What was used since then.
     pub fn since(&self, before: &Self) -> Self {
-        Self { cpu_s: self.cpu_s - before.cpu_s, written_bytes: self.written_bytes - before.written_bytes, ..*self }
+        Self {
+            cpu_s: self.cpu_s - before.cpu_s,
+            written_bytes: self.written_bytes - before.written_bytes,
+            received_bytes: self.received_bytes.map(|bytes| bytes - before.received_bytes.unwrap_or(0.0)),
+            ..*self
+        }
     }
 }
 

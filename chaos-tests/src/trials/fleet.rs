@@ -1,0 +1,150 @@
+//! The fleet benchmark: records real agents, and replays them against Unum and against PostgreSQL.
+//!
+//! The databases are those of the trial `sources`, with 300 tables and 600 statements. Recordings are kept in
+//! `UNUM_FLEET_RECORDINGS` if it is set, so that later runs and other builds replay the same data.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+
+use super::sources::{load, prepare, start_agent};
+use super::trial::{Trial, cannot_run, case};
+use crate::harness::cluster::{Cluster, Process, binary, run, until};
+use crate::harness::databases::{self, Database, Kind};
+use crate::harness::host::tell;
+
+pub(super) const TRIAL: Trial = Trial {
+    name: "fleet",
+    about: "the cost of real database nodes, compared with PostgreSQL",
+    cases: &[
+        case!(long 400 record),
+        case!(long 1800 cost_per_reading),
+        case!(long 1800 throughput),
+        case!(long 1800 sustained),
+    ],
+};
+
+const RECORDED_SECONDS: &str = "90";
+
+/// The nodes that are recorded: two databases, and the host that their agents run on.
+const NODES: [&str; 3] = ["db/mariadb", "db/postgres", "host/machine"];
+
+const ROUNDS: usize = 3;
+
+fn recording(node: &str) -> anyhow::Result<String> {
+    let dir = match std::env::var_os("UNUM_FLEET_RECORDINGS") {
+        Some(dir) => PathBuf::from(dir),
+        None => binary("unum")?.with_file_name("fleet-recordings"),
+    };
+    std::fs::create_dir_all(&dir)?;
+    Ok(dir.join(node.replace('/', "-")).display().to_string())
+}
+
+async fn unum(args: Vec<String>) -> anyhow::Result<String> {
+    let program = binary("unum")?;
+    let run = move || run(&program, &args.iter().map(String::as_str).collect::<Vec<_>>(), "");
+    let ended = tokio::task::spawn_blocking(run).await??;
+    ensure!(ended.code == Some(0), "{}{}", ended.stdout, ended.stderr);
+    Ok(ended.stdout)
+}
+
+async fn record(_: u64) -> anyhow::Result<()> {
+    cannot_run(databases::unavailable())?;
+    let cluster = Cluster::start(1).await?;
+    let (mariadb, postgres) = (Database::start(Kind::Mariadb, &[]).await?, Database::start(Kind::Postgres, &[]).await?);
+    let mut agents = Vec::new();
+    for (kind, server) in [(Kind::Mariadb, &mariadb), (Kind::Postgres, &postgres)] {
+        agents.push(start_agent(&cluster, kind, &prepare(kind, server)?).await?);
+    }
+    let endpoints = cluster.endpoints().join(",");
+    let state = cluster.dir().join("host").display().to_string();
+    let args = [
+        "agent",
+        "--endpoints",
+        &endpoints,
+        "--node-type",
+        "host",
+        "--interval",
+        "5s",
+        "--id",
+        "machine",
+        "--state-dir",
+        &state,
+    ]
+    .map(str::to_owned);
+    agents.push(Process::spawn(&binary("unum")?, &args, &cluster.dir().join("host.log"))?);
+    let client = cluster.client(1)?;
+    let host = async || client.query("SELECT 1 FROM nodes WHERE id = 'machine'").await.ok()?.rows().next().map(drop);
+    until("the host agent pushes", host).await?;
+    let recorded = NODES.map(async |node| {
+        let file = recording(node)?;
+        let args = [
+            "bench",
+            "record",
+            "--endpoints",
+            &endpoints,
+            "--of-node",
+            node,
+            "--recording",
+            &file,
+            "--seconds",
+            RECORDED_SECONDS,
+        ];
+        tell(&format!("{node}: {}", unum(args.map(str::to_owned).into()).await?.trim()));
+        anyhow::Ok(())
+    });
+    tokio::select! {
+        failed = load(Kind::Mariadb, &mariadb) => failed,
+        failed = load(Kind::Postgres, &postgres) => failed,
+        recorded = futures::future::try_join_all(recorded) => recorded.map(drop),
+    }
+}
+
+/// Replays recordings against three new replicas or a new PostgreSQL, and prints the results.
+async fn replay(nodes: &[&str], on_postgres: bool, args: &str) -> anyhow::Result<()> {
+    let mut all: Vec<String> =
+        format!("bench fleet --format json --timeout 60s {args}").split(' ').map(str::to_owned).collect();
+    for node in nodes {
+        let file = recording(node)?;
+        Path::new(&file).exists().then_some(()).context("there is no recording; run the case `record` first")?;
+        all.extend(["--recording".to_owned(), file]);
+    }
+    let results = if on_postgres {
+        let settings = ["-c", "fsync=on", "-c", "shared_buffers=2GB", "-c", "max_wal_size=4GB"];
+        let server = Database::start(Kind::Postgres, &settings).await?;
+        all.extend(["--postgres".to_owned(), format!("postgres://postgres@127.0.0.1:{}/postgres", server.port)]);
+        unum(all).await?
+    } else {
+        let cluster = Cluster::start(3).await?;
+        let metrics: Vec<_> = cluster.members.iter().map(|member| member.http_addr.as_str()).collect();
+        all.extend([
+            "--endpoints".to_owned(),
+            cluster.endpoints().join(","),
+            "--metrics".to_owned(),
+            metrics.join(","),
+        ]);
+        unum(all).await?
+    };
+    results.lines().for_each(|line| tell(&format!("{}: {line}", nodes.join(","))));
+    Ok(())
+}
+
+async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
+    for _ in 0..ROUNDS {
+        for node in NODES {
+            replay(&[node], false, "--nodes 200 --seconds 60 --select-rate 0").await?;
+        }
+    }
+    Ok(())
+}
+
+async fn throughput(_: u64) -> anyhow::Result<()> {
+    for on_postgres in [false, true].repeat(ROUNDS) {
+        replay(&NODES[..2], on_postgres, "--nodes 200 --seconds 20 --interval 0s --clients 16 --select-rate 0").await?;
+    }
+    Ok(())
+}
+
+async fn sustained(_: u64) -> anyhow::Result<()> {
+    replay(&NODES[..2], false, "--nodes 2000 --seconds 600").await
+}
