@@ -6,6 +6,7 @@
 
 mod answer;
 mod call;
+mod delta;
 mod everything;
 mod history_file;
 mod log_entry;
@@ -35,13 +36,14 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 13] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
     Target { name: "store_record", run: store_record::run, seeds: store_record::seeds },
     Target { name: "history_file", run: history_file::run, seeds: history_file::seeds },
     Target { name: "call", run: call::run, seeds: call::seeds },
+    Target { name: "delta", run: delta::run, seeds: delta::seeds },
     Target { name: "sql", run: sql::run, seeds: sql::seeds },
     Target { name: "rows", run: rows::run, seeds: rows::seeds },
     Target { name: "report_time", run: report_time::run, seeds: report_time::seeds },
@@ -64,7 +66,7 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 impl Target {
     /// The target of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        static ALL: [Target; 12] = TARGETS;
+        static ALL: [Target; 13] = TARGETS;
         ALL.iter().find(|target| target.name == name)
     }
 

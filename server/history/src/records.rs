@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use unum_catalog::{Came, KnownSchema, Piece, Record, RecordKey, Snapshot};
-use unum_proto::model::{NodeKey, Row, TableName, Value};
+use unum_proto::model::{NodeKey, PackedRows, PackedRowsBuilder, Row, TableName, Value};
 
 use crate::columns::{self, Reading};
 use crate::merge::SpanReader;
@@ -75,7 +75,7 @@ fn read_rows(
     reader.versions(node, readings, |slice| {
         for (at, version) in slice.versions.iter().enumerate() {
             let length = slice.columns.iter().rposition(|column| column.is_valid(at)).map_or(0, |last| last + 1);
-            let values = slice.columns[..length].iter().map(|column| columns::to_owned(columns::value(column, at)));
+            let values = slice.columns[..length].iter().map(|column| Value::from(columns::value(column, at)));
             let row: Row = values.collect();
             charge(&row)?;
             rows.push((version.came, row));
@@ -83,6 +83,12 @@ fn read_rows(
         Ok(())
     })?;
     Ok(rows)
+}
+
+fn packed(rows: &[SampledRow]) -> PackedRows {
+    let mut packed = PackedRowsBuilder::default();
+    rows.iter().for_each(|(_, row)| packed.push(row.iter().map(Into::into)));
+    packed.finish()
 }
 
 /// Adds the snapshot of a node's table and, if it is append-only, one piece per push.
@@ -96,17 +102,13 @@ fn push_table(
     let mut pieces: Vec<Piece> = Vec::new();
     if rows.iter().any(|(came, _)| came.is_some()) {
         rows.sort_by_key(|(came, _)| came.map(|came| (came.revision, came.collected_at_us)));
-        for (came, row) in rows.drain(..) {
-            let came = Some(came.unwrap_or(reading));
-            match pieces.last_mut().filter(|piece| piece.came == came) {
-                Some(piece) => piece.rows.push(row),
-                None => pieces.push(Piece { rows: vec![row], came }),
-            }
+        for run in rows.chunk_by(|(a, _), (b, _)| a.unwrap_or(reading) == b.unwrap_or(reading)) {
+            pieces.push(Piece { rows: packed(run), came: Some(run[0].0.unwrap_or(reading)) });
         }
+        rows.clear();
     }
     let Came { collected_at_us, received_at_us, revision } = reading;
-    let rows = rows.into_iter().map(|(_, row)| row).collect();
-    let snapshot = Snapshot { rows, collected_at_us, received_at_us, revision };
+    let snapshot = Snapshot { rows: packed(&rows), collected_at_us, received_at_us, revision };
     records.push((RecordKey::Snapshot(node.clone(), table.clone()), Record::Snapshot(snapshot)));
     let key = |number| RecordKey::Piece(node.clone(), table.clone(), number);
     records.extend((0..).zip(pieces).map(|(number, piece)| (key(number), Record::Piece(piece))));

@@ -78,7 +78,7 @@ impl NodeHistory {
 
     /// The requested columns of a version.
     pub fn row(&self, version: usize) -> Row {
-        (0..self.columns.len()).map(|column| columns::to_owned(self.value(column, version))).collect()
+        (0..self.columns.len()).map(|column| Value::from(self.value(column, version))).collect()
     }
 }
 

@@ -35,6 +35,8 @@ pub enum AlarmKind {
     DuplicateReplica,
     /// The round trip to a member is close to the heartbeat interval, or longer: its milliseconds.
     PeerLatency,
+    /// The push queue keeps rejecting pushes: how many in five seconds.
+    Overloaded,
     /// No member has a key for signing certificates.
     NoSigner,
     /// The latest samples were not written to this replica's disk: how many in a row.
@@ -45,7 +47,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -58,6 +60,7 @@ impl AlarmKind {
         Self::CertificateEnds,
         Self::DuplicateReplica,
         Self::PeerLatency,
+        Self::Overloaded,
         Self::NoSigner,
         Self::HistorySkipped,
         Self::HistoryIncomplete,
@@ -78,6 +81,7 @@ impl AlarmKind {
             Self::CertificateEnds => "certificate_ends",
             Self::DuplicateReplica => "duplicate_replica",
             Self::PeerLatency => "peer_latency",
+            Self::Overloaded => "overloaded",
             Self::NoSigner => "no_signer",
             Self::HistorySkipped => "history_skipped",
             Self::HistoryIncomplete => "history_incomplete",
@@ -155,6 +159,11 @@ impl fmt::Display for Alarm {
                 f,
                 "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
                  elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+            ),
+            AlarmKind::Overloaded => write!(
+                f,
+                "pushes arrive faster than they can be committed, and {value} were told to retry in the last 5 s; push \
+                 less often or give the replicas more CPU or faster disks"
             ),
             AlarmKind::NoSigner => write!(
                 f,
