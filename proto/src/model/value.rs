@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DataType;
+use super::{DataType, ValueRef};
 
 /// One value of a table. Its variants are those of [`DataType`], and NULL.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -31,26 +31,12 @@ pub type Row = Vec<Value>;
 impl Value {
     /// Returns the value's type, or `None` for NULL.
     pub fn data_type(&self) -> Option<DataType> {
-        Some(match self {
-            Self::Null => return None,
-            Self::Bool(_) => DataType::Bool,
-            Self::Int64(_) => DataType::Int64,
-            Self::UInt64(_) => DataType::UInt64,
-            Self::Float64(_) => DataType::Float64,
-            Self::Text(_) => DataType::Text,
-            Self::Bytes(_) => DataType::Bytes,
-            Self::Timestamp(_) => DataType::Timestamp,
-        })
+        ValueRef::from(self).data_type()
     }
 
     /// Returns the approximate stored size in bytes, which counts toward the row size limit.
     pub fn bytes(&self) -> usize {
-        match self {
-            Self::Null | Self::Bool(_) => 1,
-            Self::Int64(_) | Self::UInt64(_) | Self::Float64(_) | Self::Timestamp(_) => 8,
-            Self::Text(text) => text.len() + 4,
-            Self::Bytes(bytes) => bytes.len() + 4,
-        }
+        ValueRef::from(self).bytes()
     }
 }
 

@@ -8,7 +8,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, TimestampMicrosecondA
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
 use unum_catalog::{Came, NodeStatus, columnar};
-use unum_proto::model::{Column, DataType, TableSchema, Value, ValueRef};
+use unum_proto::model::{Column, DataType, RowRef, TableSchema, ValueRef};
 
 use crate::diff::RowHash;
 use crate::{Error, Result};
@@ -121,7 +121,7 @@ impl Change {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StateRow<'a> {
     /// May be shorter than the schema, and may have narrower types.
-    pub(crate) values: &'a [Value],
+    pub(crate) values: RowRef<'a>,
     /// Set in an append-only table, whose rows keep the provenance of their own push.
     pub(crate) came: Option<Came>,
 }
@@ -132,7 +132,7 @@ impl Encode for StateRow<'_> {
         let mut columns = vec![no_lifetime; LIFETIME.len()];
         columns.extend(provenance_columns(items.iter().map(|row| row.came)));
         columns.extend(schema.columns.iter().enumerate().map(|(position, column)| {
-            let cells = items.iter().map(|row| row.values.get(position).map_or(ValueRef::Null, ValueRef::from));
+            let cells = items.iter().map(|row| row.values.value(position));
             columnar::build(column.data_type, cells)
         }));
         Ok(columns)
@@ -211,19 +211,6 @@ pub(crate) fn value(column: &ArrayRef, row: usize) -> ValueRef<'_> {
         ArrowType::Binary => ValueRef::Bytes(column.as_binary::<i32>().value(row)),
         ArrowType::Timestamp(..) => ValueRef::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row)),
         _ => ValueRef::Null,
-    }
-}
-
-pub(crate) fn to_owned(value: ValueRef<'_>) -> Value {
-    match value {
-        ValueRef::Null => Value::Null,
-        ValueRef::Bool(value) => Value::Bool(value),
-        ValueRef::Int64(value) => Value::Int64(value),
-        ValueRef::UInt64(value) => Value::UInt64(value),
-        ValueRef::Float64(value) => Value::Float64(value),
-        ValueRef::Text(value) => Value::Text(value.to_owned()),
-        ValueRef::Bytes(value) => Value::Bytes(value.to_owned()),
-        ValueRef::Timestamp(value) => Value::Timestamp(value),
     }
 }
 

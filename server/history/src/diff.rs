@@ -1,7 +1,7 @@
 //! Row identity, and the multiset difference between two samples of a node's table.
 
 use unum_catalog::columnar;
-use unum_proto::model::{TableSchema, Value};
+use unum_proto::model::{TableSchema, ValueRef};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::columns::StateRow;
@@ -22,7 +22,7 @@ pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec
         buffer.extend(came.received_at_us.to_le_bytes());
         buffer.extend(came.revision.to_le_bytes());
     }
-    for (position, value) in row.values.iter().enumerate() {
+    for (position, value) in row.values.values().enumerate() {
         let Some(pushed_type) = value.data_type() else { continue };
         let Some(column) = schema.columns.get(position).filter(|column| value.fits(column.data_type)) else {
             return Err(Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)));
@@ -30,25 +30,25 @@ pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec
         buffer.extend((position as u16).to_le_bytes());
         match pushed_type == column.data_type {
             true => append(buffer, value),
-            false => append(buffer, &columnar::converted(value.clone(), column.data_type)),
+            false => append(buffer, (&columnar::converted(value.into(), column.data_type)).into()),
         }
     }
     Ok(xxh3_128(buffer))
 }
 
-fn append(buffer: &mut Vec<u8>, value: &Value) {
+fn append(buffer: &mut Vec<u8>, value: ValueRef<'_>) {
     let mut with_length = |bytes: &[u8]| {
         buffer.extend((bytes.len() as u32).to_le_bytes());
         buffer.extend_from_slice(bytes);
     };
     match value {
-        Value::Null => {}
-        Value::Text(text) => with_length(text.as_bytes()),
-        Value::Bytes(bytes) => with_length(bytes),
-        Value::Bool(value) => buffer.push((*value).into()),
-        Value::Int64(value) | Value::Timestamp(value) => buffer.extend(value.to_le_bytes()),
-        Value::UInt64(value) => buffer.extend(value.to_le_bytes()),
-        Value::Float64(value) => buffer.extend(value.to_le_bytes()),
+        ValueRef::Null => {}
+        ValueRef::Text(text) => with_length(text.as_bytes()),
+        ValueRef::Bytes(bytes) => with_length(bytes),
+        ValueRef::Bool(value) => buffer.push(value.into()),
+        ValueRef::Int64(value) | ValueRef::Timestamp(value) => buffer.extend(value.to_le_bytes()),
+        ValueRef::UInt64(value) => buffer.extend(value.to_le_bytes()),
+        ValueRef::Float64(value) => buffer.extend(value.to_le_bytes()),
     }
 }
 
@@ -82,13 +82,14 @@ pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Differenc
 #[cfg(test)]
 mod tests {
     use unum_catalog::Came;
-    use unum_proto::model::DataType;
+    use unum_proto::model::{DataType, PackedRows, Value};
 
     use super::*;
 
     fn hash(values: &[Value], came: Option<Came>) -> Result<RowHash> {
         let columns = [("a", DataType::Text, ""), ("b", DataType::Text, ""), ("c", DataType::Float64, "")];
-        hash_row(&TableSchema::of("t", &columns).unwrap(), StateRow { values, came }, &mut Vec::new())
+        let rows = PackedRows::from(vec![values.to_vec()]);
+        hash_row(&TableSchema::of("t", &columns).unwrap(), StateRow { values: rows.row(0), came }, &mut Vec::new())
     }
 
     /// The expected value is from Python's `xxhash`.

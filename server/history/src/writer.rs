@@ -8,7 +8,7 @@ use std::sync::Arc;
 use unum_catalog::history::block_of;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Came, Hashed, KnownSchema, Node, Snapshot, State, Table};
-use unum_proto::model::{NodeKey, TableName, Value};
+use unum_proto::model::{NodeKey, PackedRows, TableName, ValueRef};
 
 use crate::columns::{CELL_BYTES, Change, Reading, StateRow};
 use crate::diff::{RowHash, difference, hash_row};
@@ -109,8 +109,8 @@ struct NodeRows<'a, I> {
 impl SampleWriter {
     fn write_nodes(&mut self, state: &State) -> Result<()> {
         let rows = state.nodes.values().map(|node| nodes::to_row(state, node)).collect::<Result<Vec<_>>>()?;
-        let sample = self.sample;
-        let nodes = state.nodes.iter().zip(&rows).map(|((key, node), values)| {
+        let (rows, sample) = (PackedRows::from(rows), self.sample);
+        let nodes = state.nodes.iter().zip(rows.refs()).map(|((key, node), values)| {
             let Node { status, received_at_us, revision, .. } = *node.value();
             let came = Came { collected_at_us: received_at_us, received_at_us, revision };
             let rows = std::iter::once(StateRow { values, came: None });
@@ -129,12 +129,12 @@ impl SampleWriter {
             if let Some(repeated) = node.repeated.iter().find(|repeated| repeated.table == *name) {
                 (came.collected_at_us, came.received_at_us) = (repeated.collected_at_us, repeated.received_at_us);
             }
-            let count = table.runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
+            let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
             let reading = Reading { sample, status: node.status_of(Some(name.as_str())), came, rows: count };
             let is_log = is_append_only(table, key, snapshot);
-            let rows = table.runs(key, snapshot).flat_map(move |run| {
+            let rows = table.packed_runs(key, snapshot).flat_map(move |run| {
                 let came = is_log.then_some(run.came);
-                run.rows.iter().map(move |row| StateRow { values: &row[..], came })
+                run.rows.refs().map(move |values| StateRow { values, came })
             });
             let record_hash = (!is_segmented(snapshot)).then(|| snapshot.part().hash);
             Ok(NodeRows { key, reading, record_hash, rows })
@@ -193,7 +193,7 @@ fn write_changes<'a>(
     }
     for position in difference.added {
         let row = rows[position];
-        let bytes = CELL_BYTES * schema.columns.len() + row.values.iter().map(Value::bytes).sum::<usize>();
+        let bytes = CELL_BYTES * schema.columns.len() + row.values.values().map(ValueRef::bytes).sum::<usize>();
         section.push_change(Change { hash: hashes[position], is_added: true })?;
         section.push_rows(row, 1, bytes)?;
     }
@@ -211,6 +211,6 @@ fn is_segmented(snapshot: &Snapshot) -> bool {
 /// has several runs that all arrived with the last push. A log that looks like that loses nothing, because the reading
 /// has the same provenance.
 fn is_append_only(table: &Table, node: &NodeKey, snapshot: &Snapshot) -> bool {
-    let runs = || table.runs(node, snapshot);
+    let runs = || table.packed_runs(node, snapshot);
     is_segmented(snapshot) && (runs().count() == 1 || runs().any(|run| run.came != snapshot.came()))
 }

@@ -170,8 +170,8 @@ fn a_purge_removes_only_the_past_of_its_table() {
             let restored = fixture.restore(sample, &[name("noise")]).unwrap();
             assert!(
                 restored.tables[&name("noise")]
-                    .all_rows()
-                    .eq(fixture.states[&sample].tables[&name("noise")].all_rows())
+                    .row_refs()
+                    .eq(fixture.states[&sample].tables[&name("noise")].row_refs())
             );
         }
         fixture.check_sample(63);

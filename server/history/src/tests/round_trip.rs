@@ -126,7 +126,7 @@ fn nodes_and_rows_can_span_chunks() {
         fixture.check_scan(&request, &fixture.scan(&request));
         fixture.check_scan(&last_two, &fixture.scan(&last_two));
         let restored = fixture.restore_all(2).unwrap();
-        let texts = restored.tables[&name("t")].rows_of(&node("2")).unwrap().map(|row| row[1].bytes());
+        let texts = restored.tables[&name("t")].node_rows(&node("2")).map(|row| row.value(1).bytes());
         assert_eq!(texts.sum::<usize>(), 150 * 60_004);
         fixture.seal(0).unwrap();
     }
