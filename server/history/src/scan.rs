@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
 use unum_catalog::{KnownSchema, columnar};
-use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
+use unum_proto::model::{NodeKey, Row, TableName, Value, ValueRef};
 
 use crate::columns::{self, Reading, Version};
 use crate::merge::SpanReader;
