@@ -187,7 +187,11 @@ impl<'a> Context<'a> {
         let (status, message, Rows { records, mut warnings }) = match self.sql.select(&sql).await {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
-            Err(Failure::Missing(message)) => (Status::NoData, Some(message), Rows::default()),
+            Err(Failure::Missing(message)) => {
+                // The server's remedy is for a typing error.
+                let cause = message.split(';').next().unwrap_or_default();
+                (Status::NoData, Some(format!("{cause}; no node published it in these samples")), Rows::default())
+            }
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
             Err(Failure::Fatal(error)) => return Err(error),
         };

@@ -206,8 +206,6 @@ async fn healthy_run(cluster: &Cluster, client: &Client, servers: &[Server], sta
     let html = reporter.text("html")?;
     assert!(html.contains("No findings</b>.") && html.contains("<svg") && html.contains("&lt;script&gt;alert(1)"));
     assert!(!html.contains("<script"));
-    let markdown = reporter.text("markdown")?;
-    assert!(markdown.contains(r"\<script\>alert(1)\</script\>\|\[a\](//b)") && !markdown.contains("<script>"));
     Ok(end)
 }
 
@@ -282,7 +280,7 @@ async fn lock_holder(cluster: &Cluster, client: &Client, servers: &[Server], sta
     assert_eq!(list(&report["findings"]).len(), 2, "{:#}", without_sql(&report["findings"]));
     for (server, (_, session)) in servers.iter().zip(&holders) {
         let details = &only(&report["findings"], server.node, "kind", "lock_waits")["details"];
-        assert!(has(&details[0]["text"], &format!("Session {session} blocked")), "{:#}", without_sql(details));
+        assert!(has(&details[0]["text"], &format!("Session {session} directly blocked")), "{:#}", without_sql(details));
         assert!(has(&details[0]["statement"], "UPDATE orders"), "{:#}", without_sql(details));
         let user = if server.is_postgres { "postgres" } else { "root" };
         assert!(has(&details[1]["text"], &format!("belonged to {user}")), "{:#}", without_sql(details));

@@ -251,8 +251,11 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
             let table = self.table(layout, sql).await?;
             changes.extend(events::changes(&table).filter(|change| !change.is_time_exact || change.time <= end.at));
         }
+        // New statements are common, so only those of the first interval and the one before it are listed.
+        let previous = samples.at_or_before(onset.first_sample.saturating_sub(1));
+        let recent = Range::between(previous.filter(|sample| sample.id > start.id).unwrap_or(start), end);
         let own_digest = quote(finding.digest.as_deref().unwrap_or_default());
-        let new = self.table(events::NEW_STATEMENTS, events::new_statements_sql(&window, &node, &own_digest)).await?;
+        let new = self.table(events::NEW_STATEMENTS, events::new_statements_sql(&recent, &node, &own_digest)).await?;
         changes.extend(events::changes(&new).take(NEW_STATEMENTS_MAX));
         changes.sort_by_key(|change| std::cmp::Reverse(change.time));
         changes.truncate(CHANGES_MAX);

@@ -117,7 +117,7 @@ ORDER BY cost_s DESC LIMIT {ROWS_MAX}",
 
 fn lock_candidate(context: &Context<'_>, row: &Record, source: &Source) -> Option<Candidate> {
     let peak = number(row.number("peak_sessions")?);
-    let summary = format!("Sessions waited for locks: {peak} on average in the worst interval.");
+    let summary = format!("Sessions waited for locks, {peak} at a time in the worst interval.");
     candidate(Finding::new(context, LOCK_WAITS, summary, row, source)?, row, source)
 }
 
@@ -145,10 +145,15 @@ pub(super) async fn describe_holder(checks: &mut Checks<'_>, finding: &mut Findi
         Some(holder) => {
             let session = holder.number("blocking_id").map(|_| holder.count("blocking_id"));
             let text = format!(
-                "{} blocked {} on {} for {} or more. Waiting statement:",
+                "{} directly blocked {} on {} for {} or more. Waiting statement:",
                 session.map_or("An unidentified session".into(), |id| format!("Session {id}")),
                 counted(holder.count("waiters"), "session"),
-                holder.text("object").unwrap_or("an unknown object"),
+                // PostgreSQL reports a wait for a row as a wait for the transaction that changed it.
+                holder.text("object").map_or("an unknown object", |name| if name == "transactionid" {
+                    "a row"
+                } else {
+                    name
+                }),
                 seconds(holder.number("longest_s").unwrap_or_default())
             );
             finding.add_detail(text, holder.text("waiting_statement").or(Some("unknown")), &source);

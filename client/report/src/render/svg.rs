@@ -128,7 +128,7 @@ fn plot(
         .axis_style(INK)
         .label_style(font.clone())
         .y_labels(5)
-        .y_label_formatter(&|value| units::number(*value))
+        .y_label_formatter(&|value| if top < 10.0 { format!("{value:.1}") } else { units::number(*value) })
         .x_label_formatter(&|tick| start.plus(tick + 1e-3).utc().with_timezone(&offset).format(form).to_string())
         .draw()?;
 

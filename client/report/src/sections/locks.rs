@@ -13,8 +13,8 @@ const TRANSACTION_MIN_S: u32 = 10;
 const HOLDERS: Layout = Layout {
     id: "lock_holders",
     title: "Lock holders",
-    note: "Sessions that blocked others when a sample was taken and were not waiting themselves. Waits that began and \
-           ended between two samples appear only in the database time by wait.",
+    note: "Sessions that blocked others when a sample was taken and were not waiting themselves, each with a \
+           statement that waited. Waits between two samples appear only in the database time by wait.",
     columns: &[
         Column::new("node", "Node", Node),
         Column::new("blocking_id", "Session", Text),

@@ -59,8 +59,8 @@ const SLOW: Layout = Layout {
 const TOTALS: Layout = Layout {
     id: "statement_totals",
     title: "Statement totals by node",
-    note: "Captured is the part of the server's own total that has a digest. It is low if the digest table is full, \
-           and for prepared statements on MariaDB. PostgreSQL's total includes parsing and planning.",
+    note: "Captured is the part of the statement time that has a digest. It is low if the digest table is full, and \
+           for prepared statements on MariaDB. PostgreSQL's own total also includes parsing, planning and commits.",
     columns: &[
         Column::new("node", "Node", Node),
         Column::sum("executions", "Executions", Number),
@@ -161,11 +161,12 @@ fn totals_sql(context: &Context<'_>) -> String {
     SUM(IF(digest IS NULL, 0, sum_latency / 1e9)) AS captured_s, MAX(is_lower_bound) AS is_lower_bound
   FROM {} WHERE {nodes} AND is_top_level IS NOT FALSE GROUP BY node_type, node_id
 ), servers AS (
-  SELECT {NODE} AS node, SUM(IF(metric = 'active_time', number / 1000, number)) AS server_time_s
+  SELECT {NODE} AS node, SUM(IF(metric = 'active_time', number / 1000, number)) AS server_time_s,
+    SUM(IF(metric = 'statements.time_s', number, 0)) AS statement_time_s
   FROM {} WHERE {nodes} AND metric IN ('statements.time_s', 'active_time') GROUP BY node_type, node_id
 )
 SELECT s.*, server_time_s,
-  100 * captured_s / NULLIF(GREATEST(COALESCE(server_time_s, 0), db_time_s), 0) AS captured_percent
+  100 * captured_s / NULLIF(GREATEST(COALESCE(statement_time_s, 0), db_time_s), 0) AS captured_percent
 FROM statements s LEFT JOIN servers g ON g.node = s.node ORDER BY db_time_s DESC",
         context.range.call("deltas", "statements_summary"),
         context.range.call("deltas", "status")
