@@ -97,3 +97,19 @@ async fn deltas_respect_quotas_and_keep_their_warnings() -> anyhow::Result<()> {
     assert_eq!(client.query("SELECT at FROM cluster_t").await?.row_count(), 100);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deltas_respect_the_row_limit_of_a_table() -> anyhow::Result<()> {
+    let cluster = Cluster::start_with(1, "[limits]\ntable_rows_max = 12000").await?;
+    let mut node = publisher(&cluster.client(1)?, "a");
+    let table = |rows: i64| {
+        let table = Table::new("t", &[("n", DataType::Int64, "")]).unwrap();
+        vec![(0..rows).fold(table, |table, row| table.row([row.into()])).snapshot()]
+    };
+    for rows in [11_000, 12_000] {
+        assert_eq!(node.push(table(rows)).await?.refused, []);
+    }
+    let refused = node.push(table(12_001)).await?.refused;
+    assert!(refused[0].why.contains("limits.table_rows_max"), "{refused:?}");
+    Ok(())
+}

@@ -210,10 +210,14 @@ impl IngestService {
             return Err(not_written(invalid.to_string()));
         }
         push.push = conformed(push.push);
-        if let Some(message) = self.limits.get().over_nodes(&self.group.state_reader().newest(), &push.push.node) {
+        let state = self.group.state_reader().newest();
+        if let Some(message) = self.limits.get().over_nodes(&state, &push.push.node) {
             return Ok(PushOutcome::Refused { message });
         }
-        entrance.wait(push).await
+        let bases = push.deltas.iter().map(|delta| state.held_of(&delta.table, &push.push.node.key).bytes as usize);
+        let base_bytes = bases.sum();
+        drop(state);
+        entrance.wait(push, base_bytes).await
     }
 
     /// Writes which nodes were heard of, as long as the replica runs.

@@ -17,6 +17,9 @@ use super::overload::ShedPushes;
 /// A batch that has this many bytes is closed. Half of it is 0.8 to 0.9 × as many pushes of 1 KiB; more delays what is behind it.
 const BATCH_BYTES: usize = 128 * 1024;
 
+/// `apply` copies the base of a delta. Charging a share of it bounds the time that one batch of small deltas takes.
+const BASE_BYTES_PER_BATCH_BYTE: usize = 128;
+
 /// A batch that has this many pushes is closed.
 pub(super) const BATCH_PUSHES: usize = 256;
 
@@ -78,8 +81,8 @@ pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(Entrance, Queue); 
 }
 
 impl Entrance {
-    /// Returns when the push is decided, or not known to be.
-    pub(super) async fn wait(&self, push: DeltaPush) -> Outcome {
+    /// Returns when the push is decided, or not known to be. `base_bytes` is the size of the rows that its deltas change.
+    pub(super) async fn wait(&self, push: DeltaPush, base_bytes: usize) -> Outcome {
         let replica = self.replica;
         let bytes = push_bytes(&push.push) + push.deltas.iter().map(TableDelta::bytes_at_most).sum::<usize>();
         let kept = bytes + push.push.tables.iter().map(|table| schema_bytes(&table.schema)).sum::<usize>();
@@ -91,6 +94,7 @@ impl Entrance {
         let room = room.ok_or_else(|| {
             full(format!("more than {QUEUED_BYTES_MAX} bytes of pushes are queued at replica {replica}"))
         })?;
+        let bytes = bytes + base_bytes / BASE_BYTES_PER_BATCH_BYTE;
         let (answer, outcome) = oneshot::channel();
         self.pushes
             .try_send(Waiting { push, bytes, since: Instant::now(), answer, room })
@@ -210,7 +214,7 @@ mod tests {
     #[tokio::test]
     async fn a_batch_of_the_largest_descriptions_is_still_one_log_entry() {
         let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
-        let pushes = (0..=BATCH_PUSHES).map(|number| entrance.wait(push(number, limits::LABELS_MAX)));
+        let pushes = (0..=BATCH_PUSHES).map(|number| entrance.wait(push(number, limits::LABELS_MAX), 0));
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
         assert!(pushes.as_mut().now_or_never().is_none(), "all of them wait");
         let mut decided = 0;
@@ -227,13 +231,13 @@ mod tests {
     #[tokio::test]
     async fn what_waited_too_long_or_for_nobody_is_not_written() {
         let [(entrance, mut queue), _] = two(7.into(), &ShedPushes::default());
-        let mut late = std::pin::pin!(entrance.wait(push(1, 0)));
+        let mut late = std::pin::pin!(entrance.wait(push(1, 0), 0));
         assert!(late.as_mut().now_or_never().is_none());
         let mut first = queue.pushes.try_recv().unwrap();
         first.since = first.since.checked_sub(WAIT_MAX).unwrap();
         queue.held_back = Some(first);
-        assert!(entrance.wait(push(2, 0)).now_or_never().is_none(), "its sender goes");
-        let mut wanted = std::pin::pin!(entrance.wait(push(3, 0)));
+        assert!(entrance.wait(push(2, 0), 0).now_or_never().is_none(), "its sender goes");
+        let mut wanted = std::pin::pin!(entrance.wait(push(3, 0), 0));
         assert!(wanted.as_mut().now_or_never().is_none());
 
         let mut batch = queue.batch().await.unwrap();
@@ -246,7 +250,7 @@ mod tests {
         assert_eq!(wanted.await, Ok(PushOutcome::RowsNeeded));
 
         // Nor does it wait longer where there is no batch to be in.
-        let mut late = std::pin::pin!(entrance.wait(push(4, 0)));
+        let mut late = std::pin::pin!(entrance.wait(push(4, 0), 0));
         assert!(late.as_mut().now_or_never().is_none());
         let retry = tokio::select! {
             retry = late => retry.unwrap_err(),

@@ -15,8 +15,8 @@ use unum_common::fair_share::share_of_bytes;
 use unum_common::rate_limit::RateLimiter;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{
-    Column, DeltaPush, Kept, NodeDescription, NodeKey, Push, PushRetry, REPLICA_TYPE, RetryReason, TableRefusal,
-    TableSnapshot, Value,
+    Column, DeltaPush, Kept, NodeDescription, NodeKey, Push, PushRetry, REPLICA_TYPE, RetryReason, TableDelta,
+    TableRefusal, TableSnapshot, Value,
 };
 use unum_raft::{Group, StateReader};
 
@@ -91,12 +91,12 @@ impl Quotas {
     /// Like [`Quotas::stamped`], and tells `apply` how much the deltas may add.
     pub fn stamped_with_deltas(&self, push: DeltaPush, state: &State, group: &Group) -> (StampedPush, Deltas) {
         let stamped = self.stamped(push.push, state, group);
-        let room = if push.deltas.is_empty() { 0 } else { self.room(&stamped.push, state, group) };
+        let room = if push.deltas.is_empty() { 0 } else { self.room(&stamped.push, &push.deltas, state, group) };
         stamped.with_deltas(push.deltas, room)
     }
 
     /// The bytes that a node may add besides the full snapshots of this push.
-    fn room(&self, push: &Push, state: &State, group: &Group) -> u64 {
+    fn room(&self, push: &Push, deltas: &[TableDelta], state: &State, group: &Group) -> u64 {
         let (limits, key) = (self.limits.get(), &push.node.key);
         let catalog_bytes = group.voters_hold(limits.catalog_bytes);
         let of_node = limits.node_bytes.saturating_sub(state.held_by(key).bytes + state.unfinished_bytes(key));
@@ -105,7 +105,12 @@ impl Quotas {
         if state.bytes() + room > share {
             room = room.min(share.saturating_sub(self.of_addresses.bytes(state, &push.node.ip).min(state.bytes())));
         }
-        room.saturating_sub(push.tables.iter().map(bytes).sum())
+        let of_table = |delta: &TableDelta| {
+            let held = state.held_of(&delta.table, key);
+            let for_rows = limits.table_rows.saturating_sub(held.rows).saturating_mul(ROW_BYTES);
+            for_rows.min(limits.table_bytes.saturating_sub(held.bytes))
+        };
+        deltas.iter().map(of_table).fold(room.saturating_sub(push.tables.iter().map(bytes).sum()), u64::min)
     }
 }
 
