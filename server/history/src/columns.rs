@@ -131,9 +131,9 @@ impl Encode for StateRow<'_> {
         let no_lifetime = unsigned(items.iter().map(|_| None));
         let mut columns = vec![no_lifetime; LIFETIME.len()];
         columns.extend(provenance_columns(items.iter().map(|row| row.came)));
-        columns.extend(schema.columns.iter().enumerate().map(|(position, column)| {
-            let cells = items.iter().map(|row| row.values.value(position));
-            columnar::build(column.data_type, cells)
+        let mut rows: Vec<_> = items.iter().map(|row| row.values.values()).collect();
+        columns.extend(schema.columns.iter().map(|column| {
+            columnar::build(column.data_type, rows.iter_mut().map(|values| values.next().unwrap_or(ValueRef::Null)))
         }));
         Ok(columns)
     }

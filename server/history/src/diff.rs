@@ -1,7 +1,7 @@
 //! Row identity, and the multiset difference between two samples of a node's table.
 
 use unum_catalog::columnar;
-use unum_proto::model::{TableSchema, ValueRef};
+use unum_proto::model::{DataType, TableSchema, ValueRef};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::columns::StateRow;
@@ -22,33 +22,33 @@ pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec
         buffer.extend(came.received_at_us.to_le_bytes());
         buffer.extend(came.revision.to_le_bytes());
     }
-    for (position, value) in row.values.values().enumerate() {
-        let Some(pushed_type) = value.data_type() else { continue };
+    for (position, value) in row.values.values().enumerate().filter(|(_, value)| !matches!(value, ValueRef::Null)) {
         let Some(column) = schema.columns.get(position).filter(|column| value.fits(column.data_type)) else {
             return Err(Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)));
         };
         buffer.extend((position as u16).to_le_bytes());
-        match pushed_type == column.data_type {
-            true => append(buffer, value),
-            false => append(buffer, (&columnar::converted(value.into(), column.data_type)).into()),
-        }
+        append(buffer, value, column.data_type);
     }
     Ok(xxh3_128(buffer))
 }
 
-fn append(buffer: &mut Vec<u8>, value: ValueRef<'_>) {
+/// Appends a value that fits a column type.
+fn append(buffer: &mut Vec<u8>, value: ValueRef<'_>, data_type: DataType) {
     let mut with_length = |bytes: &[u8]| {
         buffer.extend((bytes.len() as u32).to_le_bytes());
         buffer.extend_from_slice(bytes);
     };
-    match value {
-        ValueRef::Null => {}
-        ValueRef::Text(text) => with_length(text.as_bytes()),
-        ValueRef::Bytes(bytes) => with_length(bytes),
-        ValueRef::Bool(value) => buffer.push(value.into()),
-        ValueRef::Int64(value) | ValueRef::Timestamp(value) => buffer.extend(value.to_le_bytes()),
-        ValueRef::UInt64(value) => buffer.extend(value.to_le_bytes()),
-        ValueRef::Float64(value) => buffer.extend(value.to_le_bytes()),
+    match (value, data_type) {
+        (ValueRef::Null, _) => {}
+        (ValueRef::Text(text), DataType::Text) => with_length(text.as_bytes()),
+        (ValueRef::Bytes(bytes), DataType::Bytes) => with_length(bytes),
+        (ValueRef::Bool(value), DataType::Bool) => buffer.push(value.into()),
+        (ValueRef::Int64(value), DataType::Int64) | (ValueRef::Timestamp(value), DataType::Timestamp) => {
+            buffer.extend(value.to_le_bytes());
+        }
+        (ValueRef::UInt64(value), DataType::UInt64) => buffer.extend(value.to_le_bytes()),
+        (ValueRef::Float64(value), DataType::Float64) => buffer.extend(value.to_le_bytes()),
+        _ => append(buffer, (&columnar::converted(value.into(), data_type)).into(), data_type),
     }
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Differenc
 #[cfg(test)]
 mod tests {
     use unum_catalog::Came;
-    use unum_proto::model::{DataType, PackedRows, Value};
+    use unum_proto::model::{PackedRows, Value};
 
     use super::*;
 

@@ -1,16 +1,16 @@
 //! Rebuilds the catalog records of one sample, from which `State::restore` makes a partial state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::{Came, KnownSchema, Piece, Record, RecordKey, Snapshot};
-use unum_proto::model::{NodeKey, PackedRows, PackedRowsBuilder, Row, TableName, Value};
+use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
-use crate::columns::{self, Reading};
+use crate::columns::{Reading, value};
 use crate::merge::SpanReader;
 use crate::{Error, NodeFilter, Result, SampleRef, Store, node_of, nodes_table};
 
-/// A row, with its own provenance if it is in an append-only table.
-type SampledRow = (Option<Came>, Row);
+/// The memory of a packed row besides its values.
+const ROW_BYTES: usize = size_of::<u32>();
 
 impl Store {
     /// Returns the records of the selected nodes and of their rows in some tables, in the order for `State::restore`.
@@ -42,17 +42,16 @@ impl Store {
                 records.push((RecordKey::Schema(table.clone()), Record::Schema(KnownSchema::clone(&reader.schema))));
             }
             while let Some((node, readings)) = reader.next_node()? {
-                let rows = read_rows(&mut reader, &node, &readings, |row| {
-                    bytes += size_of::<SampledRow>() + row.iter().map(memory_bytes).sum::<usize>();
-                    (bytes <= bytes_max)
-                        .then_some(())
-                        .ok_or_else(|| Error::TooLarge { table: table.clone(), limit: bytes_max })
+                let rows = NodeRows::read(&mut reader, &node, &readings, |row_bytes| {
+                    bytes += row_bytes;
+                    let too_large = || Error::TooLarge { table: table.clone(), limit: bytes_max };
+                    (bytes <= bytes_max).then_some(()).ok_or_else(too_large)
                 })?;
                 if table == nodes_table {
-                    let record = node_of(&node, rows.first().map_or(&[], |(_, row)| row))?;
+                    let record = node_of(&node, &rows.snapshot.finish().to_rows().concat())?;
                     records.push((RecordKey::Node(node), Record::Node(record)));
                 } else {
-                    push_table(&mut records, &node, &table, readings[0].came, rows);
+                    records.extend(rows.into_records(&node, &table, readings[0].came));
                 }
             }
         }
@@ -60,56 +59,46 @@ impl Store {
     }
 }
 
-fn memory_bytes(value: &Value) -> usize {
-    size_of::<Value>() + if matches!(value, Value::Text(_) | Value::Bytes(_)) { value.bytes() } else { 0 }
+/// One node's rows without their trailing NULLs, as the catalog keeps them.
+#[derive(Default)]
+struct NodeRows {
+    snapshot: PackedRowsBuilder,
+    /// The rows of an append-only table, by the revision, arrival time and collection time of their push.
+    pushes: BTreeMap<(u64, i64, i64), PackedRowsBuilder>,
 }
 
-/// Reads a node's rows without their trailing NULLs, as the catalog keeps them.
-fn read_rows(
-    reader: &mut SpanReader,
-    node: &NodeKey,
-    readings: &[Reading],
-    mut charge: impl FnMut(&Row) -> Result<()>,
-) -> Result<Vec<SampledRow>> {
-    let mut rows = Vec::new();
-    reader.versions(node, readings, |slice| {
-        for (at, version) in slice.versions.iter().enumerate() {
-            let length = slice.columns.iter().rposition(|column| column.is_valid(at)).map_or(0, |last| last + 1);
-            let values = slice.columns[..length].iter().map(|column| Value::from(columns::value(column, at)));
-            let row: Row = values.collect();
-            charge(&row)?;
-            rows.push((version.came, row));
-        }
-        Ok(())
-    })?;
-    Ok(rows)
-}
-
-fn packed(rows: &[SampledRow]) -> PackedRows {
-    let mut packed = PackedRowsBuilder::default();
-    rows.iter().for_each(|(_, row)| packed.push(row.iter().map(Into::into)));
-    packed.finish()
-}
-
-/// Adds the snapshot of a node's table and, if it is append-only, one piece per push.
-fn push_table(
-    records: &mut Vec<(RecordKey, Record)>,
-    node: &NodeKey,
-    table: &TableName,
-    reading: Came,
-    mut rows: Vec<SampledRow>,
-) {
-    let mut pieces: Vec<Piece> = Vec::new();
-    if rows.iter().any(|(came, _)| came.is_some()) {
-        rows.sort_by_key(|(came, _)| came.map(|came| (came.revision, came.collected_at_us)));
-        for run in rows.chunk_by(|(a, _), (b, _)| a.unwrap_or(reading) == b.unwrap_or(reading)) {
-            pieces.push(Piece { rows: packed(run), came: Some(run[0].0.unwrap_or(reading)) });
-        }
-        rows.clear();
+impl NodeRows {
+    /// Reads the rows, and passes the size of each to `charge`.
+    fn read(
+        reader: &mut SpanReader,
+        node: &NodeKey,
+        readings: &[Reading],
+        mut charge: impl FnMut(usize) -> Result<()>,
+    ) -> Result<Self> {
+        let mut rows = Self::default();
+        reader.versions(node, readings, |slice| {
+            for (at, version) in slice.versions.iter().enumerate() {
+                let push = version.came.map(|came| (came.revision, came.received_at_us, came.collected_at_us));
+                let builder = push.map_or(&mut rows.snapshot, |push| rows.pushes.entry(push).or_default());
+                let length = slice.columns.iter().rposition(|column| column.is_valid(at)).map_or(0, |last| last + 1);
+                let (_, before) = builder.size();
+                builder.push(slice.columns[..length].iter().map(|column| value(column, at)));
+                charge(ROW_BYTES + builder.size().1 - before)?;
+            }
+            Ok(())
+        })?;
+        Ok(rows)
     }
-    let Came { collected_at_us, received_at_us, revision } = reading;
-    let snapshot = Snapshot { rows: packed(&rows), collected_at_us, received_at_us, revision };
-    records.push((RecordKey::Snapshot(node.clone(), table.clone()), Record::Snapshot(snapshot)));
-    let key = |number| RecordKey::Piece(node.clone(), table.clone(), number);
-    records.extend((0..).zip(pieces).map(|(number, piece)| (key(number), Record::Piece(piece))));
+
+    /// The snapshot and, for an append-only table, one piece per push.
+    fn into_records(self, node: &NodeKey, table: &TableName, reading: Came) -> Vec<(RecordKey, Record)> {
+        let Came { collected_at_us, received_at_us, revision } = reading;
+        let snapshot = Snapshot { rows: self.snapshot.finish(), collected_at_us, received_at_us, revision };
+        let mut records = vec![(RecordKey::Snapshot(node.clone(), table.clone()), Record::Snapshot(snapshot))];
+        for (number, ((revision, received_at_us, collected_at_us), rows)) in (0..).zip(self.pushes) {
+            let piece = Piece { rows: rows.finish(), came: Some(Came { collected_at_us, received_at_us, revision }) };
+            records.push((RecordKey::Piece(node.clone(), table.clone(), number), Record::Piece(piece)));
+        }
+        records
+    }
 }

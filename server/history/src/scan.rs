@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
 use unum_catalog::{KnownSchema, columnar};
-use unum_proto::model::{NodeKey, Row, TableName, Value, ValueRef};
+use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use crate::columns::{self, Reading, Version};
 use crate::merge::SpanReader;
@@ -78,7 +78,7 @@ impl NodeHistory {
 
     /// The requested columns of a version.
     pub fn row(&self, version: usize) -> Row {
-        (0..self.columns.len()).map(|column| Value::from(self.value(column, version))).collect()
+        (0..self.columns.len()).map(|column| self.value(column, version).into()).collect()
     }
 }
 

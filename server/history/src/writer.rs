@@ -8,7 +8,7 @@ use std::sync::Arc;
 use unum_catalog::history::block_of;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Came, Hashed, KnownSchema, Node, Snapshot, State, Table};
-use unum_proto::model::{NodeKey, PackedRows, TableName, ValueRef};
+use unum_proto::model::{NodeKey, PackedRows, TableName};
 
 use crate::columns::{CELL_BYTES, Change, Reading, StateRow};
 use crate::diff::{RowHash, difference, hash_row};
@@ -193,7 +193,7 @@ fn write_changes<'a>(
     }
     for position in difference.added {
         let row = rows[position];
-        let bytes = CELL_BYTES * schema.columns.len() + row.values.values().map(ValueRef::bytes).sum::<usize>();
+        let bytes = CELL_BYTES * schema.columns.len() + row.values.as_bytes().len();
         section.push_change(Change { hash: hashes[position], is_added: true })?;
         section.push_rows(row, 1, bytes)?;
     }

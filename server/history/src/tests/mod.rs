@@ -146,7 +146,8 @@ fn shown(state: &State, table: &TableName) -> Vec<String> {
 
 /// The same for some columns and the provenance. An unknown column is NULL.
 fn shown_columns(state: &State, table: &TableName, names: &[String]) -> Vec<String> {
-    let table = &state.tables[table];
+    // The copy has an empty columnar cache, so the result depends only on the state's records.
+    let table = &state.tables[table].of_nodes(|_| true);
     let schema = cluster_schema(table);
     let column = |name: &str| whole_column(state, table, schema.index_of(name).ok()?);
     let columns: Vec<_> = names.iter().map(String::as_str).chain(PROVENANCE).map(column).collect();
