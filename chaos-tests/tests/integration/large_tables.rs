@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 use unum_client::{Client, DataType, Error, Kept, NodeDescription, NodeKey, Table};
 
@@ -180,5 +181,20 @@ async fn parts_of_a_publisher_that_has_gone_are_dropped() -> anyhow::Result<()> 
     next.push(vec![table(3)?.added(Kept::ALL)]).await?;
     let result = client.query("SELECT n FROM cluster_t ORDER BY n").await?;
     assert_eq!(result.rows().map(|row| row.get::<i64>("n")).collect::<Result<Vec<_>, _>>()?, [1, 3]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let event = Table::new("events", &[("n", DataType::Int64, "")])?.row([1.into()]).snapshot().added(Kept::ALL);
+    let mut nodes = ["a", "b"].map(|id| publisher(&client, id));
+    for node in &mut nodes {
+        node.push(vec![event.clone()]).await?;
+    }
+    client.query("DROP NODE 'test/a'").await?;
+    nodes[1].push(vec![event]).await?;
+    assert_eq!(client.query("SELECT n FROM cluster_events").await?.row_count(), 2);
     Ok(())
 }

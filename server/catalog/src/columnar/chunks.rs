@@ -113,9 +113,8 @@ impl Chunks {
         let nodes = chunk.nodes + usize::from(is_new);
         // A node before all others comes into the first chunk.
         let from = first.clone().min(node.clone());
-        if from != first {
-            self.by_first.remove(&first);
-        }
+        // Its key may be a node that was removed, which no new chunk replaces.
+        self.by_first.remove(&first);
         if !pieces.is_empty() || is_large(node, (snapshots, pieces)) {
             let covered = snapshots.range::<_, NodeKey>(&from..).take(nodes).map(|(key, _)| key);
             self.by_first.extend(parted(covered, NODES_MAX, (snapshots, pieces)));
@@ -308,4 +307,42 @@ pub fn nodes(state: &State, table: &Table) -> (usize, usize) {
     chunks(state, table)
         .map(|chunk| chunk.nodes())
         .fold((0, 0), |(up, all), (more_up, more)| (up + more_up, all + more))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use unum_proto::model::{DataType, TableSchema};
+
+    use super::*;
+    use crate::KnownSchema;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+
+        /// A step removes a node, or gives it few or many rows.
+        #[test]
+        fn each_node_is_in_exactly_one_chunk(
+            nodes in prop_oneof![Just(4u32), Just(400)],
+            steps in prop::collection::vec((any::<u32>(), prop::option::weighted(0.7, prop::bool::weighted(0.05))), 400),
+        ) {
+            let schema = TableSchema::of("t", &[("a", DataType::Int64, "")]).unwrap();
+            let (state, mut table) = (State::default(), Table::new(Hashed::schema(KnownSchema::new(schema.clone()))));
+            for (node, is_large) in steps {
+                let node = NodeKey::parse("db", &(node % nodes).to_string()).unwrap();
+                if let Some(is_large) = is_large {
+                    let rows = vec![Vec::new(); if is_large { SHARED_ROWS_MAX as usize + 1 } else { 1 }].into();
+                    let snapshot = Snapshot { rows, collected_at_us: 0, received_at_us: 0, revision: 0 };
+                    let snapshot = Arc::new(Hashed::snapshot(&node, &schema.name, snapshot));
+                    let is_new = table.snapshots.insert(node.clone(), snapshot).is_none();
+                    table.columnar.changed(&node, is_new, &table.snapshots, &table.pieces);
+                } else if table.snapshots.remove(&node).is_some() {
+                    table.columnar.removed(&node, &table.pieces);
+                }
+                let covered = chunks(&state, &table).flat_map(|chunk| chunk.nodes_covered().map(|(node, _)| node));
+                prop_assert!(covered.eq(table.snapshots.keys()), "after {}", node);
+            }
+        }
+    }
 }
