@@ -166,15 +166,52 @@ async fn incidents_reach_the_first_page() -> Result<()> {
     for server in &servers {
         server.look_up(BY_CUSTOMER, 200)?;
         server.look_up(BY_ID, 200)?;
+        server.ask(&increment(2))?;
     }
     let start = settled_sample(&client).await?;
-    let start = healthy_run(&cluster, &client, &servers, &start).await?;
-    let start = dropped_index(&cluster, &client, &servers, &start).await?;
-    let start = changed_setting(&cluster, &client, &servers[1], &start).await?;
-    lock_holder(&cluster, &client, &servers, &start).await
+    let ledger = healthy_load(&servers)?;
+    let calm = settled_sample(&client).await?;
+
+    let scans = drop_indexes(&servers)?;
+    settled_sample(&client).await?;
+    client.query("SET CONFIG postgres enable_indexscan = 'off' WAIT 60s").await?;
+    servers[1].suffer(BY_ID)?;
+    settled_sample(&client).await?;
+    let holders = block_updates(&client, &servers).await?;
+    let end = settled_sample(&client).await?;
+
+    check_healthy(&Reporter::new(&cluster, &start, &calm), ledger)?;
+    let report = Reporter::new(&cluster, &calm, &end).json()?;
+    let findings = &report["findings"];
+    // The blocked statements were slow too, but their time is part of the lock findings.
+    assert_eq!(list(findings).len(), 5, "{:#}", without_sql(findings));
+    assert!(list(findings).is_sorted_by(|a, b| a["db_time_s"].as_f64() >= b["db_time_s"].as_f64()));
+    for ((server, (executions, seconds)), session) in servers.iter().zip(scans).zip(holders) {
+        let finding = only(findings, server.node, "statement", BY_CUSTOMER);
+        assert_eq!(finding["kind"], "slower_statement");
+        assert!(has(&finding["details"][0]["text"], "per execution rose"), "{}", without_sql(finding));
+        assert!(has(&only(&finding["changes"], server.node, "kind", "schema")["statement"], "DROP INDEX"));
+        let row = only(&table(&report, "top_statements")["rows"], server.node, "statement", BY_CUSTOMER);
+        assert_eq!(row["executions"], executions);
+        assert_close(&row["db_time_s"], seconds);
+
+        let details = without_sql(&only(findings, server.node, "kind", "lock_waits")["details"]);
+        assert!(has(&details[0]["text"], &format!("Session {session} directly blocked")), "{details:#}");
+        assert!(has(&details[0]["statement"], "UPDATE orders"), "{details:#}");
+        let user = if server.is_postgres { "postgres" } else { "root" };
+        assert!(has(&details[1]["text"], &format!("belonged to {user}")), "{details:#}");
+    }
+    for changes in [&only(findings, servers[1].node, "statement", BY_ID)["changes"], &report["changes"]] {
+        let change = only(changes, servers[1].node, "kind", "setting");
+        assert!(has(&change["text"], "enable_indexscan was changed from on to off by ann"), "{}", change["text"]);
+    }
+    check_cited_sql(&client, &report).await
 }
 
-async fn healthy_run(cluster: &Cluster, client: &Client, servers: &[Server], start: &str) -> Result<String> {
+/// What the load did with one lookup: the node, the alias, the executions and the rows received.
+type Entry = (&'static str, &'static str, u32, usize);
+
+fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
     let mut ledger = Vec::new();
     for server in servers {
         for (alias, executions) in [(BY_CUSTOMER, 123), (BY_ID, 211), (HOSTILE, 7)] {
@@ -184,16 +221,18 @@ async fn healthy_run(cluster: &Cluster, client: &Client, servers: &[Server], sta
     for _ in 0..3 {
         assert!(servers[0].ask("INSERT INTO orders VALUES (1, 1, 1)").is_err());
     }
-    let end = settled_sample(client).await?;
+    Ok(ledger)
+}
 
-    let reporter = Reporter::new(cluster, start, &end);
+fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<()> {
     let report = reporter.json()?;
     for part in ["findings", "changes", "caveats"] {
         assert!(list(&report[part]).is_empty(), "{part}: {:#}", without_sql(&report[part]));
     }
-    for part in list(&report["sections"]).iter().flat_map(|one| list(&one["tables"]).iter().chain(list(&one["charts"])))
-    {
-        assert_eq!(part["status"], "ok", "{}: {}", part["id"], part["message"]);
+    for section in list(&report["sections"]) {
+        for part in list(&section["tables"]).iter().chain(list(&section["charts"])) {
+            assert_eq!(part["status"], "ok", "{}: {}", part["id"], part["message"]);
+        }
     }
     let statements = &table(&report, "top_statements")["rows"];
     for (node, alias, executions, rows) in ledger {
@@ -206,66 +245,39 @@ async fn healthy_run(cluster: &Cluster, client: &Client, servers: &[Server], sta
     let html = reporter.text("html")?;
     assert!(html.contains("No findings</b>.") && html.contains("<svg") && html.contains("&lt;script&gt;alert(1)"));
     assert!(!html.contains("<script"));
-    Ok(end)
+    Ok(())
 }
 
-async fn dropped_index(cluster: &Cluster, client: &Client, servers: &[Server], start: &str) -> Result<String> {
+/// Returns the executions and seconds of the lookup that lost its index, per server.
+fn drop_indexes(servers: &[Server]) -> Result<Vec<(u32, f64)>> {
     let incident = |server: &Server| {
         server.ask(if server.is_postgres { "DROP INDEX customers" } else { "DROP INDEX customers ON orders" })?;
         server.suffer(BY_CUSTOMER)
     };
-    let ledger: Result<Vec<_>> = std::thread::scope(|scope| {
+    std::thread::scope(|scope| {
         let loads: Vec<_> = servers.iter().map(|server| scope.spawn(|| incident(server))).collect();
         loads.into_iter().map(|load| load.join().unwrap()).collect()
-    });
-    let end = settled_sample(client).await?;
-
-    let report = Reporter::new(cluster, start, &end).json()?;
-    assert_eq!(list(&report["findings"]).len(), 2, "{:#}", without_sql(&report["findings"]));
-    for (server, (executions, seconds)) in servers.iter().zip(ledger?) {
-        let finding = only(&report["findings"], server.node, "statement", BY_CUSTOMER);
-        assert_eq!(finding["kind"], "slower_statement");
-        assert!(has(&finding["details"][0]["text"], "per execution rose"), "{}", without_sql(finding));
-        assert!(has(&only(&finding["changes"], server.node, "kind", "schema")["statement"], "DROP INDEX"));
-        let row = only(&table(&report, "top_statements")["rows"], server.node, "statement", BY_CUSTOMER);
-        assert_eq!(row["executions"], executions);
-        assert_close(&row["db_time_s"], seconds);
-    }
-    check_cited_sql(client, &report).await?;
-    Ok(end)
+    })
 }
 
-async fn changed_setting(cluster: &Cluster, client: &Client, postgres: &Server, start: &str) -> Result<String> {
-    client.query("SET CONFIG postgres enable_indexscan = 'off' WAIT 60s").await?;
-    postgres.suffer(BY_ID)?;
-    let end = settled_sample(client).await?;
-    client.query("SET CONFIG postgres enable_indexscan = 'on' WAIT 60s").await?;
-    let restored = settled_sample(client).await?;
-
-    let report = Reporter::new(cluster, start, &end).json()?;
-    assert_eq!(list(&report["findings"]).len(), 1, "{:#}", without_sql(&report["findings"]));
-    let finding = only(&report["findings"], postgres.node, "statement", BY_ID);
-    for changes in [&finding["changes"], &report["changes"]] {
-        let change = only(changes, postgres.node, "kind", "setting");
-        assert!(has(&change["text"], "enable_indexscan was changed from on to off by ann"), "{}", change["text"]);
-    }
-    check_cited_sql(client, &report).await?;
-    Ok(restored)
+fn increment(id: u32) -> String {
+    format!("UPDATE orders SET total = total + 1 WHERE id = {id}")
 }
 
-async fn lock_holder(cluster: &Cluster, client: &Client, servers: &[Server], start: &str) -> Result<()> {
+/// Blocks two updates on each server, takes a sample and releases them. Returns the holders' session IDs.
+async fn block_updates(client: &Client, servers: &[Server]) -> Result<Vec<String>> {
     let (mut holders, mut waiters) = (Vec::new(), Vec::new());
     for server in servers {
         holders.push(server.hold_lock().await?);
         for _ in 0..2 {
-            waiters.push(server.database.begin(&server.in_app("UPDATE orders SET total = total + 1 WHERE id = 1"))?);
+            waiters.push(server.database.begin(&server.in_app(&increment(1)))?);
         }
     }
     let waited = "SELECT node_type FROM cluster_session_samples WHERE wait_class = 'lock' \
         GROUP BY node_type HAVING SUM(db_time_s) >= 6";
     until_both(client, waited).await?;
-    until_both(client, "SELECT node_type FROM cluster_lock_waits GROUP BY 1 HAVING COUNT(DISTINCT waiting_id) = 2")
-        .await?;
+    let waiting = "SELECT node_type FROM cluster_lock_waits GROUP BY 1 HAVING COUNT(DISTINCT waiting_id) = 2";
+    until_both(client, waiting).await?;
     sample(client).await?;
     for (server, (holder, _)) in servers.iter().zip(&mut holders) {
         holder.wait()?;
@@ -273,17 +285,5 @@ async fn lock_holder(cluster: &Cluster, client: &Client, servers: &[Server], sta
         until("the waiters finish", async || server.ask("SELECT total FROM orders WHERE id = 1").ok().filter(is_done))
             .await?;
     }
-    let end = settled_sample(client).await?;
-
-    // The waiting statements were slow too, but their time is part of the lock findings.
-    let report = Reporter::new(cluster, start, &end).json()?;
-    assert_eq!(list(&report["findings"]).len(), 2, "{:#}", without_sql(&report["findings"]));
-    for (server, (_, session)) in servers.iter().zip(&holders) {
-        let details = &only(&report["findings"], server.node, "kind", "lock_waits")["details"];
-        assert!(has(&details[0]["text"], &format!("Session {session} directly blocked")), "{:#}", without_sql(details));
-        assert!(has(&details[0]["statement"], "UPDATE orders"), "{:#}", without_sql(details));
-        let user = if server.is_postgres { "postgres" } else { "root" };
-        assert!(has(&details[1]["text"], &format!("belonged to {user}")), "{:#}", without_sql(details));
-    }
-    check_cited_sql(client, &report).await
+    Ok(holders.into_iter().map(|(_, session)| session).collect())
 }

@@ -1,5 +1,7 @@
 //! A simulated fleet with known counters: every kind of finding, grouping across nodes, privileges and bad arguments.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use anyhow::Result;
 use serde_json::json;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
@@ -42,9 +44,11 @@ fn with(mut row: Cells, column: &'static str, value: impl Into<Value>) -> Cells 
     row
 }
 
-fn node_info(version: &str, started_at_s: i64) -> TableSnapshot {
-    let columns = [("version", DataType::Text, ""), ("started_at", DataType::Timestamp, "")];
-    let row = [version.into(), Value::Timestamp(started_at_s * 1_000_000)];
+fn node_info(node: &str, version: &str, started_at_s: i64) -> TableSnapshot {
+    let (node_type, id) = node.split_once('/').unwrap();
+    let text = |name| (name, DataType::Text, "");
+    let columns = [text("node_type"), text("id"), text("version"), ("started_at", DataType::Timestamp, "")];
+    let row = [node_type.into(), id.into(), version.into(), Value::Timestamp(started_at_s * 1_000_000)];
     Table::new("node_info", &columns).unwrap().row(row).snapshot()
 }
 
@@ -55,19 +59,23 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
     match node {
         // The summary window ends between the last two samples.
         "tidb/t" => {
-            let row = statement(HOSTILE_DIGEST, of([50, 100, 30]), of([50, 100, 30]));
-            let window = Value::Timestamp(of([1, 1, 2]) as i64 * 1_800_000_000);
-            vec![statements(vec![with(row, "summary_begin_time", window)])]
+            let now_us = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_micros() as i64;
+            let start = Value::Timestamp(if step < 2 { 1 } else { now_us });
+            let row = with(statement(HOSTILE_DIGEST, of([50, 100, 30]), 0), "first_seen", start.clone());
+            vec![statements(vec![with(row, "summary_begin_time", start)])]
         }
-        // It is upgraded, which resets its counters, and it stops replicating.
+        // It is upgraded, which resets its counters and changes many settings, and it stops replicating.
         "redis/r" => {
             let get = statement("get", of([1000, 2000, 40]), 0);
             let keys = (step == 2).then(|| statement("keys", 10, 500));
+            let value = if step < 2 { "old" } else { "new" };
+            let settings = (0..10).map(|number| ConfigEntry::new(format!("default{number}"), value, ConfigType::Text));
             let replica = vec![("role", "replica".into()), ("is_running", (step < 2).into())];
             vec![
                 statements([get].into_iter().chain(keys).collect()),
                 built_in("replication", [replica]),
-                if step < 2 { node_info("7.0", 1000 + step as i64) } else { node_info("7.2", 5000) },
+                config_table(settings).unwrap(),
+                if step < 2 { node_info(node, "7.0", 1000 + step as i64) } else { node_info(node, "7.2", 5000) },
             ]
         }
         "mysql/busy" => {
@@ -79,7 +87,12 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
             let seconds = of([1, 1, 201]);
             let io =
                 vec![("wait_class", "io".into()), ("samples", seconds.into()), ("db_time_s", (seconds as f64).into())];
-            vec![built_in("session_samples", [with(io, "first_seen", Value::Timestamp(1))])]
+            let active =
+                vec![("name", "app.active_time".into()), ("metric", "active_time".into()), ("kind", "counter".into())];
+            vec![
+                built_in("session_samples", [with(io, "first_seen", Value::Timestamp(1))]),
+                built_in("status", [with(active, "number", seconds as f64 * 1e3)]),
+            ]
         }
         // On every shard, a setting changes, and 100 executions take 100 s instead of 1 s. Shard 0 is worst.
         _ => {
@@ -107,7 +120,7 @@ async fn simulate(client: &Client) -> Result<Vec<String>> {
     let mut times = Vec::new();
     for step in 0..3 {
         if step == 2 {
-            publisher(client, "host/gone", 500).push(vec![node_info("1", 1)]).await?;
+            publisher(client, "host/gone", 500).push(vec![node_info("host/gone", "1", 1)]).await?;
             let gone = "SELECT 1 FROM nodes WHERE id = 'gone' AND status <> 'up'";
             until(gone, async || client.query(gone).await.ok().filter(|result| result.row_count() == 1)).await?;
         }
@@ -148,7 +161,7 @@ async fn findings_are_ranked_grouped_and_withheld() -> Result<()> {
 
     let setting = only(&findings[1]["changes"], "mysql/s0", "kind", "setting");
     assert_eq!(setting["text"], "Setting optimizer was changed from old to new; no SET CONFIG statement is recorded.");
-    assert_eq!(only(&report["changes"], "mysql/s0", "kind", "setting")["other_nodes"], SHARDS - 1);
+    assert_eq!(only(&table(&report, "settings")["rows"], "mysql/s0", "setting", "")["nodes"], SHARDS);
     let upgrade = only(&findings[5]["changes"], "redis/r", "text", "process");
     assert_eq!(upgrade["text"], "The process restarted with version 7.2, after 7.0.");
     assert!(has(&only(&findings[5]["changes"], "redis/r", "kind", "new_statement")["statement"], "keys"));
@@ -158,11 +171,12 @@ async fn findings_are_ranked_grouped_and_withheld() -> Result<()> {
     assert_eq!(only(top, "tidb/t", "digest", HOSTILE_DIGEST)["executions"], 30);
     let reset = only(top, "redis/r", "digest", "get");
     assert_eq!([&reset["executions"], &reset["is_lower_bound"]], [40, 1]);
-    assert!(reporter.text("markdown")?.contains("| ≥ 40 |"));
     let totals = table(&report, "statement_totals");
     assert_eq!((list(&totals["rows"]).len(), &totals["is_truncated"]), (20, &json!(true)));
 
-    let filtered = reporter.with(&["--node", "mysql/s3", "--node", "tidb"]).json()?;
+    let filter = ["--node", "mysql/s3", "--node", "tidb", "--compare-from", &times[0], "--compare-to", &times[1]];
+    let filtered = reporter.with(&filter).json()?;
+    assert_eq!((&filtered["reference"], &filtered["reference_origin"]), (&report["reference"], &json!("as requested")));
     assert_eq!(
         list(&filtered["findings"]).iter().map(brief).collect::<Vec<_>>(),
         [json!(["slower_statement", "mysql/s3", 0, 100])]
@@ -172,11 +186,9 @@ async fn findings_are_ranked_grouped_and_withheld() -> Result<()> {
     // Compared with the incident itself, no statement has regressed.
     let sample_ids = [&report["range"]["first_sample"], &report["range"]["last_sample"]];
     client.query(&format!("CREATE BASELINE bad FROM SAMPLE {} TO SAMPLE {}", sample_ids[0], sample_ids[1])).await?;
-    for comparison in [&["--baseline", "bad"][..], &["--compare-from", &times[1], "--compare-to", &times[2]]] {
-        let compared = reporter.with(comparison).json()?;
-        assert_eq!(compared["reference"], report["range"]);
-        assert_eq!(table(&compared, "regressions")["rows"], json!([]));
-    }
+    let compared = reporter.with(&["--baseline", "bad"]).json()?;
+    assert_eq!(compared["reference"], report["range"]);
+    assert_eq!(table(&compared, "regressions")["rows"], json!([]));
 
     client.query("CREATE USER ann").await?;
     client.query("GRANT reader TO ann").await?;

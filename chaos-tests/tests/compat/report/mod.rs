@@ -3,6 +3,8 @@
 mod databases;
 mod fleet;
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run};
@@ -80,11 +82,10 @@ fn without_sql(value: &Json) -> Json {
 
 /// Checks that the query cited for each claim on the first page runs and returns rows.
 async fn check_cited_sql(client: &Client, report: &Json) -> Result<()> {
-    for finding in list(&report["findings"]) {
-        for claim in [finding].into_iter().chain(list(&finding["details"])).chain(list(&finding["changes"])) {
-            let sql = claim["sql"].as_str().unwrap();
-            ensure!(client.query(sql).await?.row_count() > 0, "no rows: {sql}");
-        }
+    let findings = list(&report["findings"]).iter();
+    let claims = findings.flat_map(|one| [one].into_iter().chain(list(&one["details"])).chain(list(&one["changes"])));
+    for sql in claims.map(|claim| claim["sql"].as_str().unwrap()).collect::<BTreeSet<_>>() {
+        ensure!(client.query(sql).await?.row_count() > 0, "no rows: {sql}");
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ mod availability;
 mod statements;
 mod waits;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use unum_sdk::Error;
@@ -93,10 +94,21 @@ pub(crate) async fn collect(context: &Context<'_>, sections: &[Section]) -> Resu
         finding.changes = checks.changes_before(finding).await?;
     }
 
-    let mut changes: Vec<_> = tables().flat_map(events::changes).collect();
-    changes.sort_by_key(|change| std::cmp::Reverse(change.time));
-    changes.truncate(RANGE_CHANGES_MAX);
+    let changes = latest(tables().flat_map(events::changes).collect(), RANGE_CHANGES_MAX);
     Ok(Summary { findings, omitted, changes, caveats: checks.caveats })
+}
+
+/// At most `most` changes, the latest first. The kinds take turns, so that the settings that a restart changed do not
+/// displace the restart.
+fn latest(mut changes: Vec<Change>, most: usize) -> Vec<Change> {
+    changes.sort_by_key(|change| Reverse(change.time));
+    let mut counts = BTreeMap::new();
+    let turn = |change: Change| (*counts.entry(change.kind).and_modify(|count| *count += 1).or_insert(0), change);
+    let mut turns: Vec<(usize, Change)> = changes.into_iter().map(turn).collect();
+    turns.sort_by_key(|(turn, _)| *turn);
+    let mut chosen: Vec<_> = turns.into_iter().take(most).map(|(_, change)| change).collect();
+    chosen.sort_by_key(|change| Reverse(change.time));
+    chosen
 }
 
 impl Finding {
@@ -257,8 +269,6 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
         let own_digest = quote(finding.digest.as_deref().unwrap_or_default());
         let new = self.table(events::NEW_STATEMENTS, events::new_statements_sql(&recent, &node, &own_digest)).await?;
         changes.extend(events::changes(&new).take(NEW_STATEMENTS_MAX));
-        changes.sort_by_key(|change| std::cmp::Reverse(change.time));
-        changes.truncate(CHANGES_MAX);
-        Ok(changes)
+        Ok(latest(changes, CHANGES_MAX))
     }
 }

@@ -118,3 +118,13 @@ async fn text_from_nodes_stays_text() {
     let json: serde_json::Value = serde_json::from_str(&rendered(&report, Format::Json)).unwrap();
     assert_eq!(json["findings"][0]["statement"], HOSTILE);
 }
+
+#[tokio::test]
+async fn lower_bounds_are_marked_on_sums_only() {
+    let mut report = report(Failure::Failed(String::new())).await.unwrap();
+    let table = &mut report.sections[0].tables[0];
+    let cells = table.columns.iter().map(|column| (column.name.into(), Cell::Integer(40)));
+    table.rows = vec![Record(cells.chain([("is_lower_bound".into(), Cell::Integer(1))]).collect())];
+    assert!(rendered(&report, Format::Markdown).contains("| ≥ 40 s | ≥ 40 | 40 | ≥ 40 | 40 | 40 s |"));
+    assert_eq!(rendered(&report, Format::Html).matches("≥&nbsp;40").count(), 3);
+}

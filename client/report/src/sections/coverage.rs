@@ -28,7 +28,7 @@ pub(crate) const OUTAGES: Layout = Layout {
         Column::new("node", "Node", Node),
         Column::new("worst_status", "Status", Text),
         Column::new("samples", "Samples", Number),
-        Column::new("since", "Since", Time),
+        Column::new("since", "First seen at", Time),
         Column::new("seen_at", "Last seen at", Time),
     ],
 };
@@ -70,7 +70,7 @@ GROUP BY node_type ORDER BY node_count DESC, node_type"
     );
     let outages = format!(
         "SELECT CONCAT(node_type, '/', id) AS node, MIN(status) AS worst_status, COUNT(*) AS samples,
-  MIN(status_since) AS since, MAX(sampled_at) AS seen_at, MIN(sample_id) AS onset_sample, MAX(sample_id) AS last_sample,
+  MIN(sampled_at) AS since, MAX(sampled_at) AS seen_at, MIN(sample_id) AS onset_sample, MAX(sample_id) AS last_sample,
   COUNT(*) OVER () AS affected
 FROM history.nodes WHERE {range} AND {by_id} AND status IN ('stale', 'down')
 GROUP BY node_type, id ORDER BY since DESC, node"

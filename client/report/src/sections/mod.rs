@@ -50,8 +50,11 @@ impl Kind {
             Self::Locks => ("locks", Vec::new(), locks::tables(context).await?),
             Self::Hosts => ("hosts", hosts::charts(context).await?, hosts::tables(context).await?),
             Self::Changes => {
+                let mut settings = context.table(events::SETTINGS, events::settings_sql(range, nodes)).await?;
+                // The query joins live tables, which warn about nodes that are down now, not in the range.
+                settings.source.warnings.clear();
                 let tables = vec![
-                    context.table(events::SETTINGS, events::settings_sql(range, nodes)).await?,
+                    settings,
                     context.table(events::SCHEMA, events::schema_sql(range, nodes)).await?,
                     context.table(events::RESTARTS, events::restarts_sql(range, nodes)).await?,
                 ];
