@@ -55,7 +55,7 @@ impl ColumnType {
 
     /// Converts an array of a narrower type.
     pub(super) fn widen(self, array: &ArrayRef) -> ArrayRef {
-        let wanted = self.build(std::iter::empty()).data_type().clone();
+        let wanted = self.field("", "").data_type().clone();
         match array.data_type() {
             same if *same == wanted => Arc::clone(array),
             ArrowType::Null => new_null_array(&wanted, array.len()),

@@ -14,8 +14,8 @@ pub(super) struct Counters {
     pub(super) filter: Option<(usize, &'static [&'static str])>,
     /// The time at which a row's counters started.
     pub(super) first_seen: Option<usize>,
-    /// Whether every reading lists all rows, so that a new row started at zero.
-    pub(super) is_complete: bool,
+    /// A key column that can change while a row keeps its counts and its `first_seen`, which is by the agent's clock.
+    pub(super) movable_key: Option<usize>,
     /// Whether a counter can decrease without a reset, as a sum over indexes does when one is dropped.
     pub(super) can_shrink: bool,
     /// Whether the counters restart with the database server.
@@ -86,8 +86,9 @@ impl Counters {
             counters,
             filter,
             first_seen: columns.existing(&["first_seen"])?.pop(),
-            is_complete: table == "session_samples",
-            can_shrink: table == "table_activity",
+            // The agent replaces its own digest with the server's once the statement has completed.
+            movable_key: visible("digest").filter(|_| table == "session_samples"),
+            can_shrink: matches!(table, "table_activity" | "session_samples"),
             is_from_server: !matches!(table, "session_samples" | "metrics"),
             statements,
         })

@@ -141,7 +141,7 @@ impl Deltas {
                     let was_renamed = interval.digest(new).is_some_and(|digest| vanished_digests.contains(digest));
                     if interval.started_from_zero(new, was_renamed) {
                         interval.whole(new, "new", false, events);
-                    } else {
+                    } else if !interval.moved(new, &vanished, events) {
                         unknown.push(new);
                         interval.without_values(None, Some(new), "unknown", events);
                     }
@@ -184,7 +184,7 @@ impl<'a> Interval<'a> {
             was_reset: happened(Cause::Restart) || (is_statements && happened(Cause::StatementsReset)),
             is_uncertain: !is_statements && happened(Cause::PartialReset),
             new_after_us: start_us.unwrap_or(previous.sample.at_us),
-            complete_at_us: start_us.filter(|_| rules.is_complete),
+            complete_at_us: None,
         };
         if let Some(statements) = &rules.statements {
             // `last_seen` is by the same clock as `first_seen`, which may be ahead of the agent's.
@@ -264,12 +264,38 @@ impl<'a> Interval<'a> {
         }
     }
 
+    /// Counts a new key from the totals of the `vanished` rows that can have moved to it. False if there are none.
+    fn moved(&self, new: RowId, vanished: &[RowId], events: &mut Events) -> bool {
+        let Some(movable) = self.rules.movable_key else { return false };
+        let value = |column: usize, row: RowId| self.timeline.value(column, row);
+        let is_source = |old: &RowId| {
+            self.rules.key.iter().all(|&column| column == movable || value(column, *old) == value(column, new))
+        };
+        let sources: Vec<RowId> = vanished.iter().copied().filter(is_source).collect();
+        if sources.is_empty() {
+            return false;
+        }
+        for &column in &self.rules.counters {
+            let total = from_zero(value(column, new));
+            let increase = sources.iter().try_fold(total, |rest, old| difference(value(column, *old), rest));
+            events.increases.push(increase.unwrap_or(ValueRef::Null));
+        }
+        self.push(None, Some(new), "growth", true, events);
+        true
+    }
+
     /// A key that both readings have.
     fn continued(&self, old: RowId, new: RowId, events: &mut Events) {
         if old == new && !self.was_reset {
             return;
         }
         let first_seen = self.first_seen(old).zip(self.first_seen(new));
+        if self.rules.movable_key.is_some()
+            && first_seen.is_some_and(|(old, new)| old != new && new <= self.new_after_us)
+        {
+            // Older counts have joined or left the row.
+            return self.without_values(None, Some(new), "unknown", events);
+        }
         if first_seen.map_or(self.was_reset, |(old, new)| new > old) {
             return self.whole(new, "reset", true, events);
         }

@@ -11,6 +11,7 @@ use super::table::{self, Function, HistoryTable, Origin, Stored};
 use crate::mysql::functions::zone::Zone;
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
+use crate::statement::history::timestamp;
 use crate::syntax::names::cluster_table;
 use crate::tables::view::View;
 use crate::{Error, Named, suggest, variables};
@@ -34,9 +35,14 @@ pub fn usage(function: &str) -> Error {
     Error::Invalid(format!("wrong arguments for {function}(); use {usage}"))
 }
 
-/// A value as a time in the session's zone.
+/// A value as a time. Without an offset, it is in the session's zone.
 pub fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
-    let zone = Zone::parse(variables::time_zone(&view.session));
+    let zone = variables::time_zone(&view.session);
+    // MySQL's conversion ignores trailing text, such as an offset, and would select another sample.
+    if let Some(text) = value.to_text().filter(|_| value.is_textual()) {
+        return timestamp(&text, zone).map(Point::Time);
+    }
+    let zone = Zone::parse(zone);
     let utc = value.to_datetime().and_then(|(local, _)| zone?.utc(local));
     utc.map(|utc| Point::Time(utc.and_utc().timestamp_micros())).ok_or_else(|| {
         Error::Invalid(format!(

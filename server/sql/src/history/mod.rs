@@ -23,9 +23,17 @@ mod timeline;
 use std::sync::Arc;
 
 use datafusion::execution::memory_pool::MemoryReservation;
-use unum_catalog::history::Sample;
+use unum_catalog::State;
+use unum_catalog::history::{FEATURE, Sample};
+use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::table::HistoryTable;
+use crate::Error;
+
+/// Fails if the cluster's feature level has no history.
+pub(crate) fn check_level(state: &State) -> Result<(), Error> {
+    state.level().require(FeatureLevel::V2, FEATURE).map_err(|invalid| Error::Invalid(invalid.to_string()))
+}
 
 /// The past data that one statement reads.
 #[derive(Debug, Default)]

@@ -212,7 +212,7 @@ impl Scanner {
     }
 
     fn begin(&mut self, timeline: Timeline) -> Result<(), Error> {
-        let carried: usize = self.carries.values().map(Carry::bytes).sum();
+        let carried: usize = self.carries.values().map(|carry| carry.bytes).sum();
         // A comparison encodes the rows, and a batch copies them.
         self.request.memory.try_resize(carried + 2 * timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES)?;
         let deltas = match &self.request.table.function {

@@ -40,12 +40,7 @@ pub(super) struct Carry {
     reading: Option<Reading>,
     rows: usize,
     columns: Vec<Option<ArrayRef>>,
-}
-
-impl Carry {
-    pub(super) fn bytes(&self) -> usize {
-        self.columns.iter().flatten().map(column::bytes).sum()
-    }
+    pub(super) bytes: usize,
 }
 
 /// One node's row versions and the steps in which they exist.
@@ -192,7 +187,8 @@ impl Timeline {
         let rows = self.starts.iter().flatten().copied().filter(|row| self.exists_at(*row, last));
         let rows = UInt32Array::from_iter_values(rows);
         let copy = |column: &Option<ArrayRef>| column.as_ref().map(|column| take(column, &rows, None)).transpose();
-        let columns = self.columns.iter().map(copy).collect::<Result<_, _>>().map_err(arrow_failed)?;
-        Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, rows: rows.len(), columns })
+        let columns = self.columns.iter().map(copy).collect::<Result<Vec<_>, _>>().map_err(arrow_failed)?;
+        let bytes = columns.iter().flatten().map(column::bytes).sum();
+        Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, rows: rows.len(), columns, bytes })
     }
 }

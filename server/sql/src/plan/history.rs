@@ -17,7 +17,7 @@ use super::{Planner, plan};
 use crate::Error;
 use crate::exec::memory::QueryMemory;
 use crate::history::samples::Point;
-use crate::history::{Past, as_of, functions};
+use crate::history::{Past, as_of, check_level, functions};
 use crate::mysql::columns::{Column, canonical};
 use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::mysql::value::Value;
@@ -95,6 +95,7 @@ impl Planner {
         if select.as_of.is_none() && first_call(&select.statement).is_none() {
             return Ok(None);
         }
+        check_level(&view.state)?;
         let mut resolved = Ast::clone(&select.statement);
         let view = match &select.as_of {
             Some(as_of) => self.view_as_of(view, as_of, &select.statement, memory).await?,

@@ -348,6 +348,7 @@ pub(super) fn check_reads(view: &View, schema: &str, references: &[TableReferenc
         view.may_read(schema, table)?;
         if !view.has_table(schema, table) {
             if schema == HISTORY {
+                history::check_level(&view.state)?;
                 return Err(history::functions::unknown_table(view, table));
             }
             let Some(names) = view.table_names(schema) else {

@@ -204,7 +204,7 @@ fn bound(keyword: &str, statement: &mut Cursor<'_>, context: &Context<'_>) -> Re
 }
 
 /// Reads a time with an offset, or a local time in the session's zone.
-fn timestamp(text: &str, zone: &str) -> Result<i64, Error> {
+pub(crate) fn timestamp(text: &str, zone: &str) -> Result<i64, Error> {
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {
         return Ok(time.timestamp_micros());
     }

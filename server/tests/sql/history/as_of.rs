@@ -4,7 +4,7 @@ use unum_catalog::{Command, NodeStatus, Silence};
 use unum_proto::model::{Kept, NodeKey, Value};
 use unum_proto::stored::history_change::Kind;
 
-use super::{JOBS, Replica, START_US, three_samples};
+use super::{Fixture, JOBS, LIMITS, Replica, START_US, three_samples};
 
 #[tokio::test]
 async fn every_way_to_name_a_sample_reads_it() {
@@ -19,6 +19,7 @@ async fn every_way_to_name_a_sample_reads_it() {
         "TIMESTAMP '2026-01-01 00:01:59.999999'".to_owned(),
         "TIMESTAMP '2026-01-01 00:11:00' - INTERVAL 10 MINUTE".to_owned(),
         "TIMESTAMP NOW() - INTERVAL TIMESTAMPDIFF(SECOND, '2026-01-01 00:01:30', NOW()) SECOND".to_owned(),
+        "TIMESTAMP '2026-01-01 02:01:00+02:00'".to_owned(),
         "TIMESTAMP @at".to_owned(),
     ] {
         let sql = format!("SELECT node_id, name, depth FROM cluster_jobs AS OF {clause} ORDER BY 1, 2");
@@ -93,6 +94,15 @@ async fn rows_have_the_schema_status_and_provenance_of_their_sample() {
 }
 
 #[tokio::test]
+async fn feature_level_1_has_no_history() {
+    let mut fixture = Fixture::new(LIMITS);
+    for from in ["nodes AS OF SAMPLE 1", "history.nodes", "changes('nodes', 1, 2)"] {
+        let error = fixture.answer(&format!("SELECT * FROM {from}")).await.err().unwrap();
+        assert!(error.to_string().contains("requires feature level 2"), "{from}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn missing_data_is_an_error() {
     let mut replica = Replica::new();
     replica.fails("SELECT * FROM nodes AS OF SAMPLE 1", "the cluster has no samples").await;
@@ -107,6 +117,7 @@ async fn missing_data_is_an_error() {
         ("cluster_jobs AS OF TIMESTAMP '2026-01-01 00:03:10'", "is lost; the nearest are sample 3 "),
         ("cluster_jobs AS OF TIMESTAMP '2030-01-01'", "the latest is sample 6 "),
         ("cluster_jobs AS OF TIMESTAMP 'noon'", "'noon' is not a valid time"),
+        ("cluster_jobs AS OF TIMESTAMP '2026-01-01 00:01 PM'", "is not a valid time"),
         ("cluster_jobs AS OF TIMESTAMP NULL", "NULL is not a valid time"),
         ("cluster_jobs AS OF SAMPLE 4", "is lost"),
         ("cluster_jobs AS OF SAMPLE 7", "sample 7 does not exist"),

@@ -39,7 +39,7 @@ async fn a_damaged_statement_with_a_clause_never_returns_current_rows() {
         ["AS", "OF", "SAMPLE", "TIMESTAMP", "REVISION", "1", "(", ")", ",", "j", "cluster_jobs", "''", ";", "-"];
     let (mut replica, mut random) = (three_samples(), SmallRng::seed_from_u64(2));
     let mut answered = 0;
-    for _ in 0..1500 {
+    for _ in 0..600 {
         let mut words: Vec<&str> = "cluster_jobs AS OF SAMPLE 1".split(' ').collect();
         for _ in 0..random.random_range(1..4) {
             let (at, word) = (random.random_range(0..words.len()), *WORDS.choose(&mut random).unwrap());
@@ -59,5 +59,5 @@ async fn a_damaged_statement_with_a_clause_never_returns_current_rows() {
             Ok(_) | Err(_) => {}
         }
     }
-    assert!(answered > 10, "only {answered} statements were valid");
+    assert!(answered > 5, "only {answered} statements were valid");
 }

@@ -131,6 +131,22 @@ async fn only_status_counters_have_increases() {
 }
 
 #[tokio::test]
+async fn session_samples_that_change_their_digest_count_once() {
+    const TABLE: &str =
+        "session_samples(digest text, wait_class text, samples uint, db_time_s double, first_seen time)";
+    let sql = "SELECT digest, samples, db_time_s, delta_kind FROM deltas('session_samples', 1, 2) ORDER BY digest";
+    for (readings, expected) in [
+        (["own,lock,20,20,-20", "server,lock,30,30.5,-20"], "own,,,vanished; server,10,10.5,growth"),
+        (["own,lock,20,20,-20", "server,cpu,30,30,-20"], "own,,,vanished; server,,,unknown"),
+        (["a,lock,5,5,-9; own,lock,20,20,-20", "a,lock,26,26,-20"], "a,,,unknown; own,,,vanished"),
+        (["a,lock,25,25,-20", "a,lock,20,20,-20; own,lock,6,6,-9"], "a,,,growth; own,,,unknown"),
+        (["a,lock,20,20,-20", "a,lock,25,25,10; b,cpu,3,3,50"], "a,25,25.0,reset; b,3,3.0,new"),
+    ] {
+        sampled(TABLE, &readings).check(sql, expected).await;
+    }
+}
+
+#[tokio::test]
 async fn a_dropped_index_does_not_reset_a_tables_counters() {
     let table = "table_activity(schema_name text, table_name text, rows_read uint, rows_inserted uint)";
     let mut replica = sampled(table, &["app,t,9000,500", "app,t,4000,510"]);
