@@ -228,8 +228,10 @@ async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
     let mut filler = publisher(&client, "filler");
     let mut value = 0;
     while (1..=3).any(|replica| cluster.metric(replica, "unum_raft_snapshots_asked_total") < Some(2.0)) {
-        value += 1;
-        filler.push(counter(value)).await?;
+        for _ in 0..50 {
+            value += 1;
+            filler.push(counter(value)).await?;
+        }
     }
     model.verify(&cluster, 3, 1..=2).await?;
     (1..=3).try_for_each(|replica| cluster.kill(replica))?;
