@@ -146,11 +146,11 @@ fn shown(state: &State, table: &TableName) -> Vec<String> {
 
 /// The same for some columns and the provenance. An unknown column is NULL.
 fn shown_columns(state: &State, table: &TableName, names: &[String]) -> Vec<String> {
-    // The copy has an empty columnar cache, so the result depends only on the state's records.
-    let table = &state.tables[table].of_nodes(|_| true);
+    let table = &state.tables[table];
     let schema = cluster_schema(table);
     let column = |name: &str| whole_column(state, table, schema.index_of(name).ok()?);
     let columns: Vec<_> = names.iter().map(String::as_str).chain(PROVENANCE).map(column).collect();
+    assert!(columns.iter().flatten().all(|column| column.len() == table.rows()), "the catalog's columns are stale");
     let row = |row| {
         let cells = columns.iter().map(|column| column.as_ref().map_or(ValueRef::Null, |c| columns::value(c, row)));
         format!("{:?}", cells.collect::<Vec<_>>())
