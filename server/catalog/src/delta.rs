@@ -1,8 +1,7 @@
 //! The deltas of a push as part of a command, and their encoding in a log entry.
 
-use prost::Message;
-use unum_proto::model::{Invalid, TableDelta};
-use unum_proto::{stored, wire};
+use unum_proto::model::TableDelta;
+use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::StampedPush;
@@ -22,24 +21,19 @@ impl StampedPush {
     /// Adds deltas to the content hash, and returns them for [`crate::Proposal::delta_pushes`].
     pub fn with_deltas(mut self, tables: Vec<TableDelta>, growth_bytes_max: u64) -> (Self, Deltas) {
         if !tables.is_empty() {
-            self.content_hash = xxh3_64_with_seed(&encoded(&tables), self.content_hash);
+            self.content_hash = xxh3_64_with_seed(&TableDelta::encode_all(&tables), self.content_hash);
         }
         (self, Deltas { tables, growth_bytes_max })
     }
 }
 
-fn encoded(tables: &[TableDelta]) -> Vec<u8> {
-    wire::TableDeltas { deltas: tables.iter().map(Into::into).collect() }.encode_to_vec()
-}
-
 impl Deltas {
     pub(super) fn to_stored(&self) -> stored::PushDeltas {
-        stored::PushDeltas { tables: encoded(&self.tables), growth_bytes_max: self.growth_bytes_max }
+        stored::PushDeltas { tables: TableDelta::encode_all(&self.tables), growth_bytes_max: self.growth_bytes_max }
     }
 
     pub(super) fn from_stored(stored: stored::PushDeltas) -> Result<Self, String> {
-        let tables = wire::TableDeltas::decode(&stored.tables[..]).map_err(|error| error.to_string())?.deltas;
-        let tables = tables.into_iter().map(TableDelta::try_from).collect::<Result<_, Invalid>>();
-        Ok(Self { tables: tables.map_err(|invalid| invalid.to_string())?, growth_bytes_max: stored.growth_bytes_max })
+        let tables = TableDelta::decode_all(&stored.tables).map_err(|invalid| invalid.to_string())?;
+        Ok(Self { tables, growth_bytes_max: stored.growth_bytes_max })
     }
 }

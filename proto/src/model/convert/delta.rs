@@ -38,6 +38,23 @@ impl TryFrom<wire::TableDelta> for TableDelta {
     }
 }
 
+impl TableDelta {
+    /// Encodes deltas as a `TableDeltas` message, which is how the Raft log stores them.
+    pub fn encode_all(deltas: &[Self]) -> Vec<u8> {
+        wire::TableDeltas { deltas: deltas.iter().map(Into::into).collect() }.encode_to_vec()
+    }
+
+    /// Reads what [`TableDelta::encode_all`] wrote.
+    ///
+    /// # Errors
+    /// If the bytes are not such a message, or have an invalid name.
+    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, Invalid> {
+        let message = wire::TableDeltas::decode(bytes);
+        let message = message.map_err(|error| Invalid::new(error.to_string(), "expected a TableDeltas message"))?;
+        message.deltas.into_iter().map(Self::try_from).collect()
+    }
+}
+
 impl wire::Push {
     /// Moves the deltas to `compressed_deltas` if they are large enough to gain from it.
     pub fn compress_deltas(&mut self) {
