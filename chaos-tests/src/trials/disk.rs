@@ -69,16 +69,17 @@ async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyho
     cannot_run(missing(false, &["strace"]))?;
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
-    let mut publishers: Vec<_> = (0..24).map(|node| publisher(&client, &format!("n{node}"))).collect();
+    let mut publishers: Vec<_> = (0..48).map(|node| publisher(&client, &format!("n{node}"))).collect();
     for node in &mut publishers {
         node.register().await?;
     }
     let tracers = hold_syncs(&cluster, &[1], Duration::from_millis(900)).await?;
-    // Each push fills a batch, and only a few batches are synced per second.
+    // Two pushes fill a batch, and only a few batches are synced per second.
     let pushes = futures::future::join_all(publishers.iter_mut().map(async |node| {
         for value in 0.. {
-            match node.push(counter_with(value, 100_000)).await {
-                Ok(_) | Err(Error::Deadline { .. } | Error::OutcomeUnknown { .. }) => {}
+            match node.push(counter_with(value, 60_000)).await {
+                Ok(ack) => assert_eq!(ack.refused, []),
+                Err(Error::Deadline { .. } | Error::OutcomeUnknown { .. }) => {}
                 Err(error) => return error,
             }
         }
