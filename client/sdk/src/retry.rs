@@ -26,6 +26,10 @@ const SHARE_OF_REST: u32 = 3;
 /// The least time for one attempt: two round trips over an ocean.
 const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 
+/// A request that cannot be repeated is not retried with less time than this. The attempt would time out, and replace
+/// a known failure with an unknown outcome.
+const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
+
 /// What is to be told where nothing was tried.
 const NO_TIME: &str = "the timeout was too short to send the request";
 
@@ -128,7 +132,7 @@ where
     F: Future<Output = Result<T, Attempt>>,
 {
     let deadline = Instant::now() + timeout;
-    let mut pause = PAUSE_MIN;
+    let (mut pause, mut has_tried) = (PAUSE_MIN, false);
     let mut so_far = SoFar { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
         // A replica rejects such a certificate by closing the connection, often before its TLS alert can be read.
@@ -143,7 +147,8 @@ where
         let reached_before = so_far.reached;
         for _ in 0..endpoints.len() {
             let rest = deadline.saturating_duration_since(Instant::now());
-            if rest.is_zero() {
+            let is_retry = std::mem::replace(&mut has_tried, true);
+            if rest.is_zero() || (is_retry && repeat == Repeat::Once && rest < RETRY_ONCE_MIN) {
                 return Err(so_far.give_up(endpoints, timeout));
             }
             let share = if endpoints.len() == 1 { rest } else { rest.min((rest / SHARE_OF_REST).max(ATTEMPT_MIN)) };
