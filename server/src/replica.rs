@@ -207,7 +207,7 @@ impl Replica {
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
         tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
-        let backups = BackupService::new(group.clone(), options.data_dir.clone(), history.clone());
+        let backups = BackupService::new(group.clone(), options.data_dir.clone()).with_history(history.clone());
         let log_ins = LogInService::new(group.clone(), audit.clone(), options.certificates.clone());
         let enrolments = EnrolmentService::new(group.clone(), audit.clone(), options.certificates.clone());
         let enrolments = std::sync::Arc::new(enrolments);

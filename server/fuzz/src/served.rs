@@ -81,7 +81,7 @@ impl Served {
         let enrolments = std::sync::Arc::new(EnrolmentService::new(group.clone(), audit.clone(), None));
         let admin = AdminService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
-        let backups = BackupService::new(group.clone(), std::env::temp_dir(), history.clone());
+        let backups = BackupService::new(group.clone(), std::env::temp_dir()).with_history(history.clone());
         let doorkeeper =
             Authenticator { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };

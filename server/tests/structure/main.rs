@@ -1,6 +1,7 @@
-//! Structural checks that Cargo cannot make: released import paths, and the layers inside the server crate.
+//! Structural checks that Cargo cannot make: released import paths and signatures, and the layers inside the server crate.
 
 mod paths_99fde63;
+mod signatures_99fde63;
 
 use std::path::Path;
 

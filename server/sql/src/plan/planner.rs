@@ -43,7 +43,9 @@ use crate::optimizer::workarounds::{
 };
 use crate::statement::{ColumnNames, KeptUnder, Select};
 use crate::syntax::Fingerprint;
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, LISTED_SCHEMAS, SCHEMAS, cluster_table, current_schema};
+use crate::syntax::names::{
+    ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA, HISTORY, LISTED_SCHEMAS, cluster_table, current_schema,
+};
 use crate::tables::information_schema::pushed;
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
@@ -264,7 +266,7 @@ fn columns_of(view: &View, schema: &str, name: &ObjectName) -> Option<Vec<(Strin
         [.., schema, table] => (schema.as_str(), table),
         [] => return None,
     };
-    let schema = SCHEMAS.into_iter().find(|known| *known == schema)?;
+    let schema = ALL_SCHEMAS.into_iter().find(|known| *known == schema)?;
     let columns = ViewTable::of(view, schema, table)?.schema();
     let is_provenance = |name: &str| view.is_provenance(schema, table, name);
     Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())

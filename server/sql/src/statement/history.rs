@@ -3,18 +3,17 @@
 use std::cmp::Ordering;
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
-use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 use unum_catalog::history::Sample;
 use unum_proto::model::TableName;
 use unum_proto::stored::{AlterHistory, TableNames};
 
+use super::configure::parsed;
 use super::drop_table::pushed_table;
-use super::{ColumnNames, ResultKind, Select, change_key};
+use super::{Select, change_key};
 use crate::Error;
 use crate::mysql::functions::zone::Zone;
 use crate::syntax::cursor::Cursor;
-use crate::syntax::dialect::Dialected;
 use crate::variables::Context;
 
 const DURATIONS: &[(&str, u64)] = &[("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400), ("WEEK", 604_800)];
@@ -102,17 +101,7 @@ pub fn sample_read(id: u64) -> Result<Select, Error> {
     let sql = format!(
         "SELECT sample_id, sampled_at, revision FROM information_schema.history_samples WHERE sample_id = {id}"
     );
-    let statement = Parser::parse_sql(&Dialected, &sql)?.remove(0);
-    let (column_names, kind) = (ColumnNames::default(), ResultKind::Metadata);
-    Ok(Select {
-        statement: statement.into(),
-        column_names,
-        kind,
-        is_status: false,
-        kept_under: None,
-        if_view: None,
-        as_of: None,
-    })
+    Ok(Select::metadata(parsed(&sql)?))
 }
 
 pub(super) fn alter(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<HistoryAction, Error> {

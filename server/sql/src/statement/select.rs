@@ -65,4 +65,9 @@ impl Select {
             as_of: None,
         }
     }
+
+    /// A query that the server writes itself, and whose result does not depend on which nodes are up.
+    pub(super) fn metadata(statement: Ast) -> Self {
+        Self { kind: ResultKind::Metadata, ..Self::uncached(statement, ColumnNames::default()) }
+    }
 }

@@ -21,8 +21,10 @@ pub const MYSQL: &str = "mysql";
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
 /// The rows of all samples. It is not listed, so that a dump of all schemas does not include them.
 pub const HISTORY: &str = "history";
+/// The schemas of current data.
+pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA];
 /// All schemas.
-pub const SCHEMAS: [&str; 5] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY];
+pub(crate) const ALL_SCHEMAS: [&str; 5] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY];
 /// Those that are listed. A dump of all that are must not replace another server's users.
 pub const LISTED_SCHEMAS: [&str; 2] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA];
 
@@ -50,7 +52,7 @@ pub fn cluster_table(name: &str) -> Option<&str> {
 
 /// The name of a schema that there is.
 pub fn known_schema(name: String) -> Result<String, Error> {
-    one_of(&SCHEMAS, name)
+    one_of(&ALL_SCHEMAS, name)
 }
 
 /// The same of one that is listed.

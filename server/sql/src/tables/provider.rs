@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::scan::ViewTable;
 use super::view::View;
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, SCHEMAS};
+use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 /// A view as DataFusion's catalog.
 #[derive(Debug)]
@@ -35,11 +35,11 @@ impl ViewCatalog {
 
 impl CatalogProvider for ViewCatalog {
     fn schema_names(&self) -> Vec<String> {
-        SCHEMAS.map(str::to_owned).to_vec()
+        ALL_SCHEMAS.map(str::to_owned).to_vec()
     }
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
-        let schema = SCHEMAS.into_iter().find(|schema| *schema == name)?;
+        let schema = ALL_SCHEMAS.into_iter().find(|schema| *schema == name)?;
         Some(Arc::new(ViewSchema { view: Arc::clone(&self.view), schema, expanded: Arc::clone(&self.expanded) }))
     }
 }

@@ -19,7 +19,7 @@ use super::reader::Reader;
 use super::stored_views;
 use crate::Limits;
 use crate::history::HistoryTable;
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, SCHEMAS, cluster_table};
+use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
 use crate::variables::Context;
 
 /// Name, type and meaning of each column.
@@ -362,7 +362,7 @@ impl View {
 
     /// The tables of a schema, or none if there is no such schema.
     pub fn table_names(&self, schema: &str) -> Option<Vec<String>> {
-        SCHEMAS
+        ALL_SCHEMAS
             .contains(&schema)
             .then(|| self.list().into_iter().filter(|t| t.schema == schema).map(|t| t.name).collect())
     }

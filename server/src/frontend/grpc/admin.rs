@@ -53,7 +53,7 @@ impl wire::admin_server::Admin for AdminApi {
     async fn backup(&self, request: Request<wire::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         let (who, address) = (principal(&request)?, address(&request));
         let wire::BackupRequest { stale, history } = request.into_inner();
-        let backup = self.backups.take(stale, history, &who).await;
+        let backup = self.backups.take_with(stale, history, &who).await;
         let user = who.user().map(ToString::to_string).unwrap_or_default();
         self.admin.note_backup(user, address, backup.as_ref().err().map(ToString::to_string));
         let backup = backup.map_err(from_backup)?;

@@ -52,18 +52,28 @@ pub struct BackupService {
     /// Where its files are. They have no name.
     scratch: PathBuf,
     places: Arc<Semaphore>,
-    history: HistoryService,
+    history: Option<HistoryService>,
 }
 
 impl BackupService {
     /// A service of that replica.
-    pub fn new(group: Group, scratch: PathBuf, history: HistoryService) -> Self {
-        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)), history }
+    pub fn new(group: Group, scratch: PathBuf) -> Self {
+        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)), history: None }
+    }
+
+    /// Allows backups that include the history files.
+    pub fn with_history(self, history: HistoryService) -> Self {
+        Self { history: Some(history), ..self }
     }
 
     /// The catalog as of one revision: with all that was acknowledged before, unless what this replica has is enough.
     /// As much as anybody may have who may back up: everything.
-    pub async fn take(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
+    pub async fn take(&self, stale: bool, by: &Principal) -> Result<Backup, BackupError> {
+        self.take_with(stale, false, by).await
+    }
+
+    /// [`Self::take`], optionally with the history files.
+    pub async fn take_with(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
         let may = |state: &State| state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "back up the catalog");
         granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
             Ungranted::Denied(denied) => denied.into(),
@@ -80,7 +90,9 @@ impl BackupService {
         // Without samples, the backup keeps the format that earlier releases read.
         let archive = match with_history && state.history().latest().is_some() {
             true => {
-                let archive = self.history.archive(&state, Instant::now() + BARRIER_TIMEOUT).await;
+                let unavailable = || BackupError::History("this service has no history store".into());
+                let history = self.history.as_ref().ok_or_else(unavailable)?;
+                let archive = history.archive(&state, Instant::now() + BARRIER_TIMEOUT).await;
                 Some(archive.map_err(BackupError::History)?)
             }
             false => None,

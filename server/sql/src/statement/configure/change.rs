@@ -5,8 +5,6 @@ use std::time::Duration;
 use sqlparser::ast::Expr;
 use unum_proto::model::ChangeId;
 
-use crate::opaque::Opaque;
-
 /// A statement that changes configuration.
 #[derive(Debug, Clone)]
 pub struct Configure {
@@ -33,7 +31,7 @@ pub enum What {
     /// It sets the value of all settings that a condition is true of.
     Update {
         /// The condition over `cluster_config`.
-        condition: Option<Opaque<Expr>>,
+        condition: Option<Box<Expr>>,
         /// The value.
         value: String,
     },

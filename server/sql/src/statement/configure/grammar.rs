@@ -178,7 +178,7 @@ impl<'a> ConfigureParser<'a> {
         let condition = update.selection.map(|mut condition| {
             rewrite::to_datafusion(&mut condition, context)?;
             expr::to_condition(&mut condition);
-            Ok::<_, Error>(condition.into())
+            Ok::<_, Error>(Box::new(condition))
         });
         Ok(Some(What::Update { condition: condition.transpose()?, value }))
     }

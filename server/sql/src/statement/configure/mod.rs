@@ -22,8 +22,7 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 
 pub use self::change::{Canary, Chosen, Configure, Options, What};
 use self::grammar::ConfigureParser;
-use super::column_names::ColumnNames;
-use super::select::{ResultKind, Select};
+use super::select::Select;
 use crate::Error;
 use crate::syntax::complexity;
 use crate::syntax::dialect::Dialected;
@@ -105,16 +104,7 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
         select.selection = condition.cloned();
     }
     complexity::check_reads(&statement)?;
-    let (column_names, kind) = (ColumnNames::default(), ResultKind::Metadata);
-    Ok(Select {
-        statement: statement.into(),
-        column_names,
-        kind,
-        is_status: false,
-        kept_under: None,
-        if_view: None,
-        as_of: None,
-    })
+    Ok(Select::metadata(statement))
 }
 
 /// The read of what came of a change so far.
@@ -126,19 +116,10 @@ pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
     let order = "ORDER BY node_type, node_id, `key`";
     let statement =
         parsed(&format!("SELECT {columns} FROM unum.config_change_nodes WHERE change_id = {change} {order}"))?;
-    let (column_names, kind) = (ColumnNames::default(), ResultKind::Metadata);
-    Ok(Select {
-        statement: statement.into(),
-        column_names,
-        kind,
-        is_status: false,
-        kept_under: None,
-        if_view: None,
-        as_of: None,
-    })
+    Ok(Select::metadata(statement))
 }
 
-fn parsed(sql: &str) -> Result<Ast, Error> {
+pub(super) fn parsed(sql: &str) -> Result<Ast, Error> {
     Ok(Parser::parse_sql(&Dialected, sql)?.remove(0))
 }
 

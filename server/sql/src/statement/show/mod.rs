@@ -155,15 +155,8 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
     let of_schema = schema.map(|schema| is("table_schema", &schema));
     let condition = of_table.or(of_schema).or_else(|| account.map(|account| is("grantee", &account)));
     put_conditions(&mut statement, condition, filter)?;
-    Ok(Select {
-        statement: statement.into(),
-        column_names: ColumnNames::all(names),
-        kind: show.kind,
-        is_status: show.is_status && !is_condition,
-        kept_under: None,
-        if_view: None,
-        as_of: None,
-    })
+    let is_status = show.is_status && !is_condition;
+    Ok(Select { kind: show.kind, is_status, ..Select::uncached(statement, ColumnNames::all(names)) })
 }
 
 /// What is true of the rows about one table. A table that does not exist is found out by selecting nothing from it in the
