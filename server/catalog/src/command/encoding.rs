@@ -1,23 +1,16 @@
-//! Commands, the payload of Raft log entries, and their encoding.
+//! The encoding of commands and their outcomes.
 //!
 //! The encoding is a disk format: a version byte, a compression byte, then the body. Versions 1 to 6 are postcard and
 //! frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
 
 use prost::Message;
-use serde::{Deserialize, Serialize};
-use unum_proto::model::{
-    ChangeId, ConfigReport, FeatureLevel, Invalid, NodeKey, Push, PushOutcome, Registered, Registration, UserName,
-    limits,
-};
+use unum_proto::model::{FeatureLevel, Invalid, Push, UserName, limits};
 use unum_proto::stored;
-use unum_proto::stored::change::Kind as ChangeKind;
-use xxhash_rust::xxh3::xxh3_64;
 
-use crate::change::{CatalogChange, Changed};
-use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
+use super::{Command, Outcome, StampedPush};
 use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushBefore, Placements};
 use crate::rbac::ActiveRoles;
-use crate::{Abandoned, Deltas, NodeStatus, Place, compression, push_encoding};
+use crate::{Deltas, compression, push_encoding};
 
 /// A command as it is.
 const VERSION: u8 = 1;
@@ -57,265 +50,6 @@ const PLAIN_BYTES_MAX: usize = 2 * limits::PUSH_BYTES_MAX;
 /// What a reader takes: more than any writer writes, so that what is in the log can be applied.
 const DECOMPRESSED_BYTES_MAX: usize = 2 * PLAIN_BYTES_MAX;
 
-/// A change to the catalog.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Command {
-    /// Pushes of any nodes, committed together: each is applied, or refused, on its own.
-    Pushes {
-        /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
-        received_at_us: i64,
-        /// In the order of arrival.
-        pushes: Vec<StampedPush>,
-    },
-    /// Nodes that fell silent, as the leader's monotonic clock says.
-    Silences {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// By node.
-        silences: Vec<Silence>,
-    },
-    /// A node's rows leave the catalog.
-    RemoveNode {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The node.
-        node: NodeKey,
-    },
-    /// The configuration of nodes is to change.
-    ProposeConfig {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// How.
-        proposal: ConfigProposal,
-    },
-    /// Such a change goes on, or ends.
-    StepConfig {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The change.
-        change: ChangeId,
-        /// Which.
-        step: ConfigStep,
-    },
-    /// What a node says of its configuration.
-    ReportConfig {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The node.
-        node: NodeKey,
-        /// What came of what it was to set.
-        reports: Vec<ConfigReport>,
-    },
-    /// A statement changes the catalog.
-    Change {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// What tells a repetition from another change.
-        change_key: String,
-        /// How.
-        change: CatalogChange,
-    },
-    /// A publisher takes a node's name.
-    Register {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// Who, and which.
-        registration: Registration,
-    },
-    /// A publisher gives a name back.
-    Release {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The name.
-        node: NodeKey,
-        /// The epoch that it was given.
-        epoch: u64,
-    },
-    /// What is unused for long goes.
-    Sweep {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// What is unused since then goes.
-        before_us: i64,
-        /// Where the leader has looked.
-        places: Vec<Place>,
-    },
-    /// Parts of tables whose rest did not come go.
-    Abandon {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// Which, as far as the leader has seen them.
-        abandoned: Vec<Abandoned>,
-    },
-    /// Nodes that are down for long go.
-    Reap {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// Who is down since then goes.
-        before_us: i64,
-        /// Where the leader has looked.
-        nodes: Vec<NodeKey>,
-    },
-    /// A user asks for it, and it is applied only if he may have it when its turn comes.
-    ///
-    /// It is written apart: of no bytes comes a command within a command within a command.
-    #[serde(skip)]
-    By {
-        /// Who.
-        user: UserName,
-        /// By which of his roles.
-        roles: ActiveRoles,
-        /// What.
-        command: Box<Command>,
-    },
-    /// [`Command::Pushes`] with deltas.
-    #[serde(skip)]
-    DeltaPushes {
-        /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
-        received_at_us: i64,
-        /// In the order of arrival.
-        pushes: Vec<(StampedPush, Deltas)>,
-    },
-    /// Raises the feature level.
-    #[serde(skip)]
-    SetLevel {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The new level.
-        level: FeatureLevel,
-    },
-    /// A command that adds its own audit log entry if it succeeds.
-    #[serde(skip)]
-    Audited {
-        /// Who requested what.
-        entry: stored::AuditEntry,
-        /// Any other command.
-        command: Box<Command>,
-    },
-    /// [`Command::ReportConfig`] with details.
-    #[serde(skip)]
-    DetailedReports {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The reporting node.
-        node: NodeKey,
-        /// The outcomes.
-        reports: Vec<ConfigReport>,
-        /// One per report.
-        details: Vec<stored::ReportDetails>,
-    },
-    /// A statement's change of feature level 2 or later.
-    #[serde(skip)]
-    StoredChange {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// Distinguishes a retry from another change.
-        change_key: String,
-        /// The change.
-        change: ChangeKind,
-    },
-    /// A kill request is claimed, completed or withdrawn.
-    #[serde(skip)]
-    StepKill {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The request and its next state.
-        step: stored::KillStep,
-    },
-    /// The leader takes a sample, expires blocks or declares samples lost.
-    #[serde(skip)]
-    StepHistory {
-        /// The leader's wall clock, microseconds since the epoch.
-        at_us: i64,
-        /// The decision.
-        step: stored::history_step::Kind,
-    },
-}
-
-impl Command {
-    /// The leader's wall clock when it proposed the command, microseconds since the epoch.
-    pub fn at_us(&self) -> i64 {
-        match self {
-            Self::Pushes { received_at_us, .. } | Self::DeltaPushes { received_at_us, .. } => *received_at_us,
-            Self::Silences { at_us, .. }
-            | Self::RemoveNode { at_us, .. }
-            | Self::ProposeConfig { at_us, .. }
-            | Self::StepConfig { at_us, .. }
-            | Self::ReportConfig { at_us, .. }
-            | Self::DetailedReports { at_us, .. }
-            | Self::Change { at_us, .. }
-            | Self::Register { at_us, .. }
-            | Self::Sweep { at_us, .. }
-            | Self::Reap { at_us, .. }
-            | Self::Abandon { at_us, .. }
-            | Self::SetLevel { at_us, .. }
-            | Self::StoredChange { at_us, .. }
-            | Self::StepKill { at_us, .. }
-            | Self::StepHistory { at_us, .. }
-            | Self::Release { at_us, .. } => *at_us,
-            Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
-        }
-    }
-}
-
-/// A node that did not push for a while, as of its last push: one that pushed since is not silent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Silence {
-    /// The node.
-    pub node: NodeKey,
-    /// The incarnation and …
-    pub epoch: u64,
-    /// … the push since which nothing came.
-    pub sequence: u64,
-    /// What it is called now: stale or down.
-    pub status: NodeStatus,
-}
-
-/// What came of a command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
-    /// One per push, in the command's order.
-    Pushes(Vec<PushOutcome>),
-    /// Nodes whose status changed.
-    Silences {
-        /// How many.
-        changed: u32,
-    },
-    /// The node was removed, or why not.
-    NodeRemoved(Result<(), String>),
-    /// The change was committed, or why not.
-    Config(Result<ConfigDone, ConfigRefusal>),
-    /// Reports that said something new.
-    ConfigReported {
-        /// How many.
-        new: u32,
-    },
-    /// The catalog was changed, or why not.
-    Changed(Result<Changed, String>),
-    /// The epoch that was given, or who holds the name.
-    Registered(Registered),
-    /// Whether the name was given back.
-    Released(bool),
-    /// What was unused, or was never finished, went.
-    Swept {
-        /// How much of it.
-        gone: u32,
-    },
-    /// The entry was no legal command, and changed nothing; why.
-    Illegal(String),
-    /// Whoever asked may not do that; why.
-    Denied(String),
-}
-
-/// A push and the hash of its content, computed once by the leader.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StampedPush {
-    /// What a node sent.
-    pub push: Push,
-    /// XXH3-64 of the encoded tables and description: tells a retry from another push under the same sequence.
-    pub content_hash: u64,
-}
-
 /// A command that no log entry may carry.
 #[derive(Debug, thiserror::Error)]
 #[error("the command has {0} bytes; the limit is {PLAIN_BYTES_MAX}")]
@@ -332,97 +66,6 @@ pub enum DecodeError {
     Malformed(String),
 }
 
-impl Command {
-    /// The same command at another wall clock: the leader's, when it proposes what another replica was asked.
-    pub fn stamped(mut self, now_us: i64) -> Self {
-        self.stamp(now_us);
-        self
-    }
-
-    fn stamp(&mut self, now_us: i64) {
-        match self {
-            Self::Pushes { received_at_us: at, .. }
-            | Self::DeltaPushes { received_at_us: at, .. }
-            | Self::Silences { at_us: at, .. }
-            | Self::RemoveNode { at_us: at, .. }
-            | Self::ProposeConfig { at_us: at, .. }
-            | Self::StepConfig { at_us: at, .. }
-            | Self::ReportConfig { at_us: at, .. }
-            | Self::DetailedReports { at_us: at, .. }
-            | Self::Change { at_us: at, .. }
-            | Self::Register { at_us: at, .. }
-            | Self::Sweep { at_us: at, .. }
-            | Self::Reap { at_us: at, .. }
-            | Self::Abandon { at_us: at, .. }
-            | Self::SetLevel { at_us: at, .. }
-            | Self::StoredChange { at_us: at, .. }
-            | Self::StepKill { at_us: at, .. }
-            | Self::StepHistory { at_us: at, .. }
-            | Self::Release { at_us: at, .. } => *at = now_us,
-            Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
-        }
-    }
-}
-
-impl Command {
-    /// Checks that a cluster at feature level `current` can apply this command.
-    ///
-    /// # Errors
-    /// Names the command and the level that it requires.
-    pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
-        match self {
-            Self::By { command, .. } => command.check_level(current),
-            Self::Audited { command, .. } => {
-                command.check_level(current).and(current.require(FeatureLevel::V2, "the atomic audit log"))
-            }
-            Self::StoredChange { change: ChangeKind::CreateView(_) | ChangeKind::DropViews(_), .. } => {
-                current.require(FeatureLevel::V2, crate::views::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::Kill(_), .. } | Self::StepKill { .. } => {
-                current.require(FeatureLevel::V2, crate::kills::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::History(_), .. } | Self::StepHistory { .. } => {
-                current.require(FeatureLevel::V2, crate::history::FEATURE)
-            }
-            Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
-            Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
-            // Levels are raised one at a time.
-            Self::SetLevel { level, .. } => {
-                current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
-            }
-            // Level 1. Do not extend this list.
-            Self::Pushes { .. }
-            | Self::Silences { .. }
-            | Self::RemoveNode { .. }
-            | Self::ProposeConfig { .. }
-            | Self::StepConfig { .. }
-            | Self::ReportConfig { .. }
-            | Self::Change { .. }
-            | Self::Register { .. }
-            | Self::Release { .. }
-            | Self::Sweep { .. }
-            | Self::Abandon { .. }
-            | Self::Reap { .. } => Ok(()),
-        }
-    }
-
-    /// Whether it is within the limits that its types do not hold; a push is held to its own when it is applied.
-    pub(super) fn check(&self) -> Result<(), Invalid> {
-        let change_key = match self {
-            Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),
-            Self::Change { change_key, .. }
-            | Self::StoredChange { change_key, .. }
-            | Self::ProposeConfig { proposal: ConfigProposal { change_key, .. }, .. } => change_key,
-            _ => return Ok(()),
-        };
-        if change_key.is_empty() || change_key.chars().count() > limits::CHANGE_KEY_CHARS_MAX {
-            let what = format!("the change key has {} characters", change_key.chars().count());
-            return Err(Invalid::new(what, format!("use 1 to {}", limits::CHANGE_KEY_CHARS_MAX)));
-        }
-        Ok(())
-    }
-}
-
 impl Outcome {
     /// The bytes of an outcome on its way to the replica that was asked.
     pub fn encode(&self) -> Vec<u8> {
@@ -436,22 +79,6 @@ impl Outcome {
             [version, ..] => Err(DecodeError::UnknownVersion(*version)),
             [] => Err(DecodeError::Malformed("it is empty".into())),
         }
-    }
-}
-
-impl StampedPush {
-    /// Stamps a push with the hash of its content.
-    pub fn new(push: Push) -> Self {
-        let content = (&push.node, &push.tables, &push.refused, push.whole);
-        let mut content = postcard::to_stdvec(&content).expect("model types always encode");
-        let placements = push_encoding::placements(std::iter::once(&push));
-        if !placements.is_empty() {
-            content = postcard::to_extend(&placements, content).expect("model types always encode");
-        }
-        if !push.unchanged.is_empty() {
-            content = postcard::to_extend(&push.unchanged, content).expect("model types always encode");
-        }
-        Self { push, content_hash: xxh3_64(&content) }
     }
 }
 
@@ -682,9 +309,11 @@ fn user_from_protobuf(user: stored::User) -> Result<(UserName, ActiveRoles), Inv
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::{DataType, NodeDescription, TableSchema, TableSnapshot};
+    use unum_proto::model::{DataType, NodeDescription, NodeKey, TableSchema, TableSnapshot};
+    use unum_proto::stored::change::Kind as ChangeKind;
 
     use super::*;
+    use crate::change::{CatalogChange, Changed};
 
     fn command(text: &str) -> Command {
         let schema = TableSchema::of("t", &[("a", DataType::Int64, ""), ("b", DataType::Text, "")]).unwrap().into();
