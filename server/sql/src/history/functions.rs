@@ -153,7 +153,7 @@ pub(crate) fn call(view: &View, function: &str, arguments: &[Value<'_>]) -> Resu
         _ => samples::between(history, from, to)?,
     };
     if samples.first().map(|first| first.id) > samples.last().map(|last| last.id) {
-        return Err(Error::Invalid("the range ends before it starts; pass the earlier point first".into()));
+        return Err(samples::reversed());
     }
     let samples = comparable(history, &columns.table, samples, function != "readings")?;
     let (function, origins) = match function {

@@ -149,9 +149,12 @@ pub(super) fn at(history: &History, point: Point) -> Result<Sample, Error> {
     }
 }
 
+pub(super) fn reversed() -> Error {
+    Error::Invalid("the range ends before it starts; pass the earlier point first".into())
+}
+
 /// The readable samples of a range. A time without a sample moves inward, with a warning.
 pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Vec<Sample>, Error> {
-    let reversed = || Error::Invalid("the range ends before it starts; pass the earlier point first".into());
     if matches!((from, to), (Point::Time(from_us), Point::Time(to_us)) if from_us > to_us) {
         return Err(reversed());
     }

@@ -173,10 +173,14 @@ fn node_type(number: u32) -> &'static str {
     TYPES[number as usize % TYPES.len()]
 }
 
+/// Each node has its own address, because quotas apply per address.
+pub(super) fn ip(number: u32) -> String {
+    Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + number).to_string()
+}
+
 fn description(number: u32) -> Result<NodeDescription, Error> {
     let mut node = NodeDescription::new(NodeKey::parse(node_type(number), &Nodes::id(number))?);
-    // Each is a host of its own: one address may not have all places.
-    node.ip = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + number).to_string();
+    node.ip = ip(number);
     // Nobody keeps them alive after the bench.
     node.ttl_ms = TTL_MS_MAX;
     Ok(node)

@@ -3,7 +3,6 @@
 mod postgres;
 mod recording;
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -16,7 +15,7 @@ use self::recording::{Recording, varied};
 use super::args::BenchArgs;
 use super::clients::{Clients, PUBLISHERS_PER_CONNECTION};
 use super::load::{self, Measured, Recorder};
-use super::nodes::Nodes;
+use super::nodes::{Nodes, ip};
 use super::report::Report;
 use super::server_metrics::Usage;
 
@@ -112,8 +111,7 @@ impl Fleet {
         };
         let node = |number: u32| {
             let mut description = NodeDescription::new(NodeKey::parse(NODE_TYPE, &Nodes::id(number))?);
-            // Quotas apply per address.
-            description.ip = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + number).to_string();
+            description.ip = ip(number);
             let ttl_ms = u32::try_from(3 * interval.as_millis()).unwrap_or(TTL_MS_MAX);
             description.ttl_ms = ttl_ms.clamp(TTL_MS_DEFAULT, TTL_MS_MAX);
             let key = description.key.clone();
