@@ -1,7 +1,8 @@
 //! The columnar cache of a pushed table: lazily built chunks, each with the rows of a few dozen nodes.
 //!
-//! A push invalidates one chunk, or only its changed columns; the rest is shared with the previous state. Only requested columns are built. For a
-//! full scan, the chunks of a column are concatenated and cached until the table changes.
+//! A push invalidates one chunk, or only its changed columns; the rest is shared with the previous state. Only
+//! requested columns are built. For a full scan, the chunks of a column are concatenated and cached until the table
+//! changes.
 //!
 //! The cache is not replicated state: the assignment of nodes to chunks has no meaning and is not hashed.
 

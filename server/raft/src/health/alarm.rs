@@ -162,7 +162,7 @@ impl fmt::Display for Alarm {
             ),
             AlarmKind::Overloaded => write!(
                 f,
-                "pushes arrive faster than they can be committed, and {value} were told to retry in the last 5 s; push \
+                "pushes arrive faster than they can be committed, and {value} were rejected in the last 5 s; push \
                  less often or give the replicas more CPU or faster disks"
             ),
             AlarmKind::NoSigner => write!(
