@@ -28,19 +28,32 @@ const FREE_BYTES: u64 = 32 * 1024 * 1024;
 /// How long one that was given up is not tried again.
 const GIVEN_UP_PAUSE: Duration = Duration::from_secs(600);
 
+/// The result of the last rewrite. Another rewrite of as much live data would not be smaller.
+#[derive(Debug, Default, Clone, Copy)]
+struct Rewrite {
+    live_bytes: u64,
+    store_bytes: u64,
+}
+
+/// The store size above which a rewrite reclaims space.
+fn size_limit(live_bytes: u64, spare_bytes: u64, last: Rewrite) -> u64 {
+    let limit = NEEDED_TIMES * live_bytes + spare_bytes;
+    // The log is purged in steps, so a rewrite can copy data that is deleted right afterwards.
+    let has_shrunk = live_bytes < last.live_bytes / 2;
+    if has_shrunk { limit } else { limit.max(last.store_bytes + spare_bytes / 2) }
+}
+
 /// Runs as long as the replica. `spare_bytes` may be taken for nothing.
 pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
-    // What it took when it had just been written: less cannot be had.
-    let (mut last, mut least) = (0, 0);
+    let (mut last, mut last_rewrite) = (0, Rewrite::default());
     loop {
         let spare = spare_bytes.get();
         ticker::next(if spare == 0 { EAGER_INTERVAL } else { LOOK_INTERVAL }).await;
         let (logged, end) = group.logged_after(last);
         last = end;
         let Some(needed) = group.needed_bytes() else { continue };
-        let may_take = (NEEDED_TIMES * needed + spare).max(least + spare / 2);
         let Some(taken) = group.store_bytes().await else { return };
-        let gain = taken.saturating_sub(may_take);
+        let gain = taken.saturating_sub(size_limit(needed, spare, last_rewrite));
         let is_worth_it = gain > if spare == 0 { 0 } else { INTERVALS * logged };
         // The new one stands beside the old one for a while.
         if !is_worth_it || disk.free_bytes() < NEEDED_TIMES * needed + FREE_BYTES {
@@ -50,11 +63,28 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
         match group.write_store_anew().await {
             Ok(true) => {
                 metrics::counter!("unum_stores_written_anew_total").increment(1);
-                least = group.store_bytes().await.unwrap_or(0);
+                last_rewrite = Rewrite {
+                    live_bytes: needed.max(group.needed_bytes().unwrap_or(0)),
+                    store_bytes: group.store_bytes().await.unwrap_or(0),
+                };
             }
             Ok(false) => tokio::time::sleep(GIVEN_UP_PAUSE).await,
             // The replica ends over it.
             Err(_) => return,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_is_rewritten_again_only_after_its_live_data_shrinks() {
+        let last = Rewrite { live_bytes: 1_900_000, store_bytes: 4_200_000 };
+        assert_eq!(size_limit(1_900_000, 0, last), 4_200_000);
+        assert_eq!(size_limit(1_000_000, 0, last), 4_200_000);
+        assert_eq!(size_limit(200_000, 0, last), 400_000);
+        assert_eq!(size_limit(3_000_000, 0, last), 6_000_000);
     }
 }
