@@ -91,6 +91,20 @@ async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_a_follower_forgets_a_removed_member() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let client = cluster.client(1)?;
+    cluster.make_leader(2).await?;
+    // A follower learns the members from the reply to its progress report, which it sends once a second.
+    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    cluster.make_leader(1).await?;
+    client.query("DROP REPLICA 3").await?;
+    cluster.wait_until_ended(3).await?;
+    let drop_node = async || client.query("DROP NODE IF EXISTS unum_3").await.ok();
+    until("the removed replica's node can be dropped", drop_node).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_lead_moves_where_it_is_told() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;

@@ -203,6 +203,7 @@ impl Group {
                 continue;
             }
             if leader == Some(self.replica()) {
+                self.roster.forget_vouched();
                 if let Some(addr) = self.advertised() {
                     self.follow_member(self.replica(), &addr);
                 }

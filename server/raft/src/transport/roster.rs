@@ -117,15 +117,23 @@ impl Roster {
         all.into_values().filter(|member| !than.contains(&member.replica)).collect()
     }
 
-    /// A member says that these are members.
+    /// Accepts another member's list of members. Only what the log lacks is kept, so that a removal in the log takes
+    /// effect at once.
     pub fn vouch(&self, members: Vec<Member>) {
         let is_legal = |member: &Member| member.addr.len() <= ADDRESS_BYTES_MAX;
         let legal = members.into_iter().filter(is_legal).take(MEMBERS_MAX);
-        let legal: BTreeMap<_, _> = legal.map(|member| (member.replica, member)).collect();
+        let mut legal: BTreeMap<_, _> = legal.map(|member| (member.replica, member)).collect();
         // Who has no log yet knows nobody.
         if !legal.is_empty() {
+            let logged = self.members();
+            legal.retain(|_, member| !logged.contains(member));
             *self.vouched() = legal;
         }
+    }
+
+    /// Relies on the log alone. A leader's log is complete, and a leader receives no replies that update the list.
+    pub(crate) fn forget_vouched(&self) {
+        self.vouched().clear();
     }
 
     /// Somebody came who is not known: perhaps a member is.
