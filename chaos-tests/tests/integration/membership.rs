@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until, until_in};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, free_address, run, until, until_in};
 use unum_client::{Change, Error};
 
 fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
@@ -102,6 +102,18 @@ async fn a_leader_that_was_a_follower_forgets_a_removed_member() -> anyhow::Resu
     cluster.wait_until_ended(3).await?;
     let drop_node = async || client.query("DROP NODE IF EXISTS unum_3").await.ok();
     until("the removed replica's node can be dropped", drop_node).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_after_an_unknown_outcome_goes_to_another_replica() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    cluster.make_leader(2).await?;
+    let client = cluster.client_of_all()?.with_timeout(Duration::from_secs(6));
+    let frozen = client.status().await?.replica;
+    cluster.signal(frozen.into(), "STOP")?;
+    let change = Change::add_member(9.into(), &free_address()?)?;
+    assert!(matches!(client.change(change.clone()).await, Err(Error::OutcomeUnknown { .. })));
+    until("another replica makes the change", async || client.change(change.clone()).await.ok()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -195,6 +195,8 @@ where
                     so_far.died |= matches!(attempt, Attempt::Died(_));
                     so_far.last = attempt.into_why();
                     if repeat == Repeat::Once {
+                        // The next request must not wait for the same unresponsive replica.
+                        endpoints.advance_from(&endpoint);
                         return Err(so_far.give_up(endpoints, timeout));
                     }
                 }
