@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "unum/v1/access.proto",
     "unum/v1/admin.proto",
     "unum/v1/config.proto",
     "unum/v1/data.proto",
+    "unum/v1/export.proto",
     "unum/v1/founding.proto",
     "unum/v1/history.proto",
     "unum/v1/ingest.proto",

@@ -9,7 +9,7 @@
 //! - `sql_diff` is a differential test of Unum's SQL against MariaDB.
 //! - `byzantine` is a cluster member that violates the protocol.
 //! - `harness` provides clusters, sandboxes, terminals, release fixtures and third-party programs.
-//! - `counter`, `load` and `violation` are shared helpers.
+//! - `counter`, `load`, `sample_model` and `violation` are shared helpers.
 
 pub mod byzantine;
 pub mod checker;
@@ -19,6 +19,7 @@ pub mod harness;
 pub mod history;
 pub mod load;
 pub mod report;
+pub mod sample_model;
 pub mod scenarios;
 pub mod sql_diff;
 pub mod trials;

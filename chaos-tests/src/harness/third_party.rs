@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
-use crate::harness::cluster::{Cluster, Member, Process, run, until, until_in};
+use crate::harness::cluster::{Cluster, Member, Process, binary, run, until, until_in};
 use crate::harness::host::{skip, skip_unless};
 
 /// A program may be compiled first, beside other tests.
@@ -37,6 +37,26 @@ pub fn python(script: &str, args: &[&str]) -> anyhow::Result<()> {
     show_output(&asked.stdout);
     ensure!(asked.code == Some(0), "{}{}", asked.stdout, asked.stderr);
     Ok(())
+}
+
+/// A command that fails unless DuckDB is installed, for [`skip_unless`].
+pub const DUCKDB_PROBE: [&str; 3] = ["python3", "-c", "import duckdb"];
+
+/// Runs statements in DuckDB with `directory` as the working directory. Returns the last one's rows as JSON objects.
+pub fn duckdb(directory: &Path, sql: &str) -> anyhow::Result<Vec<serde_json::Value>> {
+    let script = "import duckdb, json, os, sys; os.chdir(sys.argv[1]); \
+        print(json.dumps(duckdb.sql(sys.stdin.read()).to_arrow_table().to_pylist(), default=float))";
+    let output = run(Path::new("python3"), &["-c", script, &directory.to_string_lossy()], sql)?;
+    ensure!(output.code == Some(0), "{sql}\n{}", output.stderr);
+    Ok(serde_json::from_str(&output.stdout)?)
+}
+
+/// Runs `unum history export` against all replicas, and returns its summary.
+pub fn export_history(cluster: &Cluster, directory: &Path) -> anyhow::Result<String> {
+    let args = ["history", "export", &directory.to_string_lossy(), "--endpoints", &cluster.endpoints().join(",")];
+    let output = run(&binary("unum")?, &args, "")?;
+    ensure!(output.code == Some(0), "the export failed: {}", output.stderr);
+    Ok(output.stdout)
 }
 
 /// Shows a script's output with the test's, and reports the parts that the script skipped.

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
 use super::sources::{load, prepare, start_agent};
 use super::trial::{Trial, cannot_run, case};
@@ -20,6 +20,7 @@ pub(super) const TRIAL: Trial = Trial {
         case!(long 400 record),
         case!(long 1800 cost_per_reading),
         case!(long 1800 throughput),
+        case!(long 1800 queries),
         case!(long 1800 sustained),
     ],
 };
@@ -27,7 +28,7 @@ pub(super) const TRIAL: Trial = Trial {
 const RECORDED_SECONDS: &str = "90";
 
 /// The nodes that are recorded: two databases, and the host that their agents run on.
-const NODES: [&str; 3] = ["db/mariadb", "db/postgres", "host/machine"];
+pub(super) const NODES: [&str; 3] = ["db/mariadb", "db/postgres", "host/machine"];
 
 const ROUNDS: usize = 3;
 
@@ -40,7 +41,7 @@ fn recording(node: &str) -> anyhow::Result<String> {
     Ok(dir.join(node.replace('/', "-")).display().to_string())
 }
 
-async fn unum(args: Vec<String>) -> anyhow::Result<String> {
+pub(super) async fn unum(args: Vec<String>) -> anyhow::Result<String> {
     let program = binary("unum")?;
     let run = move || run(&program, &args.iter().map(String::as_str).collect::<Vec<_>>(), "");
     let ended = tokio::task::spawn_blocking(run).await??;
@@ -48,14 +49,8 @@ async fn unum(args: Vec<String>) -> anyhow::Result<String> {
     Ok(ended.stdout)
 }
 
-async fn record(_: u64) -> anyhow::Result<()> {
-    cannot_run(databases::unavailable())?;
-    let cluster = Cluster::start(1).await?;
-    let (mariadb, postgres) = (Database::start(Kind::Mariadb, &[]).await?, Database::start(Kind::Postgres, &[]).await?);
-    let mut agents = Vec::new();
-    for (kind, server) in [(Kind::Mariadb, &mariadb), (Kind::Postgres, &postgres)] {
-        agents.push(start_agent(&cluster, kind, &prepare(kind, server)?).await?);
-    }
+/// Starts the agent of the node `host/machine`, and waits for its first push.
+pub(super) async fn start_host_agent(cluster: &Cluster) -> anyhow::Result<Process> {
     let endpoints = cluster.endpoints().join(",");
     let state = cluster.dir().join("host").display().to_string();
     let args = [
@@ -72,10 +67,23 @@ async fn record(_: u64) -> anyhow::Result<()> {
         &state,
     ]
     .map(str::to_owned);
-    agents.push(Process::spawn(&binary("unum")?, &args, &cluster.dir().join("host.log"))?);
+    let agent = Process::spawn(&binary("unum")?, &args, &cluster.dir().join("host.log"))?;
     let client = cluster.client(1)?;
     let host = async || client.query("SELECT 1 FROM nodes WHERE id = 'machine'").await.ok()?.rows().next().map(drop);
     until("the host agent pushes", host).await?;
+    Ok(agent)
+}
+
+async fn record(_: u64) -> anyhow::Result<()> {
+    cannot_run(databases::unavailable())?;
+    let cluster = Cluster::start(1).await?;
+    let (mariadb, postgres) = (Database::start(Kind::Mariadb, &[]).await?, Database::start(Kind::Postgres, &[]).await?);
+    let mut agents = Vec::new();
+    for (kind, server) in [(Kind::Mariadb, &mariadb), (Kind::Postgres, &postgres)] {
+        agents.push(start_agent(&cluster, kind, &prepare(kind, server)?).await?);
+    }
+    agents.push(start_host_agent(&cluster).await?);
+    let endpoints = cluster.endpoints().join(",");
     let recorded = NODES.map(async |node| {
         let file = recording(node)?;
         let args = [
@@ -100,51 +108,74 @@ async fn record(_: u64) -> anyhow::Result<()> {
     }
 }
 
-/// Replays recordings against three new replicas or a new PostgreSQL, and prints the results.
-async fn replay(nodes: &[&str], on_postgres: bool, args: &str) -> anyhow::Result<()> {
+/// The arguments of `unum bench fleet` that replay these nodes.
+pub(super) fn replay_args(nodes: &[&str], args: &str) -> anyhow::Result<Vec<String>> {
     let mut all: Vec<String> =
         format!("bench fleet --format json --timeout 60s {args}").split(' ').map(str::to_owned).collect();
     for node in nodes {
         let file = recording(node)?;
-        Path::new(&file).exists().then_some(()).context("there is no recording; run the case `record` first")?;
+        ensure!(Path::new(&file).exists(), "there is no recording; run the case `record` of the trial `fleet` first");
         all.extend(["--recording".to_owned(), file]);
     }
-    let results = if on_postgres {
-        let settings = ["-c", "fsync=on", "-c", "shared_buffers=2GB", "-c", "max_wal_size=4GB"];
-        let server = Database::start(Kind::Postgres, &settings).await?;
-        all.extend(["--postgres".to_owned(), format!("postgres://postgres@127.0.0.1:{}/postgres", server.port)]);
-        unum(all).await?
-    } else {
-        let cluster = Cluster::start(3).await?;
-        let metrics: Vec<_> = cluster.members.iter().map(|member| member.http_addr.as_str()).collect();
-        all.extend([
-            "--endpoints".to_owned(),
-            cluster.endpoints().join(","),
-            "--metrics".to_owned(),
-            metrics.join(","),
-        ]);
-        unum(all).await?
+    Ok(all)
+}
+
+#[derive(Debug, Clone, Copy)]
+enum System {
+    /// Three replicas, with these options of `ALTER HISTORY`.
+    Unum(&'static str),
+    Postgres,
+}
+
+const DEFAULTS: System = System::Unum("ON");
+
+/// Replays recordings against a new system, and prints the results.
+async fn replay(nodes: &[&str], system: System, args: &str) -> anyhow::Result<()> {
+    let mut all = replay_args(nodes, args)?;
+    let results = match system {
+        System::Postgres => {
+            let settings = ["-c", "fsync=on", "-c", "shared_buffers=2GB", "-c", "max_wal_size=4GB"];
+            let server = Database::start(Kind::Postgres, &settings).await?;
+            all.extend(["--postgres".to_owned(), format!("postgres://postgres@127.0.0.1:{}/postgres", server.port)]);
+            unum(all).await?
+        }
+        System::Unum(history) => {
+            let cluster = Cluster::start(3).await?;
+            let client = cluster.client_of_all()?;
+            client.finalize_upgrade().await?;
+            client.query(&format!("ALTER HISTORY {history}")).await?;
+            let metrics: Vec<_> = cluster.members.iter().map(|member| member.http_addr.as_str()).collect();
+            all.extend(["--endpoints".to_owned(), cluster.endpoints().join(",")]);
+            all.extend(["--metrics".to_owned(), metrics.join(",")]);
+            unum(all).await?
+        }
     };
-    results.lines().for_each(|line| tell(&format!("{}: {line}", nodes.join(","))));
+    results.lines().for_each(|line| tell(&format!("{} on {system:?}: {line}", nodes.join(","))));
     Ok(())
 }
 
 async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
-    for _ in 0..ROUNDS {
-        for node in NODES {
-            replay(&[node], false, "--nodes 200 --seconds 60 --select-rate 0").await?;
-        }
+    for node in NODES.repeat(ROUNDS) {
+        replay(&[node], DEFAULTS, "--nodes 200 --seconds 60 --select-rate 0").await?;
     }
     Ok(())
 }
 
+/// At full speed, a node has about as many readings in five seconds as a real one has between two samples.
 async fn throughput(_: u64) -> anyhow::Result<()> {
-    for on_postgres in [false, true].repeat(ROUNDS) {
-        replay(&NODES[..2], on_postgres, "--nodes 200 --seconds 20 --interval 0s --clients 16 --select-rate 0").await?;
+    for system in [System::Unum("INTERVAL 5 SECOND"), System::Unum("OFF"), System::Postgres].repeat(ROUNDS) {
+        replay(&NODES[..2], system, "--nodes 200 --seconds 15 --interval 0s --clients 16 --select-rate 0").await?;
+    }
+    Ok(())
+}
+
+async fn queries(_: u64) -> anyhow::Result<()> {
+    for system in [DEFAULTS, System::Postgres] {
+        replay(&NODES[..2], system, "--nodes 2000 --seconds 30 --interval 60s --select-rate 1.5").await?;
     }
     Ok(())
 }
 
 async fn sustained(_: u64) -> anyhow::Result<()> {
-    replay(&NODES[..2], false, "--nodes 2000 --seconds 600").await
+    replay(&NODES[..2], DEFAULTS, "--nodes 2000 --seconds 600").await
 }

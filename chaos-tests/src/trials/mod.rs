@@ -11,6 +11,8 @@ mod disk;
 mod disk_use;
 mod failover;
 mod fleet;
+mod history;
+mod history_cost;
 mod identities;
 mod load;
 mod mysql;
@@ -42,6 +44,8 @@ pub const ALL: &[Trial] = &[
     wan::TRIAL,
     sources::TRIAL,
     fleet::TRIAL,
+    history::TRIAL,
+    history_cost::TRIAL,
 ];
 
 impl Trial {

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod config_files;
+mod export;
 mod flight;
 mod http;
 mod languages;

@@ -1,91 +1,15 @@
 //! Tests of history samples on real replicas. Expected rows come from a model of the acknowledged pushes.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use futures::future::try_join_all;
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 use unum_chaos_tests::counter::{counter, counter_with, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::release::Fixture;
-use unum_client::{Change, Client, DataType, Error, Publisher, Table};
-
-const NODES: [&str; 3] = ["a", "b", "c"];
-
-/// Node and value of each row, sorted.
-type Rows = Vec<(String, i64)>;
-
-/// Pushes random rows to the table `items`, and remembers what each sample must contain.
-struct Model {
-    client: Client,
-    publishers: Vec<Publisher>,
-    random: SmallRng,
-    current: BTreeMap<&'static str, Vec<i64>>,
-    samples: BTreeMap<u64, Rows>,
-}
-
-impl Model {
-    /// Turns automatic samples off, so that the model knows all samples.
-    async fn new(cluster: &Cluster) -> anyhow::Result<Self> {
-        let client = cluster.client_of_all()?;
-        client.finalize_upgrade().await?;
-        client.query("ALTER HISTORY OFF").await?;
-        let publishers = NODES.map(|node| publisher(&client, node)).into();
-        let (current, samples) = Default::default();
-        Ok(Self { client, publishers, random: SmallRng::seed_from_u64(7), current, samples })
-    }
-
-    /// Takes samples, each after one node has pushed. The rows include duplicates and empty tables.
-    async fn sample(&mut self, count: u64) -> anyhow::Result<()> {
-        for _ in 0..count {
-            let node = self.random.random_range(0..NODES.len());
-            let values: Vec<i64> =
-                (0..self.random.random_range(0..6)).map(|_| self.random.random_range(0..5)).collect();
-            let table = Table::new("items", &[("value", DataType::Int64, "")])?;
-            let table = values.iter().fold(table, |table, value| table.row([(*value).into()]));
-            self.publishers[node].push(vec![table.snapshot()]).await?;
-            self.current.insert(NODES[node], values);
-            let rows =
-                self.current.iter().flat_map(|(node, values)| values.iter().map(|value| (node.to_string(), *value)));
-            let mut rows: Rows = rows.collect();
-            rows.sort();
-            let id = number(&self.client, "CREATE SAMPLE", "sample_id").await?;
-            ensure!(id == self.samples.last_key_value().map_or(1, |(last, _)| last + 1), "sample {id} is out of order");
-            self.samples.insert(id, rows);
-        }
-        Ok(())
-    }
-
-    /// A replica may fail while it lacks files, but must never return other rows.
-    async fn verify(&self, cluster: &Cluster, replica: u64, ids: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
-        let client = cluster.client(replica)?.with_timeout(Duration::from_secs(5));
-        for id in ids {
-            let mut last = None;
-            let read = async || as_of(&client, id).await.map_err(|error| last = Some(error)).ok();
-            let rows = until("the sample is readable", read).await;
-            let rows = rows.with_context(|| format!("sample {id}: {last:?}\n{}", cluster.log(replica)))?;
-            assert_eq!(rows, self.samples[&id], "sample {id} on replica {replica}");
-        }
-        Ok(())
-    }
-}
-
-async fn as_of(client: &Client, id: u64) -> Result<Rows, Error> {
-    let sql = format!("SELECT node_id, value FROM cluster_items AS OF SAMPLE {id} ORDER BY node_id, value");
-    client.query(&sql).await?.rows().map(|row| Ok((row.get("node_id")?, row.get("value")?))).collect()
-}
-
-async fn number(client: &Client, sql: &str, column: &str) -> anyhow::Result<u64> {
-    Ok(client.query(sql).await?.rows().next().context("no row")?.get(column)?)
-}
-
-async fn samples_where(client: &Client, condition: &str) -> anyhow::Result<Vec<u64>> {
-    let sql = format!("SELECT sample_id FROM information_schema.history_samples WHERE {condition} ORDER BY 1");
-    Ok(client.query(&sql).await?.rows().map(|row| row.get("sample_id")).collect::<Result<_, _>>()?)
-}
+use unum_chaos_tests::sample_model::{Model, as_of, number, samples_where};
+use unum_client::{Change, Client, Error};
 
 fn files(cluster: &Cluster, replica: u64) -> Vec<PathBuf> {
     let entries = cluster.member(replica).data_dir.join("history").read_dir().unwrap();
@@ -271,7 +195,7 @@ async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() ->
 
     client.query("SET CONFIG 'unum/unum_2' storage.disk_reserve_bytes = 1048576 WAIT 30s").await?;
     until("replica 2 copies the sample", async || cluster.metric(2, "unum_history_fetched_bytes_total")).await?;
-    model.samples.insert(1, Rows::new());
+    model.samples.insert(1, Vec::new());
     model.sample(1).await?;
     until("the alarm clears", async || client.query(alarm).await.ok().filter(|rows| rows.row_count() == 0)).await?;
     model.verify(&cluster, 2, [2]).await

@@ -25,8 +25,8 @@ const BACKUP_PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 /// `SET`).
 #[derive(Debug, Clone)]
 pub struct Client {
-    endpoints: Endpoints,
-    timeout: Duration,
+    pub(crate) endpoints: Endpoints,
+    pub(crate) timeout: Duration,
     consistency: Consistency,
     user: String,
     session: Session,
@@ -286,8 +286,8 @@ impl Client {
         let mut backup = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
         let failed = |error: std::io::Error| Error::Refused(format!("the backup cannot be written: {error}"));
         let mut writer = Writer::begin(to, &backup.header).map_err(failed)?;
-        while let Some(data) = backup.next(self.timeout.max(BACKUP_PIECE_TIMEOUT)).await? {
-            writer.block(&data).map_err(failed)?;
+        while let Some(piece) = backup.pieces.next(self.timeout.max(BACKUP_PIECE_TIMEOUT)).await? {
+            writer.block(&piece.data).map_err(failed)?;
         }
         Ok((backup.header, writer.end().map_err(failed)?))
     }

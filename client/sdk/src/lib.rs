@@ -18,6 +18,7 @@ pub mod compression;
 pub mod config;
 mod error;
 mod error_code;
+pub mod export;
 pub mod kill;
 mod publisher;
 #[doc(hidden)]

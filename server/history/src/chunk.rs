@@ -15,25 +15,20 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::arrow::arrow_writer::{ArrowWriter, ArrowWriterOptions};
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::{ParquetError, Result};
-use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use parquet::schema::types::ColumnPath;
 
 const ZSTD_LEVEL: i32 = 3;
 
-/// Encodes one array per field.
-pub(crate) fn encode(fields: &Fields, columns: Vec<ArrayRef>) -> Result<Vec<u8>> {
-    let (fields, columns): (Vec<_>, Vec<_>) =
-        fields.iter().cloned().zip(columns).filter(|(_, column)| column.null_count() < column.len()).unzip();
-    if fields.is_empty() {
-        return Ok(Vec::new());
-    }
+/// The compression and encodings for these fields, without statistics.
+pub(crate) fn properties(fields: &Fields) -> Result<WriterPropertiesBuilder> {
     let mut properties = WriterProperties::builder()
         .set_created_by("unum".into())
         .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
         .set_statistics_enabled(EnabledStatistics::None)
         .set_offset_index_disabled(true)
         .set_dictionary_enabled(false);
-    for field in &fields {
+    for field in fields {
         let path = ColumnPath::from(field.name().as_str());
         properties = match field.data_type() {
             DataType::Utf8 | DataType::Binary => properties.set_column_dictionary_enabled(path, true),
@@ -43,7 +38,18 @@ pub(crate) fn encode(fields: &Fields, columns: Vec<ArrayRef>) -> Result<Vec<u8>>
             _ => properties,
         };
     }
+    Ok(properties)
+}
+
+/// Encodes one array per field.
+pub(crate) fn encode(fields: &Fields, columns: Vec<ArrayRef>) -> Result<Vec<u8>> {
+    let (fields, columns): (Vec<_>, Vec<_>) =
+        fields.iter().cloned().zip(columns).filter(|(_, column)| column.null_count() < column.len()).unzip();
+    if fields.is_empty() {
+        return Ok(Vec::new());
+    }
     let batch = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)?;
+    let properties = properties(batch.schema().fields())?;
     let options = ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
     let mut writer = ArrowWriter::try_new_with_options(Vec::new(), batch.schema(), options)?;
     writer.write(&batch)?;

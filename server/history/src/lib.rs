@@ -19,6 +19,7 @@ mod columns;
 mod cursor;
 mod diff;
 mod error;
+mod export;
 mod file;
 mod frames;
 mod index;
@@ -39,6 +40,7 @@ mod writer;
 
 pub use columns::{Reading, Version};
 pub use error::{Error, Result};
+pub use export::{ExportSink, export_marker};
 pub use file::UnitInfo;
 pub use manifest::{SampleRef, Unit};
 pub use nodes::{node_columns, node_of, nodes_table};

@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::databases::{Database, Kind, unavailable};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Client;
 
-use super::{Reporter, check_cited_sql, has, list, only, sample, table, without_sql};
+use super::{Reporter, check_cited_sql, has, independent, list, only, sample, table, without_sql};
 
 const ROWS: u32 = 100_000;
 
@@ -169,7 +169,11 @@ async fn incidents_reach_the_first_page() -> Result<()> {
         server.ask(&increment(2))?;
     }
     let start = settled_sample(&client).await?;
+    let slow_log = servers[0].database.place("slow.log");
+    servers[0]
+        .ask(&format!("SET GLOBAL slow_query_log_file = '{slow_log}', log_output = FILE, long_query_time = 0"))?;
     let ledger = healthy_load(&servers)?;
+    servers[0].ask("SET GLOBAL log_output = 'TABLE', long_query_time = 0.5")?;
     let calm = settled_sample(&client).await?;
 
     let scans = drop_indexes(&servers)?;
@@ -180,8 +184,10 @@ async fn incidents_reach_the_first_page() -> Result<()> {
     let holders = block_updates(&client, &servers).await?;
     let end = settled_sample(&client).await?;
 
-    check_healthy(&Reporter::new(&cluster, &start, &calm), ledger)?;
+    let healthy = check_healthy(&Reporter::new(&cluster, &start, &calm), ledger)?;
+    independent::compare_with_slow_log(&healthy, &slow_log)?;
     let report = Reporter::new(&cluster, &calm, &end).json()?;
+    independent::recompute_in_duckdb(&cluster, &report)?;
     let findings = &report["findings"];
     // The blocked statements were slow too, but their time is part of the lock findings.
     assert_eq!(list(findings).len(), 5, "{:#}", without_sql(findings));
@@ -224,7 +230,8 @@ fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
     Ok(ledger)
 }
 
-fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<()> {
+/// Returns the report.
+fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<serde_json::Value> {
     let report = reporter.json()?;
     for part in ["findings", "changes", "caveats"] {
         assert!(list(&report[part]).is_empty(), "{part}: {:#}", without_sql(&report[part]));
@@ -245,7 +252,7 @@ fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<()> {
     let html = reporter.text("html")?;
     assert!(html.contains("No findings</b>.") && html.contains("<svg") && html.contains("&lt;script&gt;alert(1)"));
     assert!(!html.contains("<script"));
-    Ok(())
+    Ok(report)
 }
 
 /// Returns the executions and seconds of the lookup that lost its index, per server.

@@ -2,6 +2,7 @@
 
 mod databases;
 mod fleet;
+mod independent;
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{ChangeRequest, FeatureLevel, ReplicaStatus, UpgradeStatus};
 use unum_proto::wire;
@@ -12,6 +12,7 @@ use unum_proto::wire::upgrade_client::UpgradeClient;
 
 use super::Endpoint;
 use super::channel::Channel;
+use super::download::Download;
 use super::status::to_attempt;
 use crate::Error;
 use crate::backup::Header;
@@ -21,7 +22,7 @@ fn client(endpoint: &Endpoint) -> AdminClient<Channel> {
     AdminClient::new(endpoint.channel.clone())
 }
 
-fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
+pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
     Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
 }
 
@@ -97,8 +98,7 @@ fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
 pub(crate) struct BackupStream {
     /// What it is of.
     pub(crate) header: Header,
-    addr: String,
-    pieces: Streaming<wire::BackupPiece>,
+    pub(crate) pieces: Download<wire::BackupPiece>,
 }
 
 /// Asks the replica there for a backup; returns when it begins.
@@ -118,21 +118,5 @@ pub(crate) async fn backup(
     let (header, pieces) = begun.map_err(|status: Status| to_attempt(&endpoint.addr, &status))?;
     let header = serde_json::from_str(&header)
         .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: invalid backup header: {e}", endpoint.addr))))?;
-    Ok(BackupStream { header, addr: endpoint.addr.clone(), pieces })
-}
-
-impl BackupStream {
-    /// The next of its bytes, if they come in that time; none at the end.
-    pub(crate) async fn next(&mut self, time: Duration) -> Result<Option<Vec<u8>>, Error> {
-        let broken = |why: String| Error::Protocol(format!("{}: backup transfer interrupted: {why}", self.addr));
-        let piece = tokio::time::timeout(time, self.pieces.message()).await;
-        let piece = piece.map_err(|_| broken(format!("no data received for {} ms", time.as_millis())))?;
-        match piece.map_err(|status| broken(status.message().to_owned()))? {
-            Some(piece) if crc32fast::hash(&piece.data) != piece.crc32 => {
-                Err(broken("checksum mismatch in a received block".into()))
-            }
-            Some(piece) => Ok(Some(piece.data)),
-            None => Ok(None),
-        }
-    }
+    Ok(BackupStream { header, pieces: Download::new(endpoint, "backup", pieces, |piece| (&piece.data, piece.crc32)) })
 }

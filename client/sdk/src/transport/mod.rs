@@ -9,7 +9,9 @@ mod arrow_result;
 mod channel;
 mod config;
 mod dialer;
+mod download;
 mod endpoints;
+mod export;
 mod kill;
 mod login;
 mod lookups;
@@ -24,6 +26,7 @@ pub(crate) use admin::{backup, change, finalize_upgrade, init, member_endpoints,
 pub(crate) use config::{ConfigWatch, report_config};
 pub(crate) use dialer::Dialer;
 pub(crate) use endpoints::{Endpoint, Endpoints};
+pub(crate) use export::{ExportStream, export_block, list_blocks};
 pub(crate) use kill::{KillWatch, report_kill};
 pub(crate) use login::LogIn;
 pub(crate) use publish::{PublishStream, register, release};

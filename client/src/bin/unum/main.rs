@@ -9,6 +9,7 @@ mod backup;
 mod bench;
 mod cert;
 mod connection;
+mod history;
 mod identity;
 #[cfg(unix)]
 mod pid1;
@@ -69,6 +70,9 @@ enum Command {
     /// Save and verify backups.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Export the history.
+    #[command(subcommand)]
+    History(history::HistoryCommand),
     /// Manage the CA and the TLS certificates of replicas, nodes and users.
     #[command(subcommand)]
     Cert(cert::CertCommand),
@@ -171,6 +175,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Member(command) => admin::member(command).await.map(done),
         Command::Node(command) => admin::node(command).await.map(done),
         Command::Backup(command) => backup::run(command).await.map(done),
+        Command::History(command) => history::run(command).await.map(done),
         Command::Cert(command) => cert::run(command).await.map(done),
         Command::Leader(command) => admin::leader(command).await.map(done),
         Command::Upgrade(command) => upgrade::run(command).await.map(done),

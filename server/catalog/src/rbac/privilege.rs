@@ -65,7 +65,7 @@ pub const KINDS: [(&str, &str, &str); 10] = [
     ("CONNECTION_ADMIN", "", "Kill other users' statements, and sessions of monitored databases"),
     ("REPLICATION_ADMIN", "", "Change cluster membership and transfer leadership"),
     ("NODE_ADMIN", "", "Drop nodes, tables and columns; create and drop views; administer the history"),
-    ("BACKUP", "", "Back up the entire catalog, including data that no other privilege exposes"),
+    ("BACKUP", "", "Back up the entire catalog and export the history, including data that no other privilege exposes"),
     ("USER_ADMIN", "", "Create and drop users and roles, and grant privileges that the grantor holds"),
     ("AUDIT", "", "Read cluster_audit_log"),
 ];

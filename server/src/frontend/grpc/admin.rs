@@ -54,13 +54,17 @@ impl wire::admin_server::Admin for AdminApi {
         let (who, address) = (principal(&request)?, address(&request));
         let wire::BackupRequest { stale, history } = request.into_inner();
         let backup = self.backups.take_with(stale, history, &who).await;
-        let user = who.user().map(ToString::to_string).unwrap_or_default();
-        self.admin.note_backup(user, address, backup.as_ref().err().map(ToString::to_string));
+        self.admin.note_backup(user_name(&who), address, backup.as_ref().err().map(ToString::to_string));
         let backup = backup.map_err(from_backup)?;
         let header = serde_json::to_string(backup.header()).map_err(|e| Status::unavailable(e.to_string()))?;
         let first = wire::BackupPiece { header, ..Default::default() };
         Ok(Response::new(stream::iter([Ok(first)]).chain(pieces(backup)).boxed()))
     }
+}
+
+/// Empty without authentication.
+pub(super) fn user_name(who: &Principal) -> String {
+    who.user().map(ToString::to_string).unwrap_or_default()
 }
 
 pub(super) fn address<T>(request: &Request<T>) -> String {

@@ -30,7 +30,7 @@ const ALL: &[Kind] = &[Kind::Replica, Kind::Node, Kind::User];
 const USERS: &[Kind] = &[Kind::User];
 
 /// The methods that clients are served, and whose they are. Whoever speaks for a node does so for its own only, which services look at.
-const METHODS: [(&str, &[Kind]); 34] = [
+const METHODS: [(&str, &[Kind]); 36] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -42,6 +42,8 @@ const METHODS: [(&str, &[Kind]); 34] = [
     ("/unum.v1.Config/Report", ALL),
     ("/unum.v1.Config/Watch", ALL),
     ("/unum.v1.Founding/Init", USERS),
+    ("/unum.v1.HistoryExport/ExportBlock", USERS),
+    ("/unum.v1.HistoryExport/ListBlocks", USERS),
     ("/unum.v1.Ingest/Publish", ALL),
     ("/unum.v1.Ingest/Register", ALL),
     ("/unum.v1.Ingest/Release", ALL),

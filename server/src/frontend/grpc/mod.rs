@@ -9,6 +9,7 @@ pub(super) mod authorization;
 mod bootstrap;
 mod cluster;
 mod config;
+mod export;
 mod history;
 mod ingest;
 mod limits;

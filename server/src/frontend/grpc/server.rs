@@ -12,6 +12,7 @@ use unum_proto::wire::access_server::AccessServer;
 use unum_proto::wire::admin_server::AdminServer;
 use unum_proto::wire::config_server::ConfigServer;
 use unum_proto::wire::founding_server::FoundingServer;
+use unum_proto::wire::history_export_server::HistoryExportServer;
 use unum_proto::wire::history_transfer_server::HistoryTransferServer;
 use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
@@ -27,6 +28,7 @@ use super::authorization::Authorization;
 use super::bootstrap::{Founded, FoundingApi};
 use super::cluster::OfCluster;
 use super::config::ConfigApi;
+use super::export::ExportApi;
 use super::history::HistoryApi;
 use super::ingest::IngestApi;
 use super::limits::{Asks, connections, limited};
@@ -73,7 +75,7 @@ pub struct Services {
     pub upgrades: UpgradeService,
     /// Backups.
     pub backups: BackupService,
-    /// History files, for other replicas.
+    /// History files, for other replicas and for exports.
     pub history: HistoryService,
     /// Configuration of nodes.
     pub config: ConfigService,
@@ -125,7 +127,7 @@ pub async fn serve(
     services: Services,
     stop: CancellationToken,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let Services { group, ingest, query, admin, upgrades, backups, config, log_ins, enrolments, revocations, .. } =
+    let Services { group, ingest, query, admin, upgrades, backups, history, config, log_ins, enrolments, revocations } =
         services;
     let accepted = connections(listener, Asks::Clients, group.replica(), MemberAddresses::default(), revocations);
     let group_cluster = group.cluster_id();
@@ -156,6 +158,8 @@ pub async fn serve(
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let config = ConfigServer::new(ConfigApi { service: config, stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let export = HistoryExportServer::new(ExportApi { history, admin: admin.clone() })
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let admin = AdminApi { asks: Asks::Clients, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();
@@ -173,6 +177,7 @@ pub async fn serve(
         .add_service(cluster.only(config))
         .add_service(cluster.only(sessions))
         .add_service(cluster.only(admin))
+        .add_service(cluster.only(export))
         .add_service(
             cluster.only(UpgradeServer::new(UpgradeApi(upgrades)).max_decoding_message_size(MESSAGE_BYTES_MAX)),
         )

@@ -78,8 +78,13 @@ impl AdminService {
 impl AdminService {
     /// Somebody takes a backup, and with it all that there is.
     pub fn note_backup(&self, user: String, address: String, refused: Option<String>) {
+        self.note_read(user, address, "backup save".to_owned(), refused);
+    }
+
+    /// Audits a request that reads every table.
+    pub(crate) fn note_read(&self, user: String, address: String, statement: String, refused: Option<String>) {
         let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
-        self.audit.note(Entry { user, address, statement: "backup save".to_owned(), outcome });
+        self.audit.note(Entry { user, address, statement, outcome });
     }
 }
 

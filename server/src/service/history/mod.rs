@@ -6,10 +6,12 @@
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
 //! - `transfer`: serves the files to other members.
 //! - [`archive`]: the files in backups and recovery.
+//! - `export`: the history as plain Parquet files.
 //! - `removal`: keeps a membership change from removing the only copy of a sample.
 
 pub mod archive;
 mod backfill;
+pub(crate) mod export;
 mod removal;
 mod sampler;
 mod transfer;
@@ -20,7 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use unum_catalog::Proposal;
 use unum_catalog::change::Changed;
@@ -50,6 +52,7 @@ pub struct HistoryService {
     disk_reserve_bytes: Tunable<u64>,
     /// Held while `CREATE SAMPLE` commits its marker.
     manual_sample: Arc<Mutex<()>>,
+    export_slots: Arc<Semaphore>,
 }
 
 /// A failed operation on the history files.
@@ -80,7 +83,8 @@ impl HistoryService {
     ) -> Result<Self, Error> {
         let directory = data_dir.join(unum_history::DIRECTORY);
         let store = tokio::task::spawn_blocking(move || Store::open(&directory, key.as_ref())).await??;
-        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default() })
+        let export_slots = Arc::new(Semaphore::new(export::EXPORTS_MAX));
+        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default(), export_slots })
     }
 
     /// Starts the tasks, which run as long as the replica.
