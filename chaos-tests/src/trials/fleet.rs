@@ -161,7 +161,7 @@ async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// At full speed, a node has about as many readings in five seconds as a real one has between two samples.
+/// Samples are frequent, so that each short round has several. This overstates their cost at the default interval.
 async fn throughput(_: u64) -> anyhow::Result<()> {
     for system in [System::Unum("INTERVAL 5 SECOND"), System::Unum("OFF"), System::Postgres].repeat(ROUNDS) {
         replay(&NODES[..2], system, "--nodes 200 --seconds 15 --interval 0s --clients 16 --select-rate 0").await?;

@@ -137,7 +137,7 @@ async fn report_by_size(_: u64) -> anyhow::Result<()> {
         let bytes = sealed_bytes(&cluster, 1).await?;
         until("the replica answers", async || client.query("SELECT 1").await.ok()).await?;
         let args = ["report", "--endpoints", &cluster.member(1).addr, "--from", &times[0], "--to", &times[59]];
-        let seconds = median_s(async || unum(args.map(str::to_owned).into()).await.map(drop), 3).await?;
+        let seconds = median_s(async || unum(args.map(str::to_owned).into()).await.map(drop), 1).await?;
         let resident = cluster.metric(1, "process_resident_memory_bytes").unwrap_or_default() / 1e6;
         tell(&format!("{nodes} databases: report {seconds:.1} s, block {bytes} bytes, replica {resident:.0} MB"));
     }
