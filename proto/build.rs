@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "unum/v1/access.proto",
     "unum/v1/admin.proto",
     "unum/v1/config.proto",
@@ -17,6 +17,7 @@ const FILES: [&str; 12] = [
     "unum/v1/replica.proto",
     "unum/v1/sessions.proto",
     "unum/v1/upgrade.proto",
+    "unum/v1/watch.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -31,7 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".unum.v1.QueryReply.arrow_stream")
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;
-    let stored = ["unum/storage/catalog.proto", "unum/storage/history.proto"];
+    let stored = ["unum/storage/catalog.proto", "unum/storage/history.proto", "unum/storage/rules.proto"];
     tonic_prost_build::configure().compile_fds(protox::compile(stored, ["proto"])?)?;
     Ok(())
 }

@@ -15,6 +15,7 @@ pub mod byzantine;
 pub mod checker;
 pub mod counter;
 pub mod faults;
+pub mod findings;
 pub mod harness;
 pub mod history;
 pub mod load;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context;
+use tokio::sync::watch;
 use unum_common::disk::DiskSpace;
 use unum_common::tasks::TaskGroup;
 use unum_host::Program;
@@ -38,6 +39,7 @@ use crate::service::mutation::replica_settings::Own;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_log::QueryLog;
+use crate::service::rules::{self, alertmanager};
 use crate::telemetry::Telemetry;
 
 /// How long a replica that cannot go on waits for what still runs.
@@ -91,6 +93,11 @@ impl Listeners {
         self.clients.addr()
     }
 
+    /// The address of the HTTP API and the console.
+    pub fn http_addr(&self) -> SocketAddr {
+        self.http.addr()
+    }
+
     /// Where the other replicas will be served.
     pub fn peer_addr(&self) -> SocketAddr {
         self.peers.addr()
@@ -106,6 +113,7 @@ pub struct Replica {
     tasks: TaskGroup,
     data_dir: DataDir,
     certificates: Option<Certificates>,
+    alertmanager: watch::Sender<alertmanager::Settings>,
     _query_threads: QueryThreads,
 }
 
@@ -154,6 +162,7 @@ impl Replica {
         };
         let (identity, told_of) = admit(&options, &mut data_dir, waiting).await?;
         data_dir.keep_secured(options.certificates.is_some()).await?;
+        let alertmanager = watch::Sender::new(options.file.alertmanager.clone());
         let options = with_wanted(options, &data_dir).await?;
         let (founders, copied_to) = (data_dir.founders()?, data_dir.copied_to()?);
         let consensus = unum_raft::Options { told_of, founders, copied_to, ..options.consensus.clone() };
@@ -200,6 +209,7 @@ impl Replica {
         let logs = (queries.clone(), audit.clone());
         let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads, history.clone());
         tasks.spawn("queries", query.oversee());
+        rules::start(&tasks, &group, query.clone(), history.clone(), alertmanager.subscribe());
 
         let admin = AdminService::new(group.clone(), audit.clone());
         let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());
@@ -283,11 +293,17 @@ impl Replica {
             data_dir = %options.data_dir.display(),
             "replica started"
         );
-        let replica = Self { group, settings, disk, tasks, data_dir, certificates, _query_threads: query_threads };
+        let replica =
+            Self { group, settings, disk, tasks, data_dir, certificates, alertmanager, _query_threads: query_threads };
         if let Entry::Joiner { endpoint, advertise } = &options.entry {
             join::join(&replica.group, join::Door::new(endpoint, &options), advertise).await?;
         }
         Ok(replica)
+    }
+
+    /// This replica's Raft group.
+    pub(crate) fn group(&self) -> &Group {
+        &self.group
     }
 
     /// Returns when the replica cannot go on, with why. The process must end: half a replica is worse than none.
@@ -310,7 +326,9 @@ impl Replica {
         let own = NodeKey::of_replica(self.group.replica());
         let wanted = state.config.plain_desired(&own).map(|(key, value)| (key.to_owned(), value.to_owned()));
         let wanted: Vec<_> = wanted.collect();
-        self.settings.reload(&file, &wanted)
+        let after_restart = self.settings.reload(&file, &wanted)?;
+        self.alertmanager.send_replace(file.alertmanager);
+        Ok(after_restart)
     }
 
     /// What it does in the group, in a line.

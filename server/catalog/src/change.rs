@@ -237,6 +237,7 @@ impl Transition<'_> {
             Kind::DropViews(drop) => self.drop_views(&drop)?,
             Kind::Kill(target) => self.request_kill(target),
             Kind::History(change) => self.change_history(change)?,
+            Kind::Rules(change) => self.change_rules(change)?,
         }
         self.remember_change(change_key);
         Ok(Changed::Made)

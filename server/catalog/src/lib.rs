@@ -11,7 +11,7 @@
 //! - [`config`] has node configuration changes and their progress.
 //! - [`rbac`] has users, roles and privileges.
 //! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
-//! - [`history`] has the index of samples.
+//! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
 //! - [`columnar`] has lazily built Arrow views of tables.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::records`].
@@ -38,6 +38,7 @@ mod push_encoding;
 pub mod rbac;
 mod record;
 mod refusal;
+pub mod rules;
 mod schema;
 mod segments;
 mod snapshot_records;

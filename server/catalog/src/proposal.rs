@@ -144,6 +144,11 @@ impl Proposal<Result<Changed, String>> {
         Self { command: Command::StepHistory { at_us, step }, read: read_changed }
     }
 
+    /// See [`Command::StepRules`]; [`Changed::Nothing`] if the step was outdated.
+    pub fn step_rules(at_us: i64, step: stored::rule_step::Kind) -> Self {
+        Self { command: Command::StepRules { at_us, step }, read: read_changed }
+    }
+
     /// See [`Command::SetLevel`].
     pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
         Self { command: Command::SetLevel { at_us, level }, read: read_changed }

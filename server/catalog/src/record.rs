@@ -12,6 +12,7 @@ use unum_proto::stored::{Kill, Level, Refusals, TargetDetails, View};
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::history::{HistoryKey, HistoryRecord};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
+use crate::rules::{RuleKey, RuleRecord};
 use crate::state_hash::Hashed;
 use crate::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Unused};
 
@@ -39,6 +40,7 @@ const REFUSALS: u8 = b'q';
 const VIEW: u8 = b'v';
 const KILL: u8 = b'z';
 pub(crate) const HISTORY: u8 = b'h';
+pub(crate) const RULES: u8 = b'i';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
@@ -83,6 +85,8 @@ pub enum RecordKey {
     Kill(u64),
     /// A part of the history index.
     History(HistoryKey),
+    /// A rule or a finding.
+    Rules(RuleKey),
 }
 
 /// A record, as it is read.
@@ -124,6 +128,8 @@ pub enum Record {
     Kill(Kill),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
+    /// See [`RecordKey::Rules`].
+    Rules(RuleRecord),
 }
 
 /// A record of a state.
@@ -165,6 +171,8 @@ pub enum RecordRef<'a> {
     Kill(&'a Kill),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
+    /// See [`RecordKey::Rules`].
+    Rules(RuleRecord),
 }
 
 /// Why bytes are not a record.
@@ -330,6 +338,7 @@ impl RecordKey {
             Self::View(name) => key(VIEW, name.as_str().as_bytes()),
             Self::Kill(id) => key(KILL, &id.to_be_bytes()),
             Self::History(history) => key(HISTORY, &history.name()),
+            Self::Rules(rules) => key(RULES, &rules.name()),
         }
     }
 }
@@ -355,6 +364,7 @@ impl RecordRef<'_> {
             (_, Self::View(view)) => encode_message(*view),
             (_, Self::Kill(kill)) => encode_message(*kill),
             (_, Self::History(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
+            (_, Self::Rules(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
             // The key is in the record, too: it cannot be read back from its bytes.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
@@ -455,6 +465,11 @@ impl Record {
                 let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or_else(|| corrupt("invalid format version"))?;
                 let (key, record) = HistoryRecord::read(name, body).map_err(|why| corrupt(&why))?;
                 (RecordKey::History(key), Self::History(record))
+            }
+            RULES => {
+                let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or_else(|| corrupt("invalid format version"))?;
+                let (key, record) = RuleRecord::read(name, body).map_err(|why| corrupt(&why))?;
+                (RecordKey::Rules(key), Self::Rules(record))
             }
             _ => return Err(corrupt("unknown record kind")),
         })
@@ -580,6 +595,7 @@ impl RecordRef<'_> {
             Self::View(view) => Record::View((*view).clone()),
             Self::Kill(kill) => Record::Kill((*kill).clone()),
             Self::History(record) => Record::History(record.clone()),
+            Self::Rules(record) => Record::Rules(record.clone()),
         }
     }
 }

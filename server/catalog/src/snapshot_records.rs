@@ -52,6 +52,7 @@ impl State {
             RecordKey::View(name) => RecordRef::View(self.views.get(name)?.value()),
             RecordKey::Kill(id) => RecordRef::Kill(self.kills.get(id)?.value()),
             RecordKey::History(key) => RecordRef::History(self.history.get(key)?),
+            RecordKey::Rules(key) => RecordRef::Rules(self.rules.get(key)?),
         })
     }
 
@@ -102,7 +103,8 @@ impl State {
             self.views.iter().map(|(name, view)| (RecordKey::View(name.clone()), RecordRef::View(view.value())));
         let kills = self.kills.iter().map(|(id, kill)| (RecordKey::Kill(*id), RecordRef::Kill(kill.value())));
         let history = self.history.records().map(|(key, record)| (RecordKey::History(key), RecordRef::History(record)));
-        let of_level_2 = level.chain(refusals).chain(views).chain(kills).chain(history);
+        let rules = self.rules.records().map(|(key, record)| (RecordKey::Rules(key), RecordRef::Rules(record)));
+        let of_level_2 = level.chain(refusals).chain(views).chain(kills).chain(history).chain(rules);
         of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_level_2)
     }
 
@@ -197,6 +199,11 @@ impl State {
                 (RecordKey::History(key), Record::History(record)) if record.belongs_to(&key) => {
                     let added = record.part(&key);
                     state.history.insert(key, record);
+                    added
+                }
+                (RecordKey::Rules(key), Record::Rules(record)) if record.belongs_to(&key) => {
+                    let added = record.part(&key);
+                    state.rules.insert(key, record);
                     added
                 }
                 (key, _) => return Err(format!("the record kind does not match its key {key:?}")),

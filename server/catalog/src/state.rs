@@ -19,6 +19,7 @@ use crate::config::{Config, Setting};
 use crate::history::History;
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
+use crate::rules::Rules;
 use crate::schema::KnownSchema;
 use crate::segments::{Pieces, Unfinished};
 use crate::state_hash::{Hashed, Part};
@@ -65,6 +66,8 @@ pub struct State {
     pub(super) kills: OrdMap<u64, Arc<Hashed<Kill>>>,
     /// From level 2 on, the index of samples.
     pub(super) history: History,
+    /// From level 2 on, the rules and their findings.
+    pub(super) rules: Rules,
 }
 
 /// What the catalog thinks of a node. Replicated, never computed by a reader.

@@ -78,7 +78,7 @@ impl Fixture {
         let session = SqlSession::default();
         let request = Request { sql, parameters: &[], session: &session, own: OWN, user: "", query_id: 7.into() };
         let action = self.engine.prepare(&request)?.action;
-        let view = Arc::new(View {
+        let view = View {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("tikv", "a").expect("a legal name"),
@@ -88,16 +88,21 @@ impl Fixture {
             query_id: 7.into(),
             limits: LIMITS,
             reader: Reader::new(Rights::EVERYTHING),
-        });
+        };
         let memory = QueryMemory::new(LIMITS.memory_bytes, ended.clone());
         let read = match action {
             Action::Read(read) => read,
             Action::Command(Command::View(change)) => {
-                return self.engine.check_view_change(&change, view, &memory).await.map(drop);
+                return self.engine.check_view_change(&change, Arc::new(view), &memory).await.map(drop);
+            }
+            Action::Command(Command::Rule(change)) => {
+                return self.engine.check_rule_change(change, view, &memory).await.map(drop);
             }
             Action::Command(_) => return Ok(()),
         };
-        let Rows::Stream(mut rows) = self.engine.execute(&read, view, &memory).await?.rows else { return Ok(()) };
+        let Rows::Stream(mut rows) = self.engine.execute(&read, Arc::new(view), &memory).await?.rows else {
+            return Ok(());
+        };
         while let Some(next) = ended.run_until_cancelled(rows.next()).await {
             if next?.is_none() {
                 break;
@@ -120,6 +125,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "EXPLAIN SELECT DISTINCT text FROM cluster_load UNION SELECT 'z'",
         "SELECT * FROM information_schema.columns WHERE table_name = 'cluster_load'",
         "CREATE OR REPLACE ALGORITHM = MERGE VIEW v (a, `B`) AS SELECT text, 'it''s' FROM cluster_load ORDER BY 1",
+        "CREATE OR REPLACE RULE r SEVERITY WARNING FOR '5m' HINT 'it''s' AS SELECT node_type, node_id, text AS item, number AS value, 1 AS reference FROM cluster_load",
+        "ALTER RULE `r` DISABLE",
         "DROP VIEW IF EXISTS v, unum.w",
         "KILL TIDB QUERY 75 ON NODE 'tikv/a' CHANGE KEY 'k'",
     ];

@@ -55,7 +55,7 @@ pub struct Request<'a> {
 /// Prepares and executes statements.
 #[derive(Debug)]
 pub struct Engine {
-    planner: Planner,
+    pub(crate) planner: Planner,
     limits: Tunable<Limits>,
     plans: PlanCache,
     texts: TextCache,

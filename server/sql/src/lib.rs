@@ -18,6 +18,7 @@
 //! crate's tests therefore need no cluster.
 
 mod analyzer;
+pub mod dependencies;
 mod engine;
 mod error;
 mod error_messages;
@@ -29,6 +30,7 @@ mod opaque;
 pub mod optimizer;
 mod plan;
 mod prepared;
+pub mod rules;
 pub mod statement;
 mod suggest;
 mod syntax;

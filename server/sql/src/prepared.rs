@@ -94,6 +94,7 @@ impl Prepared {
                 | Command::KillSession(_)
                 | Command::View(_)
                 | Command::History(_)
+                | Command::Rule(_)
                 | Command::BeginSnapshot(_)
                 | Command::Change { .. }
                 | Command::Administer(_) => (Action::Command(command), Arc::new(tokens.digest()), typed()),

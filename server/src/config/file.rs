@@ -8,6 +8,8 @@ use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 
+use crate::service::rules::alertmanager;
+
 /// One setting, as the configuration of a replica shows it.
 pub(super) struct Setting {
     /// `section.name`
@@ -45,6 +47,9 @@ macro_rules! settings {
             /// Flags of `unumd serve`, for where they are not named. Whoever reads the arguments reads it.
             #[serde(skip_serializing)]
             pub replica: toml::Table,
+            /// Where findings are sent.
+            #[serde(skip_serializing)]
+            pub(crate) alertmanager: alertmanager::Settings,
         }
 
         $(

@@ -9,6 +9,8 @@
 //! - [`auth`]: authentication and certificate enrollment.
 //! - [`audit`]: the audit log.
 //! - [`history`]: taking, writing, copying and expiring samples.
+//! - [`rules`]: evaluating rules on samples and notifying Alertmanager of findings.
+//! - [`watch`]: rerunning a SELECT and streaming the changes of its result.
 //! - [`cluster`]: bootstrap, membership changes, backup and upgrades.
 //! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
@@ -24,6 +26,8 @@ pub mod mutation;
 pub mod node_config;
 pub mod query;
 pub mod query_log;
+pub mod rules;
+pub mod watch;
 
 // Names in earlier releases.
 #[doc(hidden)]

@@ -260,6 +260,9 @@ impl Fixture {
             Action::Command(SqlCommand::History(statement)) => {
                 return Err(Error::Invalid(format!("{:?} requires a cluster", statement.action)));
             }
+            Action::Command(SqlCommand::Rule(change)) => {
+                return Err(Error::Invalid(format!("{change:?} requires a cluster")));
+            }
             Action::Command(SqlCommand::KillSession(kill)) => {
                 return Err(Error::Invalid(format!("{kill:?} requires a cluster")));
             }

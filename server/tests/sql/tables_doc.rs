@@ -86,7 +86,7 @@ fn document() -> String {
     for (name, what, columns) in OWN_TABLES {
         section(&mut out, name, what, columns);
     }
-    for (schema, what) in [
+    let schemas = [
         (
             DEFAULT_SCHEMA,
             "System tables that describe the catalog and the cluster. Pushed tables are also in this schema.",
@@ -96,11 +96,14 @@ fn document() -> String {
             "MySQL-compatible metadata tables and TiDB-compatible `cluster_*` tables. The latter are filled from pushed \
              columns of the same names.",
         ),
+        ("inspection", "[Rules](RULES.md) and their findings. This schema is hidden from schema listings."),
         (
             MYSQL,
             "This schema is hidden from schema listings so that restoring a full dump cannot overwrite another server's users.",
         ),
-    ] {
+    ];
+    assert!(SYSTEM_TABLES.iter().all(|table| schemas.iter().any(|(schema, _)| *schema == table.schema)));
+    for (schema, what) in schemas {
         write!(out, "\n## Schema {schema}\n{what}\n").unwrap();
         for table in SYSTEM_TABLES.iter().filter(|table| table.schema == schema) {
             section(&mut out, &format!("{schema}.{}", table.name), table.comment, table.columns);

@@ -16,6 +16,7 @@
 //! - `crate::config`: applies node configuration changes.
 //! - `crate::views` and `crate::kills`: apply view definitions and the steps of kill requests.
 //! - `crate::history`: records samples and expires them.
+//! - `crate::rules`: applies rule definitions and evaluations.
 
 mod alter_table;
 mod audit;
@@ -125,6 +126,7 @@ impl State {
             }
             Command::StepKill { step, .. } => Outcome::Changed(Ok(transition.step_kill(step))),
             Command::StepHistory { step, .. } => Outcome::Changed(Ok(transition.step_history(step))),
+            Command::StepRules { step, .. } => Outcome::Changed(transition.step_rules(step)),
             Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
         };
         if let Some(entry) = entry {

@@ -153,6 +153,9 @@ impl Command {
             Self::StepHistory { step, .. } => {
                 (VERSION_PROTOBUF, Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }))
             }
+            Self::StepRules { step, .. } => {
+                (VERSION_PROTOBUF, Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }))
+            }
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
@@ -203,6 +206,7 @@ impl Command {
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None) => {
                 Self::StepHistory { at_us, step }
             }
+            (Some(Kind::RuleStep(stored::RuleStep { kind: Some(step) })), None) => Self::StepRules { at_us, step },
             _ => return Err(DecodeError::Malformed(format!("not a command of feature level {level}"))),
         })
     }

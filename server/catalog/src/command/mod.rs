@@ -190,6 +190,14 @@ pub enum Command {
         /// The decision.
         step: stored::history_step::Kind,
     },
+    /// The leader installs the built-in rules, or records evaluations or delivered notifications.
+    #[serde(skip)]
+    StepRules {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The decision.
+        step: stored::rule_step::Kind,
+    },
 }
 
 impl Command {
@@ -212,6 +220,7 @@ impl Command {
             | Self::StoredChange { at_us, .. }
             | Self::StepKill { at_us, .. }
             | Self::StepHistory { at_us, .. }
+            | Self::StepRules { at_us, .. }
             | Self::Release { at_us, .. } => *at_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.at_us(),
         }
@@ -302,6 +311,7 @@ impl Command {
             | Self::StoredChange { at_us: at, .. }
             | Self::StepKill { at_us: at, .. }
             | Self::StepHistory { at_us: at, .. }
+            | Self::StepRules { at_us: at, .. }
             | Self::Release { at_us: at, .. } => *at = now_us,
             Self::By { command, .. } | Self::Audited { command, .. } => command.stamp(now_us),
         }
@@ -327,6 +337,9 @@ impl Command {
             }
             Self::StoredChange { change: ChangeKind::History(_), .. } | Self::StepHistory { .. } => {
                 current.require(FeatureLevel::V2, crate::history::FEATURE)
+            }
+            Self::StoredChange { change: ChangeKind::Rules(_), .. } | Self::StepRules { .. } => {
+                current.require(FeatureLevel::V2, crate::rules::FEATURE)
             }
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
             Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),

@@ -12,7 +12,7 @@ use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
 use crate::config::{ConfigWish, Setting};
-use crate::{Command, State, history, kills, views};
+use crate::{Command, State, history, kills, rules, views};
 
 impl State {
     /// Whether that user may have the command applied now.
@@ -40,6 +40,7 @@ impl State {
             Command::StoredChange { change: Kind::CreateView(_) | Kind::DropViews(_), .. } => views::permit(&rights),
             Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::StoredChange { change: Kind::History(_), .. } => history::permit(&rights),
+            Command::StoredChange { change: Kind::Rules(_), .. } => rules::permit(&rights),
             Command::ProposeConfig { proposal, .. } => match &proposal.wish {
                 ConfigWish::Set { assignments, .. } => {
                     configure(&rights, assignments.iter().flat_map(|assignment| &assignment.nodes))
@@ -60,6 +61,7 @@ impl State {
             | Command::SetLevel { .. }
             | Command::StepKill { .. }
             | Command::StepHistory { .. }
+            | Command::StepRules { .. }
             | Command::Audited { .. }
             | Command::By { .. } => Err(Denied(format!("{user} may not submit this internal command"))),
         }

@@ -246,7 +246,7 @@ impl State {
     }
 
     /// The same of a user.
-    pub(super) fn rights_of(&self, name: &UserName, active: &ActiveRoles) -> Result<Rights, Denied> {
+    pub(crate) fn rights_of(&self, name: &UserName, active: &ActiveRoles) -> Result<Rights, Denied> {
         if name.as_str() == ROOT {
             return Ok(Rights::EVERYTHING);
         }

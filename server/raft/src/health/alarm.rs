@@ -43,11 +43,13 @@ pub enum AlarmKind {
     HistorySkipped,
     /// This replica has lacked the files of some samples for a while: how many.
     HistoryIncomplete,
+    /// The leader cannot deliver findings: to how many Alertmanagers.
+    NotificationsFailing,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -64,6 +66,7 @@ impl AlarmKind {
         Self::NoSigner,
         Self::HistorySkipped,
         Self::HistoryIncomplete,
+        Self::NotificationsFailing,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -85,6 +88,7 @@ impl AlarmKind {
             Self::NoSigner => "no_signer",
             Self::HistorySkipped => "history_skipped",
             Self::HistoryIncomplete => "history_incomplete",
+            Self::NotificationsFailing => "notifications_failing",
         }
     }
 }
@@ -179,6 +183,11 @@ impl fmt::Display for Alarm {
                 f,
                 "this replica lacks the files of {value} history samples, so it cannot answer queries that need them; \
                  it copies them from other members once they are reachable and its disk has space"
+            ),
+            AlarmKind::NotificationsFailing => write!(
+                f,
+                "findings cannot be delivered to {value} of the configured Alertmanagers; see this replica's log and \
+                 the [alertmanager] section of its configuration file"
             ),
             AlarmKind::CertificateEnds if value == 0 => {
                 write!(f, "a certificate of this replica has expired or expires within an hour; run `unum cert issue`")

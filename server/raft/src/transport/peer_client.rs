@@ -382,6 +382,7 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::NoSigner, wire::alarm::Kind::NoSigner),
     (AlarmKind::HistorySkipped, wire::alarm::Kind::HistorySkipped),
     (AlarmKind::HistoryIncomplete, wire::alarm::Kind::HistoryIncomplete),
+    (AlarmKind::NotificationsFailing, wire::alarm::Kind::NotificationsFailing),
 ];
 
 impl From<Alarm> for wire::Alarm {

@@ -5,6 +5,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use datafusion::execution::SessionState;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool};
 use datafusion::sql::parser::Statement as DfStatement;
 use sqlparser::ast::{
@@ -82,6 +83,33 @@ impl VisitorMut for Calls {
         self.found.push((generated, function, count));
         ControlFlow::Continue(())
     }
+}
+
+/// The schema and name of each table that a statement names. A history function names the table in its first argument.
+pub fn named_tables(session: &SessionState, schema: &str, statement: &Ast) -> Result<Vec<(String, String)>, Error> {
+    let (mut statement, mut calls) = (statement.clone(), Calls::default());
+    if let ControlFlow::Break(error) = VisitMut::visit(&mut statement, &mut calls) {
+        return Err(error);
+    }
+    let mut tables = Vec::new();
+    for reference in session.resolve_table_references(&DfStatement::Statement(Box::new(statement)))? {
+        let (schema, table) = resolve(&reference, schema)?;
+        if !(schema == HISTORY && calls.found.iter().any(|(generated, ..)| generated == table)) {
+            tables.push((schema.to_owned(), table.to_owned()));
+        }
+    }
+    let mut position = 0;
+    for (_, function, count) in &calls.found {
+        let table = match calls.arguments.get(position).filter(|_| *count > 0) {
+            Some(Expr::Value(value)) => value.clone().into_string(),
+            _ => None,
+        };
+        let table =
+            table.ok_or_else(|| Error::Invalid(format!("specify the table of {function}() as a string literal")))?;
+        tables.push((HISTORY.to_owned(), table.to_lowercase()));
+        position += count;
+    }
+    Ok(tables)
 }
 
 impl Planner {

@@ -25,5 +25,6 @@ pub mod view_changes;
 mod views;
 
 pub use cache::{Found, PlanCache};
+pub use history::named_tables;
 pub use plan::Plan;
 pub use planner::Planner;

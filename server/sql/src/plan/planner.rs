@@ -189,7 +189,7 @@ impl Planner {
     pub fn session(&self, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
-        let schema = current_schema(&view.session).to_owned();
+        let (schema, now_us) = (current_schema(&view.session).to_owned(), view.reader.now_us);
         let config = self.template.config().clone().with_default_catalog_and_schema(CATALOG, schema);
         let mut session = SessionStateBuilder::new_from_existing(SessionState::clone(&self.template))
             .with_config(config)
@@ -198,6 +198,9 @@ impl Planner {
             .build();
         let options = Arc::clone(session.config().options());
         session.execution_props_mut().mark_start_execution(options);
+        if let Some(now) = now_us.and_then(chrono::DateTime::from_timestamp_micros) {
+            session.execution_props_mut().query_execution_start_time = Some(now);
+        }
         Ok(session)
     }
 }

@@ -9,7 +9,7 @@ use unum_catalog::rbac::AccountChange;
 
 use super::configure::Verb;
 use super::show::{self, Show};
-use super::{account, alter_table, drop_node, drop_table, history, reset_config, revoke_certificates};
+use super::{account, alter_table, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -60,6 +60,10 @@ pub(super) enum Grammar {
     DropView,
     /// Statements that change the history.
     History(history::Grammar),
+    /// Statements that change rules or findings.
+    Rule(rule::Grammar),
+    /// `WATCH`, which has its own interfaces.
+    Watch,
     /// Which roles the session makes use of.
     Role,
     /// What changes the group.
@@ -105,6 +109,7 @@ const fn access(
 pub static HEADS: &[Head] = &[
     sql(&["SELECT", "WITH"], "SELECT …", "Runs a query. Supports joins, subqueries, CTEs (including recursive ones), window functions, `UNION`, `GROUP BY … WITH ROLLUP`, aliases in `HAVING`, `LIMIT a, b` and `FROM dual`."),
     Head { words: &["EXPLAIN"], usage: "EXPLAIN [ANALYZE] SELECT …", about: "Shows the DataFusion query plan. `ANALYZE` also runs the query and reports metrics.", grammar: Grammar::Describe },
+    Head { words: &["WATCH"], usage: "WATCH [EVERY 5s] SELECT …", about: "In `unum sql`, streams the changes of a query's result. See [WATCH](WATCH.md).", grammar: Grammar::Watch },
     Head { words: &["DESC", "DESCRIBE"], usage: "DESC t [column]", about: "Lists the columns of a table. `column` is a `LIKE` pattern.", grammar: Grammar::Describe },
     show(&["SHOW DATABASES", "SHOW SCHEMAS"], "SHOW DATABASES", "Lists schemas.", &show::DATABASES),
     show(&["SHOW TABLES"], "SHOW [FULL] TABLES [FROM s]", "Lists the tables in a schema.", &show::TABLES),
@@ -154,6 +159,12 @@ pub static HEADS: &[Head] = &[
     Head { words: &["PURGE HISTORY"], usage: "PURGE HISTORY OF cluster_t", about: "Deletes a table from all samples, including those of baselines.", grammar: Grammar::History(history::purge) },
     Head { words: &["CREATE BASELINE"], usage: "CREATE BASELINE b FROM 'time' \\| SAMPLE id TO 'time' \\| SAMPLE id", about: "Names a range of samples and keeps it from expiring.", grammar: Grammar::History(history::create_baseline) },
     Head { words: &["DROP BASELINE"], usage: "DROP BASELINE [IF EXISTS] b", about: "Drops a baseline. Its samples expire like any others.", grammar: Grammar::History(history::drop_baseline) },
+    Head { words: &["CREATE RULE"], usage: "CREATE [OR REPLACE] RULE r SEVERITY INFO \\| WARNING \\| CRITICAL [FOR '5m'] [HINT 'text'] AS SELECT …", about: "Stores a query whose rows are findings. See [Rules](RULES.md).", grammar: Grammar::Rule(rule::create) },
+    Head { words: &["CREATE OR REPLACE RULE"], usage: "", about: "", grammar: Grammar::Rule(rule::replace) },
+    Head { words: &["ALTER RULE"], usage: "ALTER RULE r ENABLE \\| DISABLE", about: "Starts or stops evaluating a rule. Disabling it resolves its findings.", grammar: Grammar::Rule(rule::alter) },
+    Head { words: &["DROP RULE"], usage: "DROP RULE [IF EXISTS] r", about: "Drops a rule and resolves its findings.", grammar: Grammar::Rule(rule::drop) },
+    Head { words: &["RESTORE DEFAULT RULES"], usage: "RESTORE DEFAULT RULES", about: "Creates this version's built-in rules, replacing rules that have their names.", grammar: Grammar::Rule(rule::restore) },
+    Head { words: &["ACKNOWLEDGE FINDING"], usage: "ACKNOWLEDGE FINDING id", about: "Records that a finding is being handled.", grammar: Grammar::Rule(rule::acknowledge) },
     change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. Restart its agent to add the node again.", drop_node::node),
     change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },

@@ -16,7 +16,8 @@ use crate::mysql::functions::zone::Zone;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-const DURATIONS: &[(&str, u64)] = &[("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400), ("WEEK", 604_800)];
+pub(super) const DURATIONS: &[(&str, u64)] =
+    &[("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400), ("WEEK", 604_800)];
 const SIZES: &[(&str, u64)] = &[("KIB", 1 << 10), ("MIB", 1 << 20), ("GIB", 1 << 30), ("TIB", 1 << 40)];
 
 /// A statement that changes the history.
@@ -128,7 +129,7 @@ pub(super) fn alter(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
 }
 
 /// An integer and its unit, which may be in the plural.
-fn quantity(statement: &mut Cursor<'_>, units: &[(&str, u64)]) -> Result<u64, Error> {
+pub(super) fn quantity(statement: &mut Cursor<'_>, units: &[(&str, u64)]) -> Result<u64, Error> {
     let names = units.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     let number = statement.number(&format!("an integer and a unit ({names})"))?;
     match units.iter().find(|(name, _)| statement.take(name) || statement.take(&format!("{name}S"))) {
@@ -159,7 +160,7 @@ pub(super) fn purge(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
 }
 
 pub(super) fn create_baseline(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<HistoryAction, Error> {
-    let name = baseline_name(statement)?;
+    let name = object_name(statement, "a baseline name")?;
     let (from, to) = (bound("FROM", statement, context)?, bound("TO", statement, context)?);
     Ok(HistoryAction::CreateBaseline { name, from, to })
 }
@@ -169,12 +170,13 @@ pub(super) fn drop_baseline(statement: &mut Cursor<'_>, _: &Context<'_>) -> Resu
     if if_exists && !statement.take("EXISTS") {
         return statement.expected("EXISTS");
     }
-    Ok(HistoryAction::DropBaseline { name: baseline_name(statement)?, if_exists })
+    Ok(HistoryAction::DropBaseline { name: object_name(statement, "a baseline name")?, if_exists })
 }
 
-fn baseline_name(statement: &mut Cursor<'_>) -> Result<String, Error> {
+/// A word or a string, in lowercase.
+pub(super) fn object_name(statement: &mut Cursor<'_>, what: &str) -> Result<String, Error> {
     let Token::Word(word) = statement.peek().token.clone() else {
-        return Ok(statement.text("a baseline name")?.to_lowercase());
+        return Ok(statement.text(what)?.to_lowercase());
     };
     statement.skip(1);
     Ok(word.value.to_lowercase())

@@ -16,6 +16,7 @@ pub mod history;
 mod kill;
 mod reset_config;
 mod revoke_certificates;
+pub(crate) mod rule;
 mod select;
 mod set;
 mod show;
@@ -29,6 +30,7 @@ use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Expr, LimitClause, Statem
 use sqlparser::tokenizer::TokenWithSpan;
 use unum_catalog::change::CatalogChange;
 use unum_proto::model::{Change, QueryId, SqlSession};
+use unum_proto::stored::rule_change;
 
 pub use self::column_names::ColumnNames;
 pub use self::configure::Configure;
@@ -91,6 +93,8 @@ pub enum Command {
     View(ViewChange),
     /// Takes a sample, or changes the history's policy, baselines or purges.
     History(history::HistoryStatement),
+    /// Changes rules, or acknowledges a finding.
+    Rule(rule_change::Kind),
     /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
     BeginSnapshot(Box<SqlSession>),
 }
@@ -114,7 +118,7 @@ pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Contex
 /// A query with `AS OF` clauses. Its plan is never cached.
 fn parse_as_of(mut split: as_of::Split, context: &Context<'_>) -> Result<Statement, Error> {
     let refused = || {
-        let why = "AS OF is supported only in SELECT and EXPLAIN; elsewhere, such as in a view, use the tables of \
+        let why = "AS OF is supported only in SELECT and EXPLAIN; elsewhere, such as in a view or rule, use the tables of \
                    schema history";
         Error::Invalid(why.to_owned())
     };
@@ -206,6 +210,18 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             let mut statement = Cursor::new(tokens.in_lower_case());
             statement.skip(words);
             return Ok(Statement::Command(Command::History(history::parse(*grammar, &mut statement, context)?)));
+        }
+        Some((Head { grammar: Grammar::Rule(parse), .. }, words)) => {
+            let mut statement = Cursor::new(tokens.all().to_vec());
+            statement.skip(words);
+            let change = parse(&mut statement)?;
+            statement.end("end of statement")?;
+            return Ok(Statement::Command(Command::Rule(change)));
+        }
+        Some((Head { grammar: Grammar::Watch, .. }, _)) => {
+            let why = "WATCH is not supported on this interface; use `unum sql`, Client::watch in the SDK, or /v1/watch \
+                       over HTTP (see docs/WATCH.md)";
+            return Err(Error::Syntax(why.to_owned()));
         }
         Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.in_lower_case());
@@ -314,9 +330,26 @@ fn refused(statement: &Ast) -> Error {
 
 /// Whether a text that is no statement here would change something elsewhere, or was meant to: by how it begins.
 pub fn would_change(sql: &str) -> bool {
-    const CHANGES: [&str; 17] = [
-        "ALTER", "CANCEL", "CREATE", "DELETE", "DROP", "GRANT", "INSERT", "KILL", "LOAD", "PURGE", "RENAME", "REPLACE",
-        "RESET", "RESUME", "REVOKE", "TRUNCATE", "UPDATE",
+    const CHANGES: [&str; 19] = [
+        "ACKNOWLEDGE",
+        "ALTER",
+        "CANCEL",
+        "CREATE",
+        "DELETE",
+        "DROP",
+        "GRANT",
+        "INSERT",
+        "KILL",
+        "LOAD",
+        "PURGE",
+        "RENAME",
+        "REPLACE",
+        "RESET",
+        "RESTORE",
+        "RESUME",
+        "REVOKE",
+        "TRUNCATE",
+        "UPDATE",
     ];
     let mut words = sql.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_uppercase);
     let first = words.next().unwrap_or_default();

@@ -77,7 +77,7 @@ pub(super) fn create(tokens: &Tokens, context: &Context<'_>) -> Result<Option<Vi
     if matches!(statement.peek().token, Token::EOF | Token::SemiColon) {
         return statement.expected("a SELECT");
     }
-    let definition = definition(&mut statement)?;
+    let definition = definition(&mut statement, "view")?;
     Ok(Some(ViewChange::Create(NewView { name, or_replace, columns, definition })))
 }
 
@@ -97,7 +97,7 @@ pub(super) fn drop(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<
     Ok(ViewChange::Drop(DropViews { names, if_exists }))
 }
 
-fn is_next(statement: &Cursor<'_>, keywords: &[&str]) -> bool {
+pub(super) fn is_next(statement: &Cursor<'_>, keywords: &[&str]) -> bool {
     let Token::Word(word) = &statement.peek().token else { return false };
     word.quote_style.is_none() && keywords.iter().any(|keyword| word.value.eq_ignore_ascii_case(keyword))
 }
@@ -129,10 +129,10 @@ fn column_list(statement: &mut Cursor<'_>) -> Result<Vec<String>, Error> {
     Ok(columns)
 }
 
-/// The rest of the statement as text, without comments.
+/// The rest of the statement as text, without comments. `owner` is "view" or "rule".
 ///
 /// The text is rebuilt from the tokens, because they may come from an executable comment or a bound parameter.
-fn definition(statement: &mut Cursor<'_>) -> Result<String, Error> {
+pub(super) fn definition(statement: &mut Cursor<'_>, owner: &str) -> Result<String, Error> {
     let tokens = statement.rest();
     let is_end = |token: &Token| matches!(token, Token::SemiColon | Token::Whitespace(_) | Token::EOF);
     let tokens = &tokens[..tokens.iter().rposition(|token| !is_end(token)).map_or(0, |last| last + 1)];
@@ -140,8 +140,8 @@ fn definition(statement: &mut Cursor<'_>) -> Result<String, Error> {
     for token in tokens {
         match token {
             Token::Word(word) if word.quote_style.is_some() => text += &quoted_name(&word.value),
-            Token::Word(word) if word.value.starts_with('@') => return Err(variable(token)),
-            Token::Placeholder(_) | Token::AtSign => return Err(variable(token)),
+            Token::Word(word) if word.value.starts_with('@') => return Err(variable(token, owner)),
+            Token::Placeholder(_) | Token::AtSign => return Err(variable(token, owner)),
             Token::SingleQuotedString(value) | Token::DoubleQuotedString(value) => text += &quoted_text(value),
             Token::Whitespace(Whitespace::SingleLineComment { .. }) => text.push('\n'),
             Token::Whitespace(Whitespace::MultiLineComment(_)) => text.push(' '),
@@ -152,12 +152,14 @@ fn definition(statement: &mut Cursor<'_>) -> Result<String, Error> {
     if text.len() > DEFINITION_BYTES_MAX {
         let bytes = text.len();
         return Err(Error::TooLarge(format!(
-            "the view's SELECT has {bytes} bytes, but the limit is {DEFINITION_BYTES_MAX}; split it into several views"
+            "the {owner}'s SELECT has {bytes} bytes, but the limit is {DEFINITION_BYTES_MAX}; split it into several views"
         )));
     }
     if significant(Tokens::parse(text)?.all().iter().map(|token| &token.token)) != significant(tokens.iter()) {
-        let why = "the view's SELECT cannot be stored as written; remove executable comments and prefixed strings";
-        return Err(Error::Invalid(why.into()));
+        let why = format!(
+            "the {owner}'s SELECT cannot be stored as written; remove executable comments and prefixed strings"
+        );
+        return Err(Error::Invalid(why));
     }
     Ok(text.to_owned())
 }
@@ -172,8 +174,8 @@ fn significant<'a>(tokens: impl Iterator<Item = &'a Token>) -> Vec<Token> {
     tokens.filter_map(significant).collect()
 }
 
-fn variable(token: &Token) -> Error {
-    Error::Wrong(Mistake::ViewVariable, format!("a view cannot contain a variable ({token}); use its value instead"))
+fn variable(token: &Token, owner: &str) -> Error {
+    Error::Wrong(Mistake::ViewVariable, format!("a {owner} cannot contain a variable ({token}); use its value instead"))
 }
 
 /// An identifier in backticks.

@@ -21,10 +21,13 @@ pub const MYSQL: &str = "mysql";
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
 /// The rows of all samples. It is not listed, so that a dump of all schemas does not include them.
 pub const HISTORY: &str = "history";
+/// Rules and findings. It is not listed either.
+pub(crate) const INSPECTION: &str = "inspection";
 /// The schemas of current data.
 pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA];
 /// All schemas.
-pub(crate) const ALL_SCHEMAS: [&str; 5] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY];
+pub(crate) const ALL_SCHEMAS: [&str; 6] =
+    [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY, INSPECTION];
 /// Those that are listed. A dump of all that are must not replace another server's users.
 pub const LISTED_SCHEMAS: [&str; 2] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA];
 

@@ -4,6 +4,7 @@
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
 //! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
+//! - `inspection`: rules and findings.
 //! - For each sampled table `T`: `history.T`, which `past` resolves.
 //! - Stored views, which `plan::views` expands.
 //!
@@ -11,6 +12,7 @@
 //! lowercase; each table defines the case in which its columns are displayed.
 
 pub mod information_schema;
+mod inspection;
 pub mod lookup;
 pub mod mysql_user;
 pub mod parameter;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use unum_catalog::State;
+use unum_proto::model::SqlSession;
 
 use super::reader::Reader;
 use super::view::{Source, View};
@@ -14,6 +15,13 @@ impl View {
         let mut reader = Reader::new(self.rights().clone());
         reader.past = past;
         self.with(state, reader)
+    }
+
+    /// The same reader's view for a rule: default session settings and, at a sample, a fixed `NOW()`.
+    pub(crate) fn for_rule(mut self, schema: &str, now_us: Option<i64>) -> Self {
+        self.session = SqlSession { schema: schema.to_owned(), ..SqlSession::default() };
+        self.reader.now_us = now_us;
+        self
     }
 
     /// The result of one of the statement's history function calls, by its generated name.

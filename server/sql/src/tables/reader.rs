@@ -18,12 +18,14 @@ pub struct Reader {
     pub(super) frozen: Vec<TableReference>,
     /// The past data that the statement reads.
     pub(super) past: Past,
+    /// The value of `NOW()`, if it is not the current time.
+    pub(crate) now_us: Option<i64>,
 }
 
 impl Reader {
     /// Somebody with these rights.
     pub fn new(rights: Rights) -> Self {
-        Self { rights, configured: OnceLock::new(), frozen: Vec::new(), past: Past::default() }
+        Self { rights, configured: OnceLock::new(), frozen: Vec::new(), past: Past::default(), now_us: None }
     }
 
     pub(super) fn rights(&self) -> &Rights {

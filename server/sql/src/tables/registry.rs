@@ -1,12 +1,13 @@
 //! The registry of system tables in all schemas.
 
 use super::view::SystemTable;
-use super::{information_schema, mysql_user, unum};
+use super::{information_schema, inspection, mysql_user, unum};
 
 /// Those of each schema.
-const LISTS: [&[&SystemTable]; 3] = [unum::TABLES, information_schema::TABLES, &[&mysql_user::TABLE]];
+const LISTS: [&[&SystemTable]; 4] =
+    [unum::TABLES, information_schema::TABLES, inspection::TABLES, &[&mysql_user::TABLE]];
 
-const COUNT: usize = LISTS[0].len() + LISTS[1].len() + LISTS[2].len();
+const COUNT: usize = LISTS[0].len() + LISTS[1].len() + LISTS[2].len() + LISTS[3].len();
 
 /// All of them.
 pub static SYSTEM_TABLES: &[&SystemTable] = &{

@@ -308,7 +308,8 @@ impl Listed<'_> {
 
 impl View {
     /// The same statement's view of another state, or for another reader.
-    pub(super) fn with(&self, state: Arc<State>, reader: Reader) -> Self {
+    pub(super) fn with(&self, state: Arc<State>, mut reader: Reader) -> Self {
+        reader.now_us = self.reader.now_us;
         Self {
             state,
             own: self.own.clone(),
@@ -453,6 +454,7 @@ impl View {
     pub(crate) fn coverage(&self, tables: &[(&str, &str)]) -> Coverage {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
         let mut warnings = self.local_table_warnings(tables);
+        warnings.extend(self.finding_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
         }

@@ -13,7 +13,7 @@ use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
     /// The name under which a privilege on it is granted. What tells of tables and sessions is there for everybody, and shows each his own.
-    fn granted_as(&self) -> Option<&'static str> {
+    pub(crate) fn granted_as(&self) -> Option<&'static str> {
         match self.reads {
             _ if self.schema == DEFAULT_SCHEMA => Some(self.name.strip_prefix(CLUSTER_PREFIX).unwrap_or(self.name)),
             Reads::Nothing => None,

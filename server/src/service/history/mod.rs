@@ -22,11 +22,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, MutexGuard, Semaphore};
+use tokio::sync::{Mutex, MutexGuard, Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
-use unum_catalog::Proposal;
 use unum_catalog::change::Changed;
 use unum_catalog::history::{History, Sample, samples_of};
+use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_common::disk::DiskSpace;
 use unum_common::tasks::TaskGroup;
@@ -53,6 +53,8 @@ pub struct HistoryService {
     /// Held while `CREATE SAMPLE` commits its marker.
     manual_sample: Arc<Mutex<()>>,
     export_slots: Arc<Semaphore>,
+    /// The state of the latest sample until the rule evaluator takes it.
+    unevaluated: watch::Sender<Option<Arc<State>>>,
 }
 
 /// A failed operation on the history files.
@@ -84,7 +86,8 @@ impl HistoryService {
         let directory = data_dir.join(unum_history::DIRECTORY);
         let store = tokio::task::spawn_blocking(move || Store::open(&directory, key.as_ref())).await??;
         let export_slots = Arc::new(Semaphore::new(export::EXPORTS_MAX));
-        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default(), export_slots })
+        let unevaluated = watch::Sender::new(None);
+        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default(), export_slots, unevaluated })
     }
 
     /// Starts the tasks, which run as long as the replica.
@@ -104,6 +107,17 @@ impl HistoryService {
     pub async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
         // Reading a sample that is still pending fails with a retryable error.
         let _ = timeout_at(deadline, self.group.pending_samples().wait_through(revision)).await;
+    }
+
+    /// Waits for a sample that this replica has written or skipped. Has a single consumer.
+    pub(crate) async fn next_sample(&self) -> Arc<State> {
+        loop {
+            // The sender lives as long as self.
+            let _ = self.unevaluated.subscribe().wait_for(Option::is_some).await;
+            if let Some(state) = self.unevaluated.send_replace(None) {
+                return state;
+            }
+        }
     }
 
     /// Waits for the turn to commit a manual sample. A burst of markers would overflow the queue of every writer.

@@ -21,7 +21,7 @@ pub(super) async fn run(service: HistoryService) {
         if let Some(sample) = state.history().latest().copied().filter(|sample| !service.store.has(sample.into())) {
             let started = Instant::now();
             writer = match service.has_space(0) {
-                true => write(&service, writer, sample, state).await.map_err(|error| error.to_string()),
+                true => write(&service, writer, sample, Arc::clone(&state)).await.map_err(|error| error.to_string()),
                 false => Err("the disk is nearly full".to_owned()),
             }
             .inspect_err(|why| tracing::warn!(sample = sample.id, why, "skipping a history sample"))
@@ -35,6 +35,7 @@ pub(super) async fn run(service: HistoryService) {
             service.group.raise(AlarmKind::HistorySkipped, (skipped > 0).then_some(skipped));
         }
         pending.finish();
+        service.unevaluated.send_replace(Some(state));
     }
 }
 

@@ -11,6 +11,7 @@ mod live;
 mod lookup;
 mod replica;
 mod result;
+mod rule;
 mod service;
 mod task;
 mod thread_pool;

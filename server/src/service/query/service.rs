@@ -22,7 +22,7 @@ use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Asker;
 use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::Own;
-use crate::service::query_log::{OpenConnection, QueryLog};
+use crate::service::query_log::{OpenConnection, OpenWatch, QueryLog, TooManyWatches};
 
 /// How often snapshots are checked against their age limit.
 const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,10 +30,10 @@ const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Answers queries on one replica.
 #[derive(Debug)]
 pub struct QueryService {
-    replica: Arc<Replica>,
-    threads: Threads,
+    pub(super) replica: Arc<Replica>,
+    pub(super) threads: Threads,
     /// There is a query on them.
-    begun: Arc<Notify>,
+    pub(super) begun: Arc<Notify>,
 }
 
 impl QueryService {
@@ -76,6 +76,22 @@ impl QueryService {
         let result = self.begin(query, asker, Wants::Rows).await;
         count(result.is_ok());
         result
+    }
+
+    /// Lists a watch in the process list.
+    pub(in crate::service) fn open_watch(&self, query: &Query, asker: &Asker) -> Result<OpenWatch, TooManyWatches> {
+        self.replica.log.open_watch(self.replica.request(query, asker))
+    }
+
+    /// Like [`QueryService::execute`], but rejects commands and reads of the history.
+    pub(in crate::service) async fn execute_watched(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
+        let result = self.begin(query, asker, Wants::WatchedRows).await;
+        count(result.is_ok());
+        result
+    }
+
+    pub(in crate::service) fn group(&self) -> &Group {
+        &self.replica.group
     }
 
     /// The columns of what a statement answers; none for one that changes something, which is not done.

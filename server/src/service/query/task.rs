@@ -10,18 +10,19 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::{Privilege, Rights, Tables};
-use unum_catalog::{State, views};
+use unum_catalog::{State, rules, views};
 use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, Query, ROOT, ResultFooter, SqlSession, Who};
+use unum_proto::stored::{RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_raft::transport::Kill;
 use unum_sql::configure::{Configure, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{
     Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, ViewChange,
-    transaction,
+    dependencies, transaction,
 };
 
 use super::lifecycle::{Wants, fail};
@@ -168,6 +169,9 @@ impl QueryTask {
             query_id: handle.id,
         })?;
         handle.set_statement(&prepared);
+        if self.wants == Wants::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
+            return Err(dependencies::not_a_select().into());
+        }
         if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
             let why =
                 "this statement makes changes and cannot run in a read-only session or request (transaction_read_only)";
@@ -256,6 +260,7 @@ impl QueryTask {
             Action::Command(Command::KillSession(kill)) => self.kill_session(&kill).await,
             Action::Command(Command::View(change)) => self.change_views(&change).await,
             Action::Command(Command::History(statement)) => self.change_history(&statement).await,
+            Action::Command(Command::Rule(change)) => self.change_rules(change).await,
             Action::Command(Command::BeginSnapshot(session)) => self.begin_snapshot(*session).await,
             Action::Command(Command::Configure(configure)) => self.configure(&configure).await,
             Action::Command(Command::Change { change, change_key, force }) => {
@@ -331,6 +336,23 @@ impl QueryTask {
             Start::New(state) => {
                 let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
                 let (change, warnings) = replica.engine.check_view_change(change, view, &handle.memory).await?;
+                (catalog::commit(&author, &change_key, &change).await?, warnings)
+            }
+        };
+        self.done_at(state.revision, warnings, None).await
+    }
+
+    async fn change_rules(&self, change: rule_change::Kind) -> Result<(), Error> {
+        let Self { replica, query, asker, handle, .. } = self;
+        handle.set_stage("changing the catalog");
+        let author = self.author();
+        let change_key = author.change_key(None);
+        let (state, warnings) = match catalog::start(&author, &change_key, rules::FEATURE, rules::permit).await? {
+            Start::Made(state) => (state, Vec::new()),
+            Start::New(state) => {
+                let view = replica.view(state, (query, asker), handle.id)?;
+                let (change, warnings) = replica.engine.check_rule_change(change, view, &handle.memory).await?;
+                let change = change::Kind::Rules(RuleChange { kind: Some(change) });
                 (catalog::commit(&author, &change_key, &change).await?, warnings)
             }
         };
@@ -429,6 +451,11 @@ impl QueryTask {
         let Self { replica, query, asker, handle, .. } = self;
         handle.set_stage("planning");
         let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
+        if self.wants == Wants::WatchedRows && dependencies::reads_history(read, &view) {
+            return Err(Error::refused(
+                "a watch cannot read the history (AS OF, schema history or a history function); watch the current tables",
+            ));
+        }
         let planning = Instant::now();
         let execution = replica.engine.execute(read, view, &handle.memory).await?;
         handle.set_plan_time(planning.elapsed());

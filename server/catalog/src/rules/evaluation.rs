@@ -1,0 +1,155 @@
+//! The life cycle of findings.
+//!
+//! A row opens a pending finding, which fires once it has persisted for the rule's `FOR` time. It is resolved by two
+//! consecutive clean evaluations. An error, a truncated result or stale data is not clean: the finding becomes unknown.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use unum_proto::stored::rule_step::Kind as Step;
+use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample};
+
+use super::{OPEN_MAX, RESOLVED_MAX, ROWS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
+use crate::apply::Transition;
+use crate::change::Changed;
+
+/// The total length of the table names of one result. Each of its findings stores them.
+const READS_BYTES_MAX: usize = 4096;
+
+const OVERFLOW: &str = "some rows were left out because the cluster has reached the limit of 10000 open findings";
+
+fn is_within_limits(result: &RuleResult) -> bool {
+    let fits = |RuleRow { node_type, node_id, item, value, reference }: &RuleRow| {
+        [node_type, node_id, item, value, reference].iter().all(|text| text.len() <= VALUE_BYTES_MAX)
+    };
+    result.message.len() <= TEXT_BYTES_MAX
+        && result.reads.iter().map(|table| table.len() + 1).sum::<usize>() <= READS_BYTES_MAX
+        && result.rows.len() <= ROWS_MAX
+        && result.rows.iter().all(fits)
+}
+
+/// A finding after a sample at which its rule returned `row`.
+fn observed(before: &Finding, row: &RuleRow, rule: &RuleDefinition, sample: &Sample, held_us: u64) -> Finding {
+    let mut finding = Finding {
+        row: Some(row.clone()),
+        reads: rule.reads.clone(),
+        last_sample_id: sample.id,
+        last_seen_at_us: sample.at_us,
+        is_unknown: false,
+        cleared_at_us: None,
+        ..before.clone()
+    };
+    if finding.fired_at_us.is_none() {
+        finding.held_us = finding.held_us.saturating_add(held_us);
+        if finding.held_us >= rule.for_s.saturating_mul(1_000_000) {
+            (finding.fired_at_us, finding.sample_id, finding.revision) =
+                (Some(sample.at_us), sample.id, sample.revision);
+        }
+    }
+    finding
+}
+
+impl Transition<'_> {
+    /// Applies a decision of the leader.
+    pub(crate) fn step_rules(&mut self, step: Step) -> Result<Changed, String> {
+        let (hash, counters) = (self.state.hash(), self.state.rules.counters());
+        match step {
+            Step::Install(_) if counters.has_installed_builtins => {}
+            Step::Install(mut builtin) => {
+                builtin.rules.retain(|definition| self.state.rules.rule(&definition.name).is_none());
+                self.create_rules(builtin.rules, true)?;
+                self.count(|counters| counters.has_installed_builtins = true);
+            }
+            Step::Results(results) => {
+                if let Some(sample) = self.state.history.sample(results.sample_id).copied() {
+                    results.results.into_iter().for_each(|result| self.record_result(&sample, result));
+                }
+            }
+            Step::NotifiedThrough(resolution) => {
+                if resolution > counters.notified_through && resolution <= counters.last_resolution {
+                    self.count(|counters| counters.notified_through = resolution);
+                }
+            }
+        }
+        Ok(if self.state.hash() == hash { Changed::Nothing } else { Changed::Made })
+    }
+
+    fn record_result(&mut self, sample: &Sample, result: RuleResult) {
+        let rules = self.state.rules.clone();
+        // A former leader's result, or one from before the rule changed, may be committed late.
+        let is_current =
+            |rule: &&Rule| rule.version == result.rule_version && !rule.is_disabled && rule.sample_id < sample.id;
+        let Some(rule) = rules.rule(&result.rule).filter(is_current) else { return };
+        let mut definition = rule.definition.clone().unwrap_or_default();
+        let result = if is_within_limits(&result) {
+            result
+        } else {
+            let (status, message) = (RuleStatus::Error.into(), "the result exceeds the limits of a rule".to_owned());
+            RuleResult { rule: result.rule, status, message, reads: definition.reads.clone(), ..RuleResult::default() }
+        };
+        definition.reads.clone_from(&result.reads);
+
+        // Time without evaluations, such as an outage, counts for at most two intervals.
+        let gap_us = sample.elapsed_us.saturating_sub(rule.elapsed_us).min(sample.interval_s.saturating_mul(2_000_000));
+        let stale: BTreeSet<u64> = result.stale_findings.iter().copied().collect();
+        // If rows share an identity, the first one counts.
+        let mut rows: BTreeMap<_, _> = result.rows.iter().rev().map(|row| (identity(row), row)).collect();
+        for (id, finding) in rules.open_of(&result.rule) {
+            if let Some(row) = finding.row.as_ref().and_then(|row| rows.remove(&identity(row))) {
+                let held_us = if finding.last_sample_id == rule.sample_id { gap_us } else { 0 };
+                self.put_finding(id, Some(observed(finding, row, &definition, sample, held_us)));
+            } else if result.status() != RuleStatus::Ok || stale.contains(&id) {
+                self.put_finding(id, Some(Finding { is_unknown: true, cleared_at_us: None, ..finding.clone() }));
+            } else if finding.fired_at_us.is_some() && finding.cleared_at_us.is_none() {
+                let cleared_at_us = Some(sample.at_us);
+                self.put_finding(id, Some(Finding { is_unknown: false, cleared_at_us, ..finding.clone() }));
+            } else {
+                self.close_finding(id, finding, sample.at_us);
+            }
+        }
+
+        let room = OPEN_MAX.saturating_sub(self.state.rules.open.len());
+        let (status, message) = if rows.len() > room {
+            (RuleStatus::Truncated, OVERFLOW)
+        } else {
+            (result.status(), result.message.as_str())
+        };
+        let new = Finding {
+            rule: result.rule.clone(),
+            severity: definition.severity,
+            started_at_us: sample.at_us,
+            sample_id: sample.id,
+            revision: sample.revision,
+            ..Finding::default()
+        };
+        for row in rows.values().take(room) {
+            let id = self.count(|counters| counters.last_finding += 1).last_finding;
+            self.put_finding(id, Some(observed(&new, row, &definition, sample, 0)));
+        }
+        let rule = Rule {
+            definition: Some(definition),
+            status: status.into(),
+            message: message.to_owned(),
+            sample_id: sample.id,
+            sampled_at_us: sample.at_us,
+            elapsed_us: sample.elapsed_us,
+            ..rule.clone()
+        };
+        self.put_rule(&result.rule, Some(rule));
+    }
+
+    /// Resolves an open finding. One that never fired is deleted.
+    pub(super) fn close_finding(&mut self, id: u64, finding: &Finding, at_us: i64) {
+        if finding.fired_at_us.is_none() {
+            return self.put_finding(id, None);
+        }
+        let resolution = self.count(|counters| counters.last_resolution += 1).last_resolution;
+        // The leader's clock can go backwards.
+        let cleared_at_us = Some(finding.cleared_at_us.unwrap_or(at_us).max(finding.started_at_us));
+        self.put_finding(id, Some(Finding { resolution, cleared_at_us, is_unknown: false, ..finding.clone() }));
+        if self.state.rules.resolved.len() > RESOLVED_MAX
+            && let Some((_, earliest)) = self.state.rules.resolved.get_min().copied()
+        {
+            self.put_finding(earliest, None);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Rules and their findings.
+//!
+//! A rule is a stored SELECT. The leader runs it on each history sample and commits the rows, so SQL never runs in
+//! `apply`. A finding follows one row from its first appearance to its resolution.
+//!
+//! - `statements`: creating, dropping and disabling rules, and acknowledging findings.
+//! - `evaluation`: how a rule's result moves its findings from pending to firing to resolved.
+//! - `record`: rules and findings as records of Raft snapshots and backups.
+//!
+//! All of this, including the limits, is part of the data format.
+
+mod evaluation;
+mod record;
+mod statements;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use unum_proto::stored::{Finding, Rule, RuleCounters, RuleRow, Severity};
+
+pub use self::record::{RuleKey, RuleRecord};
+use crate::State;
+use crate::rbac::{Denied, Privilege, Rights, Seen};
+
+/// The name of the feature in errors.
+pub const FEATURE: &str = "using rules";
+
+/// Rules in one catalog.
+pub const RULES_MAX: usize = 200;
+
+/// The rows of one evaluation.
+pub const ROWS_MAX: usize = 1_000;
+
+/// The length of each value of a row.
+pub const VALUE_BYTES_MAX: usize = 256;
+
+/// The length of a hint or an error message.
+pub const TEXT_BYTES_MAX: usize = 1024;
+
+/// Findings that are not resolved. Further rows are left out, and their rule is marked as truncated.
+pub const OPEN_MAX: usize = 10_000;
+
+/// Resolved findings. Beyond this, the earliest resolved one is deleted.
+pub const RESOLVED_MAX: usize = 10_000;
+
+/// Stands in a list of tables for one whose rows depend on the reader, such as `mysql.user`.
+pub const ANY_TABLE: &str = "*";
+
+/// Checks that a user may change rules and acknowledge findings.
+///
+/// # Errors
+/// Names the missing privilege.
+pub fn permit(rights: &Rights) -> Result<(), Denied> {
+    rights.need(&Privilege::NodeAdmin, "change rules or acknowledge findings")
+}
+
+/// Whether a user may see a rule or finding that reads these tables: that requires all of their rows and columns.
+pub fn is_visible(reads: &[String], rights: &Rights) -> bool {
+    rights.privileges().is_none() || reads.iter().all(|table| table != ANY_TABLE && rights.seen(table) == Seen::All)
+}
+
+/// A severity as SQL and Alertmanager show it.
+pub fn severity_name(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Info => "info",
+        Severity::Warning => "warning",
+        Severity::Critical => "critical",
+    }
+}
+
+/// A finding's state as SQL shows it.
+pub fn state_name(finding: &Finding) -> &'static str {
+    match finding {
+        Finding { resolution: 1.., .. } => "resolved",
+        Finding { is_unknown: true, .. } => "unknown",
+        Finding { fired_at_us: Some(_), .. } => "firing",
+        Finding { .. } => "pending",
+    }
+}
+
+/// The values that identify a row among those of its rule.
+pub fn identity(row: &RuleRow) -> (&str, &str, &str) {
+    (&row.node_type, &row.node_id, &row.item)
+}
+
+/// All rules and findings. Cloning is cheap.
+#[derive(Debug, Clone, Default)]
+pub struct Rules {
+    rules: OrdMap<String, Arc<Rule>>,
+    findings: OrdMap<u64, Arc<Finding>>,
+    /// Absent until first changed.
+    counters: Option<RuleCounters>,
+    /// An index of the open findings, by rule and ID.
+    open: OrdSet<(String, u64)>,
+    /// An index of the resolved findings, by resolution.
+    resolved: OrdMap<u64, u64>,
+}
+
+impl State {
+    /// The rules and findings. There are none below feature level 2.
+    pub fn rules(&self) -> &Rules {
+        &self.rules
+    }
+}
+
+impl Rules {
+    /// The rule with this lowercase name.
+    pub fn rule(&self, name: &str) -> Option<&Rule> {
+        self.rules.get(name).map(AsRef::as_ref)
+    }
+
+    /// All rules, by name.
+    pub fn all(&self) -> impl Iterator<Item = (&str, &Rule)> {
+        self.rules.iter().map(|(name, rule)| (name.as_str(), rule.as_ref()))
+    }
+
+    /// The finding with this ID.
+    pub fn finding(&self, id: u64) -> Option<&Finding> {
+        self.findings.get(&id).map(AsRef::as_ref)
+    }
+
+    /// All findings, by ID.
+    pub fn findings(&self) -> impl Iterator<Item = (u64, &Finding)> {
+        self.findings.iter().map(|(id, finding)| (*id, finding.as_ref()))
+    }
+
+    /// The findings that are not resolved, by rule and ID.
+    pub fn open(&self) -> impl Iterator<Item = (u64, &Finding)> {
+        self.with_ids(self.open.iter().map(|(_, id)| *id))
+    }
+
+    /// The findings of one rule that are not resolved, by ID.
+    pub fn open_of(&self, rule: &str) -> impl Iterator<Item = (u64, &Finding)> + use<'_> {
+        self.with_ids(self.open.range((rule.to_owned(), 0)..=(rule.to_owned(), u64::MAX)).map(|(_, id)| *id))
+    }
+
+    /// The retained findings that were resolved after this resolution, in that order.
+    pub fn resolved_after(&self, resolution: u64) -> impl Iterator<Item = (u64, &Finding)> {
+        self.with_ids(self.resolved.range(resolution.saturating_add(1)..).map(|(_, id)| *id))
+    }
+
+    /// The positions of the ID and resolution sequences, and of the notifications.
+    pub fn counters(&self) -> RuleCounters {
+        self.counters.unwrap_or_default()
+    }
+
+    fn with_ids(&self, ids: impl Iterator<Item = u64>) -> impl Iterator<Item = (u64, &Finding)> {
+        ids.filter_map(|id| Some((id, self.finding(id)?)))
+    }
+}

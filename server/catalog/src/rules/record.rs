@@ -1,0 +1,167 @@
+//! Rules and findings as records. All of them share one record kind, and the first byte of the name tells them apart.
+
+use std::sync::Arc;
+
+use prost::Message;
+use unum_proto::stored::{Finding, Rule, RuleCounters};
+
+use super::Rules;
+use crate::apply::Transition;
+use crate::state_hash::{Part, part_of};
+
+const COUNTERS: u8 = b'c';
+const RULE: u8 = b'r';
+const FINDING: u8 = b'f';
+
+/// The name of a record.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleKey {
+    /// The counters.
+    Counters,
+    /// A rule, by name.
+    Rule(String),
+    /// A finding, by ID.
+    Finding(u64),
+}
+
+/// A record.
+#[derive(Debug, Clone, PartialEq)]
+pub enum RuleRecord {
+    /// See [`RuleKey::Counters`].
+    Counters(RuleCounters),
+    /// See [`RuleKey::Rule`].
+    Rule(Arc<Rule>),
+    /// See [`RuleKey::Finding`].
+    Finding(Arc<Finding>),
+}
+
+impl RuleKey {
+    /// The record key without its kind.
+    pub(crate) fn name(&self) -> Vec<u8> {
+        match self {
+            Self::Counters => vec![COUNTERS],
+            Self::Rule(name) => [&[RULE][..], name.as_bytes()].concat(),
+            Self::Finding(id) => [&[FINDING][..], &id.to_be_bytes()].concat(),
+        }
+    }
+
+    fn parse(name: &[u8]) -> Option<Self> {
+        Some(match name {
+            [COUNTERS] => Self::Counters,
+            [RULE, name @ ..] => Self::Rule(std::str::from_utf8(name).ok()?.to_owned()),
+            [FINDING, id @ ..] => Self::Finding(u64::from_be_bytes(id.try_into().ok()?)),
+            _ => return None,
+        })
+    }
+}
+
+impl RuleRecord {
+    /// The protobuf encoding.
+    pub(crate) fn body(&self) -> Vec<u8> {
+        match self {
+            Self::Counters(counters) => counters.encode_to_vec(),
+            Self::Rule(rule) => rule.encode_to_vec(),
+            Self::Finding(finding) => finding.encode_to_vec(),
+        }
+    }
+
+    /// Reads what [`RuleKey::name`] and [`RuleRecord::body`] wrote.
+    pub(crate) fn read(name: &[u8], body: &[u8]) -> Result<(RuleKey, Self), String> {
+        let key = RuleKey::parse(name).ok_or("invalid rule key")?;
+        let record = match key {
+            RuleKey::Counters => RuleCounters::decode(body).map(Self::Counters),
+            RuleKey::Rule(_) => Rule::decode(body).map(|rule| Self::Rule(Arc::new(rule))),
+            RuleKey::Finding(_) => Finding::decode(body).map(|finding| Self::Finding(Arc::new(finding))),
+        };
+        Ok((key, record.map_err(|error| error.to_string())?))
+    }
+
+    /// Its contribution to the state hash.
+    pub(crate) fn part(&self, key: &RuleKey) -> Part {
+        part_of(crate::record::RULES, &(key.name(), self.body()))
+    }
+
+    pub(crate) fn belongs_to(&self, key: &RuleKey) -> bool {
+        matches!(
+            (key, self),
+            (RuleKey::Counters, Self::Counters(_))
+                | (RuleKey::Rule(_), Self::Rule(_))
+                | (RuleKey::Finding(_), Self::Finding(_))
+        )
+    }
+}
+
+impl Rules {
+    pub(crate) fn get(&self, key: &RuleKey) -> Option<RuleRecord> {
+        match key {
+            RuleKey::Counters => self.counters.map(RuleRecord::Counters),
+            RuleKey::Rule(name) => self.rules.get(name).cloned().map(RuleRecord::Rule),
+            RuleKey::Finding(id) => self.findings.get(id).cloned().map(RuleRecord::Finding),
+        }
+    }
+
+    pub(crate) fn records(&self) -> impl Iterator<Item = (RuleKey, RuleRecord)> {
+        std::iter::once(RuleKey::Counters)
+            .chain(self.rules.keys().cloned().map(RuleKey::Rule))
+            .chain(self.findings.keys().copied().map(RuleKey::Finding))
+            .filter_map(|key| self.get(&key).map(|record| (key, record)))
+    }
+
+    /// Adds a record, which must be new and belong to its key. The caller updates the state hash.
+    pub(crate) fn insert(&mut self, key: RuleKey, record: RuleRecord) {
+        match (key, record) {
+            (RuleKey::Counters, RuleRecord::Counters(counters)) => self.counters = Some(counters),
+            (RuleKey::Rule(name), RuleRecord::Rule(rule)) => {
+                self.rules.insert(name, rule);
+            }
+            (RuleKey::Finding(id), RuleRecord::Finding(finding)) => {
+                if finding.resolution == 0 {
+                    self.open.insert((finding.rule.clone(), id));
+                } else {
+                    self.resolved.insert(finding.resolution, id);
+                }
+                self.findings.insert(id, finding);
+            }
+            (key, _) => unreachable!("the record does not belong to {key:?}"),
+        }
+    }
+
+    fn remove(&mut self, key: &RuleKey) -> Option<RuleRecord> {
+        match key {
+            RuleKey::Counters => self.counters.take().map(RuleRecord::Counters),
+            RuleKey::Rule(name) => self.rules.remove(name).map(RuleRecord::Rule),
+            RuleKey::Finding(id) => {
+                let finding = self.findings.remove(id)?;
+                self.open.remove(&(finding.rule.clone(), *id));
+                self.resolved.remove(&finding.resolution);
+                Some(RuleRecord::Finding(finding))
+            }
+        }
+    }
+}
+
+impl Transition<'_> {
+    pub(super) fn put_rule(&mut self, name: &str, rule: Option<Rule>) {
+        self.put_rule_record(RuleKey::Rule(name.to_owned()), rule.map(|rule| RuleRecord::Rule(Arc::new(rule))));
+    }
+
+    pub(super) fn put_finding(&mut self, id: u64, finding: Option<Finding>) {
+        self.put_rule_record(RuleKey::Finding(id), finding.map(|finding| RuleRecord::Finding(Arc::new(finding))));
+    }
+
+    /// Changes the counters, and returns their new values.
+    pub(super) fn count(&mut self, change: impl FnOnce(&mut RuleCounters)) -> RuleCounters {
+        let mut counters = self.state.rules.counters();
+        change(&mut counters);
+        self.put_rule_record(RuleKey::Counters, Some(RuleRecord::Counters(counters)));
+        counters
+    }
+
+    fn put_rule_record(&mut self, key: RuleKey, record: Option<RuleRecord>) {
+        let removed = self.state.rules.remove(&key).map(|before| before.part(&key));
+        self.state.replaced(removed, record.as_ref().map(|record| record.part(&key)));
+        if let Some(record) = record {
+            self.state.rules.insert(key, record);
+        }
+    }
+}

@@ -1,0 +1,238 @@
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::rule_change::Kind as Change;
+use unum_proto::stored::rule_step::Kind as Step;
+use unum_proto::stored::{
+    CreateRule, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions, RuleResult, RuleResults, RuleStatus,
+    change, history_step,
+};
+
+use super::*;
+use crate::change::Changed;
+use crate::{Command, Outcome, Record};
+
+const SECOND: i64 = 1_000_000;
+
+/// A catalog with a sample every 60 s.
+struct Catalog {
+    state: State,
+    now_s: i64,
+}
+
+fn definition(name: &str, for_s: u64) -> RuleDefinition {
+    RuleDefinition { name: name.into(), for_s, select: "SELECT 1".into(), ..RuleDefinition::default() }
+}
+
+fn row(item: &str) -> RuleRow {
+    RuleRow { node_type: "db".into(), node_id: "1".into(), item: item.into(), ..RuleRow::default() }
+}
+
+impl Catalog {
+    fn with_rule(for_s: u64) -> Self {
+        let mut catalog = Self { state: State::default(), now_s: 0 };
+        catalog.apply(&Command::SetLevel { at_us: 0, level: FeatureLevel::V2 }).unwrap();
+        catalog.create(definition("r", for_s)).unwrap();
+        catalog
+    }
+
+    /// Applies the encoded command. A rejected one must change nothing.
+    fn apply(&mut self, command: &Command) -> Result<Changed, String> {
+        let hash = self.state.hash();
+        match self.state.apply_entry(self.state.revision + 1, &command.encode().unwrap()).unwrap().outcome {
+            Outcome::Changed(Ok(changed)) => Ok(changed),
+            Outcome::Changed(Err(why)) | Outcome::Illegal(why) => {
+                assert_eq!(self.state.hash(), hash, "{why}");
+                Err(why)
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn change(&mut self, kind: Change) -> Result<Changed, String> {
+        let (at_us, change_key) = (self.now_s * SECOND, self.state.revision.to_string());
+        let change = change::Kind::Rules(RuleChange { kind: Some(kind) });
+        self.apply(&Command::StoredChange { at_us, change_key, change })
+    }
+
+    fn create(&mut self, definition: RuleDefinition) -> Result<Changed, String> {
+        self.change(Change::Create(CreateRule { definition: Some(definition), or_replace: true }))
+    }
+
+    fn step(&mut self, step: Step) -> Changed {
+        self.apply(&Command::StepRules { at_us: self.now_s * SECOND, step }).unwrap()
+    }
+
+    fn sample(&mut self) -> u64 {
+        self.now_s += 60;
+        let step = history_step::Kind::SampleAfter(self.state.history().latest_id());
+        self.apply(&Command::StepHistory { at_us: self.now_s * SECOND, step }).unwrap();
+        self.state.history().latest_id()
+    }
+
+    fn result(&self, rule: &str, status: RuleStatus, rows: Vec<RuleRow>) -> RuleResult {
+        let rule_version = self.state.rules().rule(rule).unwrap().version;
+        RuleResult { rule: rule.into(), rule_version, status: status.into(), rows, ..RuleResult::default() }
+    }
+
+    fn evaluate(&mut self, result: RuleResult) -> Changed {
+        let sample_id = self.sample();
+        self.step(Step::Results(RuleResults { sample_id, results: vec![result] }))
+    }
+
+    /// One evaluation per character: `x` has the row, `.` is clean, `e` fails, `t` is truncated without the row, `s` is
+    /// stale, and `-` is a sample without an evaluation. Returns the first letter of the last finding's state after each.
+    fn run(&mut self, script: &str) -> String {
+        let step = |kind: char| {
+            let result = match kind {
+                'x' => Some(self.result("r", RuleStatus::Ok, vec![row("a")])),
+                '.' => Some(self.result("r", RuleStatus::Ok, Vec::new())),
+                'e' => Some(self.result("r", RuleStatus::Error, Vec::new())),
+                't' => Some(self.result("r", RuleStatus::Truncated, Vec::new())),
+                's' => Some(RuleResult { stale_findings: vec![1], ..self.result("r", RuleStatus::Ok, Vec::new()) }),
+                _ => None,
+            };
+            match result {
+                Some(result) => assert_eq!(self.evaluate(result), Changed::Made),
+                None => drop(self.sample()),
+            }
+            self.assert_restores();
+            self.state.rules().findings().last().map_or('_', |(_, last)| state_name(last).chars().next().unwrap())
+        };
+        script.chars().map(step).collect()
+    }
+
+    fn assert_restores(&self) {
+        let records =
+            self.state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
+        let restored = State::restore(self.state.revision, records).unwrap();
+        assert_eq!(restored.hash(), self.state.hash());
+        let (rules, expected) = (restored.rules(), self.state.rules());
+        assert_eq!((&rules.open, &rules.resolved), (&expected.open, &expected.resolved));
+    }
+}
+
+#[test]
+fn findings_follow_their_life_cycle() {
+    for (for_s, script, expected) in [
+        (0, ".x...", "_ffrr"),
+        (0, "x.x.x", "fffff"),
+        (120, "xxxx..", "ppfffr"),
+        // A finding that never fired leaves no trace, and its time starts again.
+        (120, "xx.xxx", "pp_ppf"),
+        // Only two consecutive clean evaluations resolve.
+        (0, "xeee", "fuuu"),
+        (0, "x.e.t.s..", "ffufufufr"),
+        // Time counts only between two evaluations that returned the row.
+        (120, "xeexxx", "puuppf"),
+        (300, "x------xxxx", "ppppppppppf"),
+    ] {
+        assert_eq!(Catalog::with_rule(for_s).run(script), expected, "FOR {for_s}: {script}");
+    }
+}
+
+#[test]
+fn a_finding_has_its_start_its_proof_and_its_end() {
+    let mut catalog = Catalog::with_rule(60);
+    catalog.run(".xxx..xx");
+    let (rules, history) = (catalog.state.rules(), catalog.state.history());
+    let first = rules.finding(1).unwrap();
+    assert_eq!(
+        (first.started_at_us, first.fired_at_us, first.last_seen_at_us, first.cleared_at_us),
+        (120 * SECOND, Some(180 * SECOND), 240 * SECOND, Some(300 * SECOND))
+    );
+    assert_eq!((first.sample_id, first.revision), (3, history.sample(3).unwrap().revision));
+    assert_eq!(rules.open().map(|(id, _)| id).collect::<Vec<_>>(), [2], "a recurrence is a new finding");
+}
+
+#[test]
+fn outdated_results_are_ignored() {
+    let mut catalog = Catalog::with_rule(0);
+    let result = catalog.result("r", RuleStatus::Ok, vec![row("a")]);
+    catalog.run(".");
+    for sample_id in [1, 2] {
+        let results = RuleResults { sample_id, results: vec![result.clone()] };
+        assert_eq!(catalog.step(Step::Results(results)), Changed::Nothing, "repeated, and of no sample");
+    }
+    catalog.create(definition("r", 0)).unwrap();
+    assert_eq!(catalog.evaluate(result), Changed::Nothing, "of the replaced rule");
+}
+
+#[test]
+fn removing_a_rule_resolves_its_findings_but_editing_it_does_not() {
+    let replace = |severity: Severity| {
+        let definition = RuleDefinition { severity: severity.into(), ..definition("r", 5) };
+        Change::Create(CreateRule { definition: Some(definition), or_replace: true })
+    };
+    for (change, expected) in [
+        (Change::Drop(DropRule { name: "r".into(), if_exists: false }), "resolved"),
+        (Change::Enable(EnableRule { name: "r".into(), is_enabled: false }), "resolved"),
+        (Change::Enable(EnableRule { name: "r".into(), is_enabled: true }), "firing"),
+        (replace(Severity::Critical), "resolved"),
+        (replace(Severity::Info), "firing"),
+        (Change::Acknowledge(1), "firing"),
+    ] {
+        let mut catalog = Catalog::with_rule(0);
+        catalog.run("x");
+        catalog.change(change.clone()).unwrap();
+        assert_eq!(state_name(catalog.state.rules().finding(1).unwrap()), expected, "{change:?}");
+        catalog.assert_restores();
+    }
+}
+
+#[test]
+fn builtin_rules_are_installed_once_and_restored_on_request() {
+    let mut catalog = Catalog::with_rule(7);
+    let builtin = || RuleDefinitions { rules: vec![definition("r", 0), definition("b", 0)] };
+    let listed = |catalog: &Catalog| -> Vec<_> {
+        catalog.state.rules().all().map(|(name, rule)| (name.to_owned(), rule.is_builtin)).collect()
+    };
+    catalog.step(Step::Install(builtin()));
+    assert_eq!(listed(&catalog), [("b".into(), true), ("r".into(), false)]);
+    catalog.change(Change::Drop(DropRule { name: "b".into(), if_exists: false })).unwrap();
+    assert_eq!(catalog.step(Step::Install(builtin())), Changed::Nothing);
+    catalog.change(Change::Restore(builtin())).unwrap();
+    assert_eq!(listed(&catalog), [("b".into(), true), ("r".into(), true)]);
+}
+
+#[test]
+fn invalid_rules_are_rejected() {
+    let mut catalog = Catalog::with_rule(0);
+    for (definition, expected) in [
+        (definition("a b", 0), "name is not valid"),
+        (definition("a", 8 * 86_400), "at most 7 days"),
+        (RuleDefinition { hint: "x".repeat(1025), ..definition("a", 0) }, "the limit is 1024"),
+    ] {
+        let why = catalog.create(definition).unwrap_err();
+        assert!(why.contains(expected), "{why}");
+    }
+    for number in 1..RULES_MAX {
+        catalog.create(definition(&format!("r{number}"), 0)).unwrap();
+    }
+    assert!(catalog.create(definition("more", 0)).unwrap_err().contains("limit of 200 rules"));
+    assert!(catalog.change(Change::Acknowledge(9)).unwrap_err().contains("unknown finding 9"));
+    let mut level_1 = Catalog { state: State::default(), now_s: 0 };
+    assert!(level_1.create(definition("a", 0)).unwrap_err().contains("unum upgrade finalize"));
+}
+
+#[test]
+fn findings_are_bounded_and_overflow_is_reported() {
+    let mut catalog = Catalog::with_rule(0);
+    let status = |catalog: &Catalog, rule: &str| catalog.state.rules().rule(rule).unwrap().status();
+    let rows = |count: usize| (0..count).map(|item| row(&item.to_string())).collect::<Vec<_>>();
+    catalog.evaluate(catalog.result("r", RuleStatus::Ok, rows(ROWS_MAX + 1)));
+    assert_eq!(status(&catalog, "r"), RuleStatus::Error);
+
+    let names: Vec<_> = (0..OPEN_MAX / ROWS_MAX).map(|number| format!("r{number}")).collect();
+    for name in &names {
+        catalog.create(definition(name, 0)).unwrap();
+        catalog.evaluate(catalog.result(name, RuleStatus::Ok, rows(ROWS_MAX)));
+    }
+    assert_eq!(catalog.run("x"), "f");
+    assert_eq!((status(&catalog, "r"), catalog.state.rules().open().count()), (RuleStatus::Truncated, OPEN_MAX));
+
+    for name in names {
+        catalog.change(Change::Drop(DropRule { name, if_exists: false })).unwrap();
+    }
+    assert_eq!(catalog.run("x.."), "ffr");
+    let rules = catalog.state.rules();
+    assert_eq!((rules.findings().count(), rules.finding(1)), (RESOLVED_MAX, None));
+}

@@ -1,0 +1,109 @@
+//! What a watched statement may depend on: it must be a SELECT that reads no history, and its result counts as query memory.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
+use sqlparser::ast::{TableFactor, Visit, Visitor};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
+use unum_proto::model::SqlSession;
+
+use crate::history::functions;
+use crate::syntax::Tokens;
+use crate::syntax::names::{HISTORY, last_part, schema_of};
+use crate::{Digest, Error, QueryMemory, Read, View};
+
+/// The error for watching any other statement.
+pub fn not_a_select() -> Error {
+    Error::Invalid("only a SELECT can be watched; for SHOW, select from the tables of information_schema".to_owned())
+}
+
+/// Checks that a statement starts like a SELECT, and returns its digest. After parsing, a SHOW would look like one.
+///
+/// # Errors
+/// If it starts with another word, or cannot be tokenized.
+pub fn select_digest(sql: &str) -> Result<Digest, Error> {
+    let tokens = Tokens::parse(sql)?;
+    let mut words = tokens.all().iter().map(|token| &token.token);
+    match words.find(|token| !matches!(token, Token::Whitespace(_) | Token::LParen)) {
+        Some(Token::Word(word)) if matches!(word.keyword, Keyword::SELECT | Keyword::WITH) => Ok(tokens.digest()),
+        Some(Token::Word(word)) if word.value.eq_ignore_ascii_case("watch") => {
+            Err(Error::Invalid("send only the SELECT, without the word WATCH".to_owned()))
+        }
+        _ => Err(not_a_select()),
+    }
+}
+
+/// Whether a statement uses `AS OF`, a history function or a table of schema `history`, directly or through views.
+pub fn reads_history(read: &Read, view: &View) -> bool {
+    let mut open = match read {
+        // The plan's views may have been replaced since it was cached.
+        Read::Kept(kept) => kept.plan.tables.clone(),
+        Read::New(select) => {
+            let mut named = NamedTables { session: &view.session, tables: Vec::new() };
+            if select.as_of.is_some() || Visit::visit(&*select.statement, &mut named).is_break() {
+                return true;
+            }
+            named.tables
+        }
+    };
+    let mut expanded = BTreeSet::new();
+    while let Some((schema, table)) = open.pop() {
+        if schema == HISTORY {
+            return true;
+        }
+        // Planning denies a view that the reader may not see, without revealing what it reads.
+        if let Some(definition) = view.stored_view(&schema, &table)
+            && view.may_see_view(definition).is_ok()
+            && expanded.insert(table)
+        {
+            open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
+        }
+    }
+    false
+}
+
+/// Collects schema and table names, and breaks at a history function.
+struct NamedTables<'a> {
+    session: &'a SqlSession,
+    tables: Vec<(String, String)>,
+}
+
+impl Visitor for NamedTables<'_> {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        // Planning reports invalid names.
+        if let TableFactor::Table { name, args, .. } = factor
+            && let Ok(table) = last_part(name)
+        {
+            if args.is_some() && functions::exists(&table) {
+                return ControlFlow::Break(());
+            }
+            self.tables.push((schema_of(name, self.session), table));
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Query memory that a watch holds between two runs. Dropping it releases the memory.
+#[derive(Debug)]
+pub struct HeldMemory(MemoryReservation);
+
+impl HeldMemory {
+    /// Holds nothing yet.
+    pub fn new(memory: &Arc<QueryMemory>) -> Self {
+        let pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
+        Self(MemoryConsumer::new("watched result").register(&pool))
+    }
+
+    /// Holds this many bytes from now on.
+    ///
+    /// # Errors
+    /// If that exceeds the query's or the replica's limit.
+    pub fn resize(&self, bytes: usize) -> Result<(), Error> {
+        Ok(self.0.try_resize(bytes)?)
+    }
+}

@@ -1,0 +1,361 @@
+-- A source retries with backoff, so this can outlast the outage by up to a minute.
+CREATE RULE database_down SEVERITY CRITICAL
+HINT 'The agent is running but cannot read the database. Check that the database is running and accepts connections, then the address and password in agent.toml.'
+AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'reachable' AS reference
+FROM cluster_sources
+WHERE status = 'up' AND state = 'failing' AND kind NOT IN ('command', 'file', 'prometheus');
+
+CREATE RULE node_down SEVERITY CRITICAL
+HINT 'The node has stopped pushing. Check its host, its agent and the network. If it was retired, remove it with DROP NODE.'
+AS SELECT node_type, id AS node_id, 'status' AS item,
+  CONCAT('no push for ', TIMESTAMPDIFF(SECOND, received_at, NOW()), ' s') AS value, 'up' AS reference
+FROM nodes
+WHERE status = 'down';
+
+CREATE RULE source_failing SEVERITY WARNING FOR '1m'
+HINT 'A command, file or Prometheus source fails, so its table is out of date. Run unum agent --check on the host of the agent.'
+AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'ok' AS reference
+FROM cluster_sources
+WHERE status = 'up' AND state = 'failing' AND kind IN ('command', 'file', 'prometheus');
+
+CREATE RULE source_incomplete SEVERITY INFO FOR '10m'
+HINT 'The agent cannot read some tables, so rules that need them miss this node. Apply the remedy in the message, or remove those tables from the source in agent.toml.'
+AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'ok' AS reference
+FROM cluster_sources
+WHERE status = 'up' AND state = 'partial';
+
+-- Tables that an agent cannot read are left to the rules on sources.
+CREATE RULE push_rejected SEVERITY WARNING FOR '5m'
+HINT 'Unum rejects a table of this node, or two agents use the same node name. See cluster_agents and publishers.'
+AS SELECT a.node_type, a.node_id, COALESCE(NULLIF(a.table_name, ''), a.problem) AS item, MAX(a.message) AS value,
+  'accepted' AS reference, MAX(n.status) = 'down' AS stale
+FROM cluster_agents a JOIN nodes n ON n.node_type = a.node_type AND n.id = a.node_id
+WHERE a.problem IN ('table refused', 'two publishers') AND a.message NOT LIKE 'stale: %' AND n.status <> 'removed'
+GROUP BY a.node_type, a.node_id, COALESCE(NULLIF(a.table_name, ''), a.problem);
+
+-- The item is neither the channel nor the peer: PostgreSQL reports them only while it is connected.
+CREATE RULE replication_stopped SEVERITY CRITICAL FOR '30s'
+HINT 'This replica is not replicating. Check the error in cluster_replication, that its source is reachable, and that nobody stopped replication.'
+AS SELECT node_type, node_id, 'replication' AS item,
+  MAX(CONCAT_WS(': ', channel, COALESCE(error, 'stopped'))) AS value, 'running' AS reference
+FROM cluster_replication
+WHERE status = 'up' AND role = 'replica' AND NOT is_running
+GROUP BY node_type, node_id;
+
+-- A standby knows only the WAL that it has received, so the rows of its primary count too.
+CREATE RULE replication_lag SEVERITY WARNING FOR '30s'
+HINT 'A replica serves old data. In cluster_replication, find which one. Check it for slow disks and blocking queries, and its source for large transactions.'
+AS SELECT node_type, node_id, IF(role = 'replica', 'own lag', 'lag of its replicas') AS item,
+  CONCAT(ROUND(MAX(lag_s)), ' s') AS value, '< 60 s' AS reference
+FROM cluster_replication
+WHERE status = 'up' AND lag_s >= 60
+GROUP BY node_type, node_id, IF(role = 'replica', 'own lag', 'lag of its replicas');
+
+-- 1 GiB is the default max_wal_size. Below it, a slot costs no extra disk space.
+CREATE RULE replication_slot_inactive SEVERITY WARNING FOR '30s'
+HINT 'An unused slot retains WAL until the disk is full. Restart its consumer, or drop it with pg_drop_replication_slot().'
+AS SELECT node_type, node_id, channel AS item, CONCAT(FORMAT_BYTES(lag_bytes), ' retained') AS value, '< 1 GiB' AS reference
+FROM cluster_replication
+WHERE status = 'up' AND state LIKE 'inactive % slot' AND lag_bytes >= 1073741824;
+
+-- One finding per session at the head of a wait chain. There is no FOR, because InnoDB ends a wait after 50 s.
+CREATE RULE lock_wait SEVERITY WARNING
+HINT 'This session holds a lock that others wait for. See cluster_lock_waits for the statements. Commit its transaction, or end it with KILL id ON NODE.'
+AS WITH waits AS (
+  SELECT node_type, node_id, waiting_id, blocking_id, seconds FROM cluster_lock_waits WHERE status = 'up'
+)
+SELECT w.node_type, w.node_id,
+  CASE WHEN w.blocking_id IS NULL THEN 'unknown session' WHEN w.blocking_id = 0 THEN 'prepared transaction'
+    ELSE CONCAT('session ', w.blocking_id) END AS item,
+  CONCAT('directly blocks ', COUNT(DISTINCT w.waiting_id), ' for up to ', ROUND(MAX(w.seconds)), ' s') AS value,
+  '< 10 s' AS reference
+FROM waits w
+WHERE NOT EXISTS (
+  SELECT 1 FROM waits b WHERE b.node_type = w.node_type AND b.node_id = w.node_id AND b.waiting_id = w.blocking_id
+)
+GROUP BY w.node_type, w.node_id, w.blocking_id
+HAVING MAX(w.seconds) >= 10;
+
+-- This and the next two rules report a node once, with its oldest session, so that a pile-up is one finding.
+-- An active transaction without a user is PostgreSQL's autovacuum.
+CREATE RULE long_transaction SEVERITY WARNING
+HINT 'A long transaction holds locks and keeps old row versions from being removed. Find it in cluster_transactions, and commit it or end its session.'
+AS SELECT node_type, node_id, 'transactions' AS item,
+  CONCAT(ROUND(seconds), ' s in ', COALESCE(CONCAT('session ', NULLIF(session_id, 0)), CONCAT('transaction ', id)),
+    IF(total > 1, CONCAT(', and ', total - 1, ' more'), '')) AS value,
+  '< 1800 s' AS reference
+FROM (
+  SELECT node_type, node_id, id, session_id, seconds, COUNT(*) OVER (PARTITION BY node_type, node_id) AS total,
+    ROW_NUMBER() OVER (PARTITION BY node_type, node_id ORDER BY seconds DESC, id) AS place
+  FROM cluster_transactions
+  WHERE status = 'up' AND seconds >= 1800 AND (`user` IS NOT NULL OR state <> 'active')
+) t
+WHERE place = 1;
+
+CREATE RULE idle_in_transaction SEVERITY WARNING
+HINT 'A client left a transaction open. Find it in cluster_processlist and end it with KILL id ON NODE. Then fix the application, or set an idle transaction timeout.'
+AS SELECT node_type, node_id, 'sessions' AS item,
+  CONCAT(seconds, ' s in session ', id, IF(total > 1, CONCAT(', and ', total - 1, ' more'), '')) AS value,
+  '< 300 s' AS reference
+FROM (
+  SELECT p.node_type, p.node_id, p.id, p.`time` AS seconds, COUNT(*) OVER (PARTITION BY p.node_type, p.node_id) AS total,
+    ROW_NUMBER() OVER (PARTITION BY p.node_type, p.node_id ORDER BY p.`time` DESC, p.id) AS place
+  FROM cluster_transactions t
+  JOIN cluster_processlist p ON p.node_type = t.node_type AND p.node_id = t.node_id AND p.id = t.session_id
+  WHERE t.status = 'up' AND p.status = 'up' AND t.seconds >= 300 AND p.`time` >= 300
+    AND (p.command = 'Sleep' OR p.state LIKE 'idle in transaction%')
+) s
+WHERE place = 1;
+
+-- Replication threads, background workers and Unum's own watches run for long by design.
+CREATE RULE long_query SEVERITY WARNING
+HINT 'A statement has been running for five minutes or more. See its text and wait in cluster_processlist. If it is not expected, end it with KILL QUERY id ON NODE.'
+AS SELECT node_type, node_id, 'sessions' AS item,
+  CONCAT(seconds, ' s in session ', id, IF(total > 1, CONCAT(', and ', total - 1, ' more'), '')) AS value,
+  '< 300 s' AS reference
+FROM (
+  SELECT node_type, node_id, id, `time` AS seconds, COUNT(*) OVER (PARTITION BY node_type, node_id) AS total,
+    ROW_NUMBER() OVER (PARTITION BY node_type, node_id ORDER BY `time` DESC, id) AS place
+  FROM cluster_processlist
+  WHERE status = 'up' AND `time` >= 300 AND node_type <> 'unum'
+    AND ((command IN ('Query', 'Execute') AND COALESCE(`user`, '') <> 'system user')
+      OR (command = 'client backend' AND state = 'active'))
+) s
+WHERE place = 1;
+
+-- TiDB's max_connections is 0 if there is no limit.
+CREATE RULE connections_near_limit SEVERITY WARNING FOR '2m'
+HINT 'New connections fail at the limit. Group cluster_processlist by user and host to find the client. Shrink its pool, or raise the limit.'
+AS SELECT s.node_type, s.node_id, c.`key` AS item, CONCAT(s.number, ' of ', c.value) AS value, '< 80%' AS reference
+FROM cluster_status s
+JOIN cluster_config c ON c.node_type = s.node_type AND c.node_id = s.node_id
+WHERE s.status = 'up' AND s.name IN ('Threads_connected', 'connections', 'connected_clients')
+  AND c.status = 'up' AND c.`key` IN ('max_connections', 'maxclients')
+  AND s.number / NULLIF(CAST(c.value AS DOUBLE), 0) >= 0.8;
+
+-- PostgreSQL refuses writes at about 2.1 billion. Autovacuum normally keeps the ages below 200 and 400 million.
+-- CASE keeps the patterns from being matched against every row.
+CREATE RULE transaction_id_age SEVERITY CRITICAL
+HINT 'PostgreSQL stops accepting writes at an age of about 2.1 billion. End old transactions, drop unused replication slots, then VACUUM the tables with the highest xid_age in cluster_table_activity.'
+AS SELECT node_type, node_id, name AS item, value, '< 1000000000' AS reference
+FROM cluster_status
+WHERE status = 'up' AND CASE WHEN number >= 1000000000 THEN name LIKE '%.xid_age' OR name LIKE '%.multixact_age' END;
+
+CREATE RULE innodb_purge_lag SEVERITY WARNING FOR '10m'
+HINT 'Undo logs are piling up, which slows reads and uses disk space. End the oldest transaction in cluster_transactions. If there is none, raise innodb_purge_threads.'
+AS SELECT node_type, node_id, name AS item, value, '< 1000000' AS reference
+FROM cluster_status
+WHERE status = 'up' AND name = 'Innodb_history_list_length' AND number >= 1000000;
+
+-- The archiver retries every minute. An older failure is from before archiving was switched off.
+CREATE RULE wal_archiving_failing SEVERITY WARNING FOR '5m'
+HINT 'WAL piles up, and point-in-time recovery ends at the last archived file. See the PostgreSQL log for the error of archive_command.'
+AS SELECT node_type, node_id, 'archiver' AS item, CONCAT('cannot archive ', wal) AS value, 'archiving' AS reference
+FROM (
+  SELECT node_type, node_id, MAX(IF(name = 'archiver.last_failed_wal', value, NULL)) AS wal,
+    MAX(CAST(IF(name = 'archiver.last_failed_time', value, NULL) AS DATETIME(6))) AS failed_at,
+    MAX(CAST(IF(name = 'archiver.last_archived_time', value, NULL) AS DATETIME(6))) AS archived_at
+  FROM cluster_status
+  WHERE status = 'up' AND value <> ''
+    AND name IN ('archiver.last_failed_wal', 'archiver.last_failed_time', 'archiver.last_archived_time')
+  GROUP BY node_type, node_id
+) a
+WHERE failed_at > NOW() - INTERVAL 5 MINUTE AND (archived_at IS NULL OR archived_at < failed_at);
+
+CREATE RULE sequence_near_limit SEVERITY WARNING
+HINT 'Inserts fail when the values run out. Change the column to a wider type, or raise the maximum of the sequence.'
+AS SELECT node_type, node_id, CONCAT_WS('.', schema_name, COALESCE(sequence_name, CONCAT(table_name, '.', column_name))) AS item,
+  CONCAT(ROUND(100 * MAX(used_ratio)), '% used, ', MIN(remaining), ' left') AS value, '< 85%' AS reference
+FROM cluster_sequence_usage
+WHERE status = 'up' AND used_ratio >= 0.85
+GROUP BY node_type, node_id, CONCAT_WS('.', schema_name, COALESCE(sequence_name, CONCAT(table_name, '.', column_name)));
+
+-- An index is also invalid while CREATE INDEX CONCURRENTLY builds it.
+CREATE RULE index_invalid SEVERITY INFO FOR '1h'
+HINT 'Queries cannot use this index. Unless it is still being built, rebuild or drop it. In MySQL, run ALTER TABLE with ENABLE KEYS.'
+AS SELECT node_type, node_id, CONCAT_WS('.', schema_name, table_name, index_name) AS item, 'invalid' AS value, 'valid' AS reference
+FROM cluster_index_usage
+WHERE status = 'up' AND NOT is_valid;
+
+-- With an eviction policy, a full cache is normal.
+CREATE RULE redis_memory_near_limit SEVERITY WARNING FOR '2m'
+HINT 'With the noeviction policy, Redis rejects writes at maxmemory. Delete keys, raise maxmemory or choose an eviction policy.'
+AS SELECT node_type, node_id, 'maxmemory' AS item, CONCAT(FORMAT_BYTES(used), ' of ', FORMAT_BYTES(maximum)) AS value,
+  '< 90%' AS reference
+FROM (
+  SELECT node_type, node_id, MAX(IF(name = 'used_memory', number, NULL)) AS used,
+    MAX(IF(name = 'maxmemory', number, NULL)) AS maximum, MAX(IF(name = 'maxmemory_policy', value, NULL)) AS policy
+  FROM cluster_status
+  WHERE status = 'up' AND name IN ('used_memory', 'maxmemory', 'maxmemory_policy')
+  GROUP BY node_type, node_id
+) m
+WHERE policy = 'noeviction' AND used / NULLIF(maximum, 0) >= 0.9;
+
+CREATE RULE redis_persistence_failing SEVERITY CRITICAL
+HINT 'Redis cannot save its data, and by default rejects writes until it can. See its log, and check the free space and permissions of its directory.'
+AS SELECT node_type, node_id, name AS item, value, 'ok' AS reference
+FROM cluster_status
+WHERE status = 'up' AND name IN ('rdb_last_bgsave_status', 'aof_last_write_status') AND value = 'err';
+
+CREATE RULE tikv_store_down SEVERITY CRITICAL FOR '1m'
+HINT 'PD receives no heartbeat from this store. Check its process, its host and the network.'
+AS SELECT node_type, node_id, CONCAT('store ', store_id) AS item, CONCAT_WS(' at ', state, address) AS value, 'Up' AS reference
+FROM cluster_pd_stores
+WHERE status = 'up' AND state IN ('Disconnected', 'Down');
+
+CREATE RULE disk_nearly_full SEVERITY WARNING FOR '5m'
+HINT 'Free or add disk space. Look for old logs and backups, retained WAL or binary logs, and the largest tables in cluster_table_sizes.'
+AS SELECT node_type, node_id, 'disk' AS item, CONCAT(ROUND(disk, 1), '%') AS value, '< 90%' AS reference
+FROM cluster_node_info
+WHERE status = 'up' AND disk >= 90;
+
+CREATE RULE disk_full SEVERITY CRITICAL FOR '1m'
+HINT 'Writes are about to fail. Free or add disk space now. Never delete WAL or redo log files by hand.'
+AS SELECT node_type, node_id, 'disk' AS item, CONCAT(ROUND(disk, 1), '%') AS value, '< 97%' AS reference
+FROM cluster_node_info
+WHERE status = 'up' AND disk >= 97;
+
+-- node_info sums up all disks, which hides a full one among several. Only host nodes report each disk.
+CREATE RULE filesystem_nearly_full SEVERITY WARNING FOR '5m'
+HINT 'One of the disks of this host is nearly full. Find its mount point in cluster_hardware, and free or add space.'
+AS SELECT node_type, node_id, device_name AS item, CONCAT(ROUND(100 * used), '%') AS value, '< 90%' AS reference
+FROM (
+  SELECT node_type, node_id, device_name, CAST(value AS DOUBLE) AS used, COUNT(*) OVER (PARTITION BY node_type, node_id) AS disks
+  FROM cluster_load
+  WHERE status = 'up' AND device_type = 'disk' AND name = 'used-percent'
+) d
+WHERE disks > 1 AND used >= 0.9;
+
+-- Extrapolates the slower of two half hours, so that a single large file is no trend. Reading two short ranges of
+-- samples keeps the rule cheap.
+CREATE RULE disk_full_soon SEVERITY WARNING FOR '10m'
+HINT 'At the rate of the last hour, the disk will be full within a day. Check for inactive replication slots, failing WAL archiving, growing logs and bulk loads.'
+AS SELECT node_type, node_id, 'disk' AS item,
+  CONCAT(ROUND(disk, 1), '%, full in ', ROUND((100 - disk) / per_hour, 1), ' h') AS value, '> 24 h' AS reference
+FROM (
+  SELECT n.node_type, n.node_id, n.disk, 2 * LEAST(n.disk - h.half_hour_ago, h.half_hour_ago - h.hour_ago) AS per_hour
+  FROM cluster_node_info n
+  JOIN (
+    SELECT node_type, node_id, AVG(IF(sampled_at < NOW() - INTERVAL 45 MINUTE, disk, NULL)) AS hour_ago,
+      AVG(IF(sampled_at > NOW() - INTERVAL 45 MINUTE, disk, NULL)) AS half_hour_ago
+    FROM history.node_info
+    WHERE status = 'up'
+      AND (sampled_at BETWEEN NOW() - INTERVAL 3750 SECOND AND NOW() - INTERVAL 3450 SECOND
+        OR sampled_at BETWEEN NOW() - INTERVAL 1950 SECOND AND NOW() - INTERVAL 1650 SECOND)
+    GROUP BY node_type, node_id
+  ) h ON h.node_type = n.node_type AND h.node_id = n.node_id
+  WHERE n.status = 'up' AND n.disk >= 60
+) d
+WHERE per_hour > 0 AND 100 - disk <= 24 * per_hour;
+
+CREATE RULE memory_high SEVERITY WARNING FOR '15m'
+HINT 'The host may start swapping or killing processes. See cluster_processes for the largest ones, and check the buffer and per-session memory settings.'
+AS SELECT node_type, node_id, 'memory' AS item, CONCAT(ROUND(memory, 1), '%') AS value, '< 90%' AS reference
+FROM cluster_node_info
+WHERE status = 'up' AND memory >= 90;
+
+CREATE RULE cpu_high SEVERITY WARNING FOR '15m'
+HINT 'See cluster_processes for the busiest processes, and cluster_statements_summary for the statements with the highest db_time_per_second.'
+AS SELECT node_type, node_id, 'cpu' AS item, CONCAT(ROUND(cpu, 1), '%') AS value, '< 90%' AS reference
+FROM cluster_node_info
+WHERE status = 'up' AND cpu >= 90;
+
+-- The difference includes the time that a push takes, so it cannot show small offsets.
+CREATE RULE clock_offset SEVERITY WARNING FOR '10m'
+HINT 'The clock of the agent differs from that of the Unum leader, or its pushes are delayed. Check time synchronization (NTP) on both hosts.'
+AS SELECT node_type, node_id, 'clock' AS item,
+  CONCAT(ABS(TIMESTAMPDIFF(SECOND, received_at, collected_at)), ' s ', IF(collected_at > received_at, 'ahead', 'behind')) AS value,
+  '< 10 s' AS reference
+FROM cluster_node_info
+WHERE status = 'up' AND ABS(TIMESTAMPDIFF(SECOND, received_at, collected_at)) >= 10;
+
+-- History tells a restart from a first start. Start times that are derived from an uptime vary by a few seconds.
+CREATE RULE recent_restart SEVERITY INFO
+HINT 'The database or agent restarted in the last ten minutes. If that was not planned, check its log and the kernel log for a crash or an out-of-memory kill.'
+AS SELECT n.node_type, n.node_id, 'started_at' AS item, DATE_FORMAT(n.started_at, '%Y-%m-%d %H:%i:%s UTC') AS value,
+  DATE_FORMAT(h.started_at, '%Y-%m-%d %H:%i:%s UTC') AS reference
+FROM cluster_node_info n
+JOIN (
+  SELECT node_type, node_id, MIN(started_at) AS started_at FROM history.node_info
+  WHERE sampled_at BETWEEN NOW() - INTERVAL 10 MINUTE AND NOW()
+  GROUP BY node_type, node_id
+) h ON h.node_type = n.node_type AND h.node_id = n.node_id
+WHERE n.status = 'up' AND n.started_at > NOW() - INTERVAL 10 MINUTE AND n.started_at > h.started_at + INTERVAL 5 SECOND;
+
+-- sync_binlog is left out: 0 is the default in MariaDB.
+CREATE RULE unsafe_durability SEVERITY WARNING
+HINT 'With this setting, a crash or power loss can lose committed transactions or corrupt data. Unless the data can be rebuilt, restore the reference value with SET CONFIG.'
+AS SELECT node_type, node_id, `key` AS item, value, IF(`key` = 'innodb_flush_log_at_trx_commit', '1', 'on') AS reference
+FROM cluster_config
+WHERE status = 'up'
+  AND `key` IN ('fsync', 'full_page_writes', 'synchronous_commit', 'innodb_doublewrite', 'innodb_flush_log_at_trx_commit')
+  AND LOWER(value) IN ('off', 'false', '0', '2');
+
+CREATE RULE autovacuum_disabled SEVERITY WARNING FOR '10m'
+HINT 'Without autovacuum, tables bloat and planner statistics go out of date. Turn this setting on with SET CONFIG.'
+AS SELECT node_type, node_id, `key` AS item, value, 'on' AS reference
+FROM cluster_config
+WHERE status = 'up' AND `key` IN ('autovacuum', 'track_counts') AND LOWER(value) IN ('off', 'false');
+
+CREATE RULE config_drift SEVERITY WARNING FOR '5m'
+HINT 'The setting no longer has the value that SET CONFIG gave it. Set it again, with ENFORCE to keep it, or accept the current value with RESET CONFIG.'
+AS SELECT d.node_type, d.node_id, d.`key` AS item, d.actual AS value, d.expected AS reference, n.status <> 'up' AS stale
+FROM config_drift d JOIN nodes n ON n.node_type = d.node_type AND n.id = d.node_id
+WHERE d.reason = 'desired' AND d.state = 'applied' AND n.status <> 'removed';
+
+-- One finding per node type and setting. The exceptions are addresses, paths, identities, replication positions and
+-- roles, and build details, which mixed_versions covers. CASE matches them only against the settings that differ.
+CREATE RULE settings_differ SEVERITY INFO FOR '1h'
+HINT 'Nodes of this type have different values. See config_drift for the nodes. Align them with SET CONFIG, or acknowledge the finding if the difference is intended.'
+AS SELECT node_type, NULL AS node_id, `key` AS item,
+  CONCAT(COUNT(*), ' values, from ', QUOTE(LEFT(MIN(value), 60)), ' to ', QUOTE(LEFT(MAX(value), 60))) AS value,
+  '1 value' AS reference, SUM(is_current) < 2 AS stale
+FROM (
+  SELECT node_type, `key`, value, MAX(status = 'up') AS is_current FROM cluster_config
+  WHERE value IS NOT NULL
+  GROUP BY node_type, `key`, value
+) v
+GROUP BY node_type, `key`
+HAVING CASE WHEN COUNT(*) > 1 THEN
+  NOT REGEXP_LIKE(`key`, '(^|[._-])(ports?|addr|address|addresses|urls?|host|hostname|ip|bind|listen|endpoints|socket|path|file|filename|dir|directory|directories|basename|id|uid|uuid|name|nodename|labels)([.]|$)')
+  AND NOT REGEXP_LIKE(`key`, '(dir|logfile|pidfile|dbfilename|unixsocket)$|^(gtid_(binlog|current|slave|executed$|owned|purged)|version|server_version|ssl_(ca|cert|key)$|wsrep_(start_position|provider_options))')
+  AND `key` NOT IN ('log_error', 'log_bin_index', 'relay_log', 'relay_log_index', 'read_only', 'super_read_only', 'in_hot_standby',
+    'transaction_read_only', 'primary_conninfo', 'replicaof', 'slaveof', 'initial-cluster', 'auto_increment_offset')
+END;
+
+-- Here and in the next rule, only the latest change of a setting counts.
+CREATE RULE restart_pending SEVERITY INFO
+HINT 'The new value takes effect when the node restarts. Plan a restart, or withdraw the change with ROLLBACK CHANGE.'
+AS SELECT c.node_type, c.node_id, c.`key` AS item, c.actual AS value, CONCAT(c.desired, ' (change ', c.change_id, ')') AS reference,
+  n.status <> 'up' AS stale
+FROM (
+  SELECT node_type, node_id, `key`, change_id, state, actual, desired,
+    MAX(change_id) OVER (PARTITION BY node_type, node_id, `key`) AS latest
+  FROM config_change_nodes
+) c JOIN nodes n ON n.node_type = c.node_type AND n.id = c.node_id
+WHERE c.change_id = c.latest AND c.state = 'needs restart' AND n.status <> 'removed';
+
+CREATE RULE config_change_failed SEVERITY WARNING
+HINT 'The node did not apply a change in the last 24 hours. Fix the cause and run SET CONFIG again, or withdraw the change with ROLLBACK CHANGE.'
+AS SELECT c.node_type, c.node_id, c.`key` AS item, CONCAT_WS(': ', c.state, c.error) AS value,
+  CONCAT(c.desired, ' (change ', c.change_id, ')') AS reference, n.status <> 'up' AS stale
+FROM (
+  SELECT node_type, node_id, `key`, change_id, state, error, desired, applied_at,
+    MAX(change_id) OVER (PARTITION BY node_type, node_id, `key`) AS latest
+  FROM config_change_nodes
+) c JOIN nodes n ON n.node_type = c.node_type AND n.id = c.node_id
+WHERE c.change_id = c.latest AND c.state IN ('failed', 'rejected') AND c.applied_at > NOW() - INTERVAL 1 DAY
+  AND n.status <> 'removed';
+
+CREATE RULE mixed_versions SEVERITY INFO FOR '1h'
+HINT 'Nodes of this type run different versions. See the nodes table, and finish or roll back the upgrade.'
+AS SELECT node_type, NULL AS node_id, 'version' AS item,
+  LEFT(GROUP_CONCAT(CONCAT(version, ' (', total, ')') ORDER BY version SEPARATOR ', '), 200) AS value,
+  '1 version' AS reference, SUM(is_current) < 2 AS stale
+FROM (
+  SELECT node_type, version, COUNT(*) AS total, MAX(status = 'up') AS is_current FROM nodes
+  WHERE status <> 'removed' AND version <> ''
+  GROUP BY node_type, version
+) v
+GROUP BY node_type
+HAVING COUNT(*) > 1;

@@ -1,0 +1,227 @@
+//! Validation of a new rule, and the evaluation of a rule on a sample.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::Schema;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
+use unum_proto::model::{Principal, Who};
+use unum_proto::stored::rule_change::Kind as Change;
+use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
+
+use super::inputs::Inputs;
+use crate::statement::{self, Select};
+use crate::syntax::Tokens;
+use crate::syntax::names::current_schema;
+use crate::tables::information_schema::pushed::is_documented;
+use crate::tables::unum::nodes;
+use crate::tables::view::View;
+use crate::values::BatchValues;
+use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
+
+/// The columns that every rule returns.
+const COLUMNS: [&str; 5] = ["node_type", "node_id", "item", "value", "reference"];
+
+/// An optional column that says whether a row's data is out of date.
+const STALE: &str = "stale";
+
+/// The total length of the values of one evaluation.
+const RESULT_BYTES_MAX: usize = 256 * 1024;
+
+/// The user whose privileges a rule runs with.
+///
+/// # Errors
+/// If the stored name is not a user name.
+pub fn owner(rule: &Rule) -> Result<Principal, Error> {
+    if rule.owner.is_empty() {
+        return Ok(Principal::Anybody);
+    }
+    let user = rule.owner.parse().map_err(|invalid| Error::Invalid(format!("{invalid}")))?;
+    Ok(Principal::Known(Who::User(user)))
+}
+
+/// The result of an evaluation that failed.
+pub fn failed(rule: &Rule, why: &str) -> RuleResult {
+    let RuleDefinition { name, reads, .. } = rule.definition.clone().unwrap_or_default();
+    let (status, message) = (RuleStatus::Error.into(), shortened(why, TEXT_BYTES_MAX));
+    RuleResult { rule: name, rule_version: rule.version, status, message, reads, ..RuleResult::default() }
+}
+
+fn shortened(text: &str, bytes_max: usize) -> String {
+    const ELLIPSIS: &str = "…";
+    match text.len() > bytes_max {
+        true => format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max - ELLIPSIS.len())]),
+        false => text.to_owned(),
+    }
+}
+
+/// The positions of a rule's columns in its result.
+struct Positions {
+    required: Vec<usize>,
+    stale: Option<usize>,
+}
+
+impl Positions {
+    fn of(result: &Schema) -> Result<Self, Error> {
+        let position = |name: &str| result.fields().iter().position(|field| field.name().eq_ignore_ascii_case(name));
+        let required = |name: &&str| {
+            let all = COLUMNS.join(", ");
+            position(name).ok_or_else(|| {
+                Error::Invalid(format!("the rule's SELECT has no column {name}; return {all}, with NULL where needed"))
+            })
+        };
+        Ok(Self { required: COLUMNS.iter().map(required).collect::<Result<_, _>>()?, stale: position(STALE) })
+    }
+}
+
+/// The rows of one evaluation.
+#[derive(Default)]
+struct Collected {
+    current: Vec<RuleRow>,
+    stale: Vec<RuleRow>,
+    bytes: usize,
+    is_truncated: bool,
+}
+
+impl Collected {
+    fn add(&mut self, batch: &RecordBatch, at: &Positions, is_stale: impl Fn(&RuleRow) -> bool) -> Result<(), Error> {
+        let values = BatchValues::of(batch)?;
+        let columns = values.columns()?;
+        for index in 0..batch.num_rows() {
+            let text = |column: usize| {
+                let value = columns[at.required[column]].get(index);
+                shortened(&value.to_text().unwrap_or_default(), VALUE_BYTES_MAX)
+            };
+            let texts = [0, 1, 2, 3, 4].map(text);
+            self.bytes += texts.iter().map(String::len).sum::<usize>();
+            self.is_truncated = self.current.len() + self.stale.len() == ROWS_MAX || self.bytes > RESULT_BYTES_MAX;
+            if self.is_truncated {
+                break;
+            }
+            let [node_type, node_id, item, value, reference] = texts;
+            let row = RuleRow { node_type, node_id, item, value, reference };
+            let declared = at.stale.and_then(|column| columns[column].get(index).to_bool());
+            if declared.unwrap_or_else(|| is_stale(&row)) { &mut self.stale } else { &mut self.current }.push(row);
+        }
+        Ok(())
+    }
+}
+
+impl Engine {
+    /// Validates a statement with its author's privileges. Returns the change to commit, and warnings.
+    pub fn check_rule_change<'a>(
+        &'a self,
+        change: Change,
+        view: View,
+        memory: &'a Arc<QueryMemory>,
+    ) -> BoxFuture<'a, Result<(Change, Vec<String>), Error>> {
+        async move {
+            let Change::Create(CreateRule { definition: Some(mut definition), or_replace }) = change else {
+                return Ok((change, Vec::new()));
+            };
+            current_schema(&view.session).clone_into(&mut definition.default_schema);
+            let view = Arc::new(view.for_rule(&definition.default_schema, None));
+            let (select, inputs) = self.parse_rule(&view, &definition, memory)?;
+            let is_expected = |table: &str| {
+                is_documented(table)
+                    || table == nodes::TABLE.name
+                    || view.state.tables.keys().any(|t| t.as_str() == table)
+            };
+            let missing: Vec<_> = inputs.missing(&view.state).collect();
+            let mut warnings = Vec::new();
+            // Planning reports a misspelled table.
+            if missing.is_empty() || missing.iter().any(|missing| !is_expected(missing.table)) {
+                Positions::of(&self.execute(&Read::from(select), Arc::clone(&view), memory).await?.head.schema)?;
+            } else {
+                let why = &missing[0].why;
+                warnings.push(format!("the rule's columns were not checked, and it has no data yet: {why}"));
+            }
+            if view.state.history().policy().is_paused {
+                warnings.push("rules run on history samples, which are off; run ALTER HISTORY ON".to_owned());
+            }
+            definition.reads = inputs.reads.iter().cloned().collect();
+            Ok((Change::Create(CreateRule { definition: Some(definition), or_replace }), warnings))
+        }
+        .boxed()
+    }
+
+    /// Runs a rule on the state of a sample, with `NOW()` at the sample's time. `findings` are the current ones.
+    pub fn evaluate_rule<'a>(
+        &'a self,
+        rule: &'a Rule,
+        view: View,
+        findings: &'a Rules,
+        memory: &'a Arc<QueryMemory>,
+    ) -> BoxFuture<'a, RuleResult> {
+        async move {
+            let definition = rule.definition.clone().unwrap_or_default();
+            let sampled_at_us = view.state.history().latest().map(|sample| sample.at_us);
+            let view = Arc::new(view.for_rule(&definition.default_schema, sampled_at_us));
+            let (select, inputs) = match self.parse_rule(&view, &definition, memory) {
+                Ok(parsed) => parsed,
+                Err(error) => return failed(rule, &error.to_string()),
+            };
+            let reads = inputs.reads.iter().cloned().collect();
+            if let Some(missing) = inputs.missing(&view.state).next() {
+                return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &missing.why) };
+            }
+            let rows = match self.collect(select, &view, &inputs, memory).await {
+                Ok(rows) => rows,
+                // A built-in table has only the columns that nodes have pushed.
+                Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
+                    return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &why) };
+                }
+                Err(error) => return RuleResult { reads, ..failed(rule, &error.to_string()) },
+            };
+            let declared: BTreeSet<_> = rows.stale.iter().map(identity).collect();
+            let is_stale = |row: &RuleRow| declared.contains(&identity(row)) || inputs.is_stale(&view.state, row);
+            let stale = findings.open_of(&definition.name).filter(|(_, open)| open.row.as_ref().is_some_and(is_stale));
+            let stale_findings = stale.map(|(id, _)| id).collect();
+            let (status, message) = match rows.is_truncated {
+                true => {
+                    (RuleStatus::Truncated, format!("the result exceeds {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes"))
+                }
+                false => (RuleStatus::Ok, String::new()),
+            };
+            RuleResult { status: status.into(), reads, rows: rows.current, stale_findings, ..failed(rule, &message) }
+        }
+        .boxed()
+    }
+
+    fn parse_rule(
+        &self,
+        view: &Arc<View>,
+        definition: &RuleDefinition,
+        memory: &Arc<QueryMemory>,
+    ) -> Result<(Select, Inputs), Error> {
+        let own = view.own.to_string();
+        let select = statement::view::select(&Tokens::parse(&definition.select)?, &view.context(&own))?;
+        let inputs = Inputs::of(view, &self.planner.session(Arc::clone(view), memory)?, &select)?;
+        Ok((select, inputs))
+    }
+
+    async fn collect(
+        &self,
+        select: Select,
+        view: &Arc<View>,
+        inputs: &Inputs,
+        memory: &Arc<QueryMemory>,
+    ) -> Result<Collected, Error> {
+        let execution = self.execute(&Read::from(select), Arc::clone(view), memory).await?;
+        let positions = Positions::of(&execution.head.schema)?;
+        let is_stale = |row: &RuleRow| inputs.is_stale(&view.state, row);
+        let mut rows = Collected::default();
+        let Rows::Stream(mut stream) = execution.rows else {
+            return Err(Error::Internal("a rule was answered by a lookup".into()));
+        };
+        while !rows.is_truncated
+            && let Some(batch) = stream.next().await?
+        {
+            rows.add(&batch, &positions, is_stale)?;
+        }
+        Ok(rows)
+    }
+}

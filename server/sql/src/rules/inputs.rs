@@ -1,0 +1,100 @@
+//! The tables that a rule reads, directly and through views.
+//!
+//! They are found without planning, because a rule may name a table that no node has pushed yet.
+
+use std::collections::BTreeSet;
+
+use datafusion::execution::SessionState;
+use unum_catalog::rules::ANY_TABLE;
+use unum_catalog::{Node, NodeStatus, State};
+use unum_proto::model::{CLUSTER_PREFIX, NodeKey, TableName};
+use unum_proto::stored::RuleRow;
+
+use crate::Error;
+use crate::plan::named_tables;
+use crate::statement::Select;
+use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
+use crate::tables::unum::nodes;
+use crate::tables::view::{Reads, View};
+
+/// System tables that need no privilege and are the same for every reader.
+const PUBLIC_TABLES: [&str; 3] = ["history_samples", "history_gaps", "history_baselines"];
+
+#[derive(Debug, Default)]
+pub(super) struct Inputs {
+    /// All tables, by the names that privileges use.
+    pub(super) reads: BTreeSet<String>,
+    /// Pushed tables whose current rows it reads.
+    current: BTreeSet<String>,
+    /// Pushed tables whose history it reads.
+    sampled: BTreeSet<String>,
+    /// Pushed tables behind the system tables that it reads. They need not exist.
+    indirect: BTreeSet<String>,
+}
+
+/// A table that a rule cannot read yet.
+#[derive(Debug)]
+pub(super) struct Missing<'a> {
+    pub(super) table: &'a str,
+    pub(super) why: String,
+}
+
+impl Inputs {
+    /// Fails if the reader may not read one of the tables.
+    pub(super) fn of(view: &View, session: &SessionState, select: &Select) -> Result<Self, Error> {
+        let mut open = named_tables(session, current_schema(&view.session), &select.statement)?;
+        let (mut inputs, mut visited) = (Self::default(), BTreeSet::new());
+        while let Some((schema, name)) = open.pop() {
+            if !visited.insert((schema.clone(), name.clone())) {
+                continue;
+            }
+            view.may_read(&schema, &name)?;
+            if let Some(definition) = view.stored_view(&schema, &name) {
+                view.may_see_view(definition)?;
+                open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
+            } else if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
+                if let Reads::Pushed(pushed) = table.reads {
+                    inputs.indirect.insert(pushed.to_owned());
+                }
+                let unless_public = (!PUBLIC_TABLES.contains(&table.name)).then_some(ANY_TABLE);
+                inputs.reads.extend(table.granted_as().or(unless_public).map(str::to_owned));
+            } else if schema == DEFAULT_SCHEMA || schema == HISTORY {
+                let pushed = cluster_table(&name).unwrap_or(&name).to_owned();
+                inputs.reads.insert(pushed.clone());
+                if schema == HISTORY { &mut inputs.sampled } else { &mut inputs.current }.insert(pushed);
+            }
+        }
+        Ok(inputs)
+    }
+
+    /// The tables that do not exist, or whose history is too short to compare two samples.
+    pub(super) fn missing<'a>(&'a self, state: &'a State) -> impl Iterator<Item = Missing<'a>> {
+        let (history, latest) = (state.history(), state.history().latest_id());
+        let exists = |name: &str| name.parse::<TableName>().is_ok_and(|name| state.tables.contains_key(&name));
+        let has_history = move |name: &str| match name.parse::<TableName>() {
+            Ok(name) => history.schema_at(&name, latest.saturating_sub(1)).is_some(),
+            Err(_) => name == nodes::TABLE.name && latest > 1,
+        };
+        let current = self.current.iter().filter(move |table| !exists(table));
+        let current =
+            current.map(|table| Missing { table, why: format!("no node has pushed {CLUSTER_PREFIX}{table}") });
+        let sampled = self.sampled.iter().filter(move |table| !has_history(table));
+        current.chain(sampled.map(|table| Missing { table, why: format!("history.{table} needs two samples") }))
+    }
+
+    /// Whether the data behind a row is out of date. For a row about a node type or the cluster, that means on all nodes.
+    pub(super) fn is_stale(&self, state: &State, row: &RuleRow) -> bool {
+        let tables = || self.current.iter().chain(&self.sampled).chain(&self.indirect);
+        let tables = || tables().filter(|table| *table != nodes::TABLE.name);
+        let is_stale = |node: &Node| tables().any(|table| node.status_of(Some(table)) != NodeStatus::Up);
+        if !row.node_id.is_empty() {
+            let node = NodeKey::parse(&row.node_type, &row.node_id).ok().and_then(|key| state.nodes.get(&key));
+            return node.is_some_and(|node| node.status != NodeStatus::Removed && is_stale(node));
+        }
+        let tables = tables().filter_map(|name| state.tables.get(&name.parse::<TableName>().ok()?));
+        let is_meant =
+            |node: &&Node| row.node_type.is_empty() || node.description.key.node_type.as_str() == row.node_type;
+        let mut nodes = tables.flat_map(|table| state.nodes_of(table)).filter(is_meant).peekable();
+        nodes.peek().is_some() && nodes.all(is_stale)
+    }
+}

@@ -1,0 +1,66 @@
+//! Rules: stored SELECTs whose rows are findings. `unum_catalog::rules` has the findings' life cycle.
+//!
+//! - `builtin.sql`: the rules that a new cluster has.
+//! - `inputs`: the tables that a rule reads, and whether they exist and are current.
+//! - `evaluation`: validating a new rule, and running a rule on a sample.
+
+mod evaluation;
+mod inputs;
+
+use unum_proto::stored::{RuleDefinition, Severity};
+
+pub use self::evaluation::{failed, owner};
+use crate::Error;
+use crate::statement::rule;
+use crate::syntax::Tokens;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::names::DEFAULT_SCHEMA;
+
+const BUILTIN: &str = include_str!("builtin.sql");
+
+/// The built-in rules as the catalog stores them.
+///
+/// # Errors
+/// Never, unless `builtin.sql` does not parse.
+pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
+    let lines: Vec<&str> = BUILTIN.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
+    let parse = |lines: &[&str]| {
+        let mut statement = Cursor::new(Tokens::parse(&lines.join("\n"))?.all().to_vec());
+        if !(statement.take("CREATE") && statement.take("RULE")) {
+            return statement.expected("CREATE RULE");
+        }
+        Ok(RuleDefinition { default_schema: DEFAULT_SCHEMA.to_owned(), ..rule::definition(&mut statement)? })
+    };
+    let statements = lines.split_inclusive(|line| line.ends_with(';'));
+    statements.filter(|lines| lines.iter().any(|line| !line.is_empty())).map(parse).collect()
+}
+
+/// A built-in rule.
+#[derive(Debug, Clone)]
+pub struct Definition {
+    /// Its name.
+    pub name: String,
+    /// The severity of its findings.
+    pub severity: Severity,
+    /// How long a row must persist before its finding fires.
+    pub for_s: u64,
+    /// What to do about a finding.
+    pub hint: String,
+    /// Its query.
+    pub select: String,
+}
+
+/// The built-in rules, for tests and documentation.
+///
+/// # Panics
+/// If `builtin.sql` does not parse.
+pub fn builtin() -> Vec<Definition> {
+    let definition = |rule: RuleDefinition| Definition {
+        severity: rule.severity(),
+        name: rule.name,
+        for_s: rule.for_s,
+        hint: rule.hint,
+        select: rule.select,
+    };
+    builtin_definitions().expect("the built-in rules parse").into_iter().map(definition).collect()
+}

@@ -1,0 +1,112 @@
+//! Parsers for `CREATE RULE`, `DROP RULE`, `ALTER RULE`, `ACKNOWLEDGE FINDING` and `RESTORE DEFAULT RULES`.
+
+use sqlparser::tokenizer::Token;
+use unum_proto::stored::rule_change::Kind as Change;
+use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleDefinitions, Severity};
+
+use super::history::{DURATIONS, object_name, quantity};
+use super::view;
+use crate::syntax::cursor::Cursor;
+use crate::{Error, rules};
+
+pub(super) type Grammar = fn(&mut Cursor<'_>) -> Result<Change, Error>;
+
+const SEVERITIES: [(&str, Severity); 3] =
+    [("INFO", Severity::Info), ("WARNING", Severity::Warning), ("CRITICAL", Severity::Critical)];
+
+pub(super) fn create(statement: &mut Cursor<'_>) -> Result<Change, Error> {
+    Ok(Change::Create(CreateRule { definition: Some(definition(statement)?), or_replace: false }))
+}
+
+pub(super) fn replace(statement: &mut Cursor<'_>) -> Result<Change, Error> {
+    Ok(Change::Create(CreateRule { definition: Some(definition(statement)?), or_replace: true }))
+}
+
+/// Parses what follows `CREATE RULE`. The schema and the tables are filled in when the rule is validated.
+pub(crate) fn definition(statement: &mut Cursor<'_>) -> Result<RuleDefinition, Error> {
+    let name = object_name(statement, "a rule name")?;
+    let severity = statement.take("SEVERITY").then(|| SEVERITIES.into_iter().find(|(word, _)| statement.take(word)));
+    let Some((_, severity)) = severity.flatten() else {
+        return statement.expected("SEVERITY INFO, SEVERITY WARNING or SEVERITY CRITICAL");
+    };
+    let for_s = statement.take("FOR").then(|| seconds(statement)).transpose()?.unwrap_or(0);
+    let hint = statement.take("HINT").then(|| statement.text("a hint in quotes")).transpose()?.unwrap_or_default();
+    if !statement.take("AS") {
+        return statement.expected("[FOR '5m'] [HINT 'text'] AS SELECT");
+    }
+    if !view::is_next(statement, &["SELECT", "WITH"]) && statement.peek().token != Token::LParen {
+        return statement.expected("a SELECT");
+    }
+    let select = view::definition(statement, "rule")?;
+    Ok(RuleDefinition { name, severity: severity.into(), for_s, hint, select, ..RuleDefinition::default() })
+}
+
+/// A duration such as `'1h 30m'` or `5 MINUTE`, rounded up to seconds.
+fn seconds(statement: &mut Cursor<'_>) -> Result<u64, Error> {
+    if statement.take("INTERVAL") || matches!(statement.peek().token, Token::Number(..)) {
+        return quantity(statement, DURATIONS);
+    }
+    let text = statement.text("a duration such as '5m'")?;
+    let duration = humantime::parse_duration(&text)
+        .map_err(|_| Error::Invalid(format!("'{text:.64}' is not a valid duration; use '30s', '5m' or '1h'")))?;
+    Ok(duration.as_secs().saturating_add((duration.subsec_nanos() > 0).into()))
+}
+
+pub(super) fn drop(statement: &mut Cursor<'_>) -> Result<Change, Error> {
+    let if_exists = statement.take("IF");
+    if if_exists && !statement.take("EXISTS") {
+        return statement.expected("EXISTS");
+    }
+    Ok(Change::Drop(DropRule { name: object_name(statement, "a rule name")?, if_exists }))
+}
+
+pub(super) fn alter(statement: &mut Cursor<'_>) -> Result<Change, Error> {
+    let name = object_name(statement, "a rule name")?;
+    let is_enabled = statement.take("ENABLE");
+    if !is_enabled && !statement.take("DISABLE") {
+        return statement.expected("ENABLE or DISABLE (use CREATE OR REPLACE RULE for other changes)");
+    }
+    Ok(Change::Enable(EnableRule { name, is_enabled }))
+}
+
+pub(super) fn acknowledge(statement: &mut Cursor<'_>) -> Result<Change, Error> {
+    statement.number("a finding ID").map(Change::Acknowledge)
+}
+
+pub(super) fn restore(_: &mut Cursor<'_>) -> Result<Change, Error> {
+    Ok(Change::Restore(RuleDefinitions { rules: rules::builtin_definitions()? }))
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::seq::IndexedRandom;
+    use rand::{Rng, SeedableRng};
+
+    use super::*;
+
+    fn parse(sql: &str) -> Result<RuleDefinition, Error> {
+        definition(&mut Cursor::of(sql)?)
+    }
+
+    #[test]
+    fn generated_definitions_are_read_back_and_their_prefixes_are_rejected() {
+        let mut random = StdRng::seed_from_u64(60);
+        let durations =
+            [("", 0), ("FOR '1h 30s'", 3630), ("for 2 minutes", 120), ("FOR INTERVAL 1 DAY", 86_400), ("FOR '1ms'", 1)];
+        for _ in 0..500 {
+            let (word, severity) = SEVERITIES.choose(&mut random).unwrap();
+            let (duration, for_s) = durations.choose(&mut random).unwrap();
+            let pieces = ["'", "\\", "\"", ";", "--", " AS ", "é", "\n", "/*"];
+            let hint: String = (0..random.random_range(0..6)).map(|_| *pieces.choose(&mut random).unwrap()).collect();
+            let quoted = hint.replace('\\', "\\\\").replace('\'', "''");
+            let head = format!("Disk_1 SEVERITY {word} {duration} HINT '{quoted}' AS ");
+            let select = format!("SELECT '{quoted}' AS item");
+            let (name, severity, for_s) = ("disk_1".to_owned(), (*severity).into(), *for_s);
+            let parsed = parse(&format!("{head}{select};")).unwrap();
+            assert_eq!(parsed, RuleDefinition { name, severity, for_s, hint, select, ..RuleDefinition::default() });
+            let prefix: String = head.chars().take(random.random_range(0..head.len())).collect();
+            assert!(parse(&prefix).is_err(), "{prefix}");
+        }
+    }
+}

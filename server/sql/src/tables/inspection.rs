@@ -1,0 +1,209 @@
+//! Rules and findings: schema `inspection`, and TiDB's `inspection_result` and `inspection_rules`.
+
+use unum_catalog::rules::{is_visible, severity_name, state_name};
+use unum_common::clock;
+use unum_common::text::timestamp_text;
+use unum_proto::model::NodeKey;
+use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleRow, RuleStatus};
+use unum_proto::typed_rows;
+
+use super::information_schema::pushed::instance;
+use super::view::{Reads, SystemTable, View};
+use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
+
+/// Sample intervals without an evaluation after which findings are reported as out of date.
+const INTERVALS_UNTIL_STALE: u64 = 3;
+
+/// Evaluating all rules can take longer than a short sample interval.
+const STALE_AFTER_S_MIN: u64 = 60;
+
+/// All of them.
+pub(super) const TABLES: &[&SystemTable] = &[&RULES, &FINDINGS, &INSPECTION_RESULT, &INSPECTION_RULES];
+
+fn nullable(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+/// The text of a built-in rule is public.
+fn visible_rules(view: &View) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
+    let rules = view.state.rules().all().filter_map(|(_, rule)| Some((rule, rule.definition.as_ref()?)));
+    rules.filter(|(rule, definition)| rule.is_builtin || is_visible(&definition.reads, view.rights()))
+}
+
+fn visible_findings<'a>(
+    view: &'a View,
+    findings: impl Iterator<Item = (u64, &'a Finding)>,
+) -> impl Iterator<Item = (u64, &'a Finding, &'a RuleRow)> {
+    let findings = findings.filter(|(_, finding)| is_visible(&finding.reads, view.rights()));
+    findings.filter_map(|(id, finding)| Some((id, finding, finding.row.as_ref()?)))
+}
+
+fn hint<'a>(view: &'a View, finding: &Finding) -> Option<&'a str> {
+    let definition = view.state.rules().rule(&finding.rule)?.definition.as_ref()?;
+    nullable(&definition.hint).filter(|_| is_visible(&definition.reads, view.rights()))
+}
+
+typed_rows! {
+    const RULE_COLUMNS;
+    fn rule_row(view: &View, rule: &Rule, definition: &RuleDefinition) {
+        let status = match rule.status() {
+            _ if rule.is_disabled => "disabled",
+            RuleStatus::NotEvaluated => "not evaluated",
+            RuleStatus::Ok => "ok",
+            RuleStatus::NoData => "no data",
+            RuleStatus::Error => "error",
+            RuleStatus::Truncated => "truncated",
+        };
+        // An error can quote data.
+        let message = nullable(&rule.message).filter(|_| is_visible(&definition.reads, view.rights()));
+        let was_evaluated = rule.sample_id > 0;
+    }
+    "name": Text, "Rule name" => definition.name.as_str();
+    "severity": Text, "Severity of its findings: info, warning or critical" => severity_name(definition.severity());
+    "enabled": Bool, "Whether it is evaluated" => !rule.is_disabled;
+    "for_s": UInt64, "Seconds for which a row must persist before its finding fires" => definition.for_s;
+    "hint": Text, "What to do about a finding" => nullable(&definition.hint);
+    "definition": Text, "Its SELECT statement" => definition.select.as_str();
+    "owner": Text, "User whose privileges it runs with; NULL if it has all privileges" => nullable(&rule.owner);
+    "builtin": Bool, "Whether it is an unchanged built-in rule" => rule.is_builtin;
+    "status": Text, "Outcome of the last evaluation: ok, no data, error, truncated, disabled or not evaluated" => status;
+    "message": Text, "Why the status is not ok" => message;
+    "last_sample_id": UInt64, "Sample of the last evaluation" => was_evaluated.then_some(rule.sample_id);
+    "evaluated_at": Timestamp, "Time of that sample (leader clock)" => was_evaluated.then_some(rule.sampled_at_us);
+}
+
+static RULES: SystemTable = SystemTable {
+    schema: INSPECTION,
+    name: "rules",
+    comment: "Rules and the outcome of their last evaluation",
+    columns: RULE_COLUMNS,
+    reads: Reads::Nothing,
+    rows: |view| visible_rules(view).map(|(rule, definition)| rule_row(view, rule, definition)).collect(),
+};
+
+typed_rows! {
+    const FINDING_COLUMNS;
+    fn finding_row(view: &View, id: u64, finding: &Finding, row: &RuleRow) {
+        let resolved_at = finding.cleared_at_us.filter(|_| finding.resolution > 0);
+    }
+    "id": UInt64, "Finding ID, for ACKNOWLEDGE FINDING" => id;
+    "rule": Text, "Rule name" => finding.rule.as_str();
+    "severity": Text, "Severity: info, warning or critical" => severity_name(finding.severity());
+    "state": Text, "State: pending, firing, unknown (the rule failed or its data is stale) or resolved" => state_name(finding);
+    "node_type": Text, "Node type; NULL for the whole cluster" => nullable(&row.node_type);
+    "node_id": Text, "Node ID; NULL for all nodes of the type" => nullable(&row.node_id);
+    "item": Text, "What is affected, such as a disk or a setting" => nullable(&row.item);
+    "value": Text, "Value at last_sample_id" => nullable(&row.value);
+    "reference": Text, "Threshold or expected value" => nullable(&row.reference);
+    "hint": Text, "The rule's current hint" => hint(view, finding);
+    "started_at": Timestamp, "Time of the first sample that had the row" => finding.started_at_us;
+    "fired_at": Timestamp, "Time at which it fired; NULL until it has persisted for the rule's FOR time" => finding.fired_at_us;
+    "resolved_at": Timestamp, "Time of the first clean sample, or at which the rule was removed; NULL while it is open" => resolved_at;
+    "sample_id": UInt64, "Sample at which it fired or, until then, started" => finding.sample_id;
+    "revision": UInt64, "Revision of that sample" => finding.revision;
+    "last_sample_id": UInt64, "Last sample that had the row" => finding.last_sample_id;
+    "last_seen_at": Timestamp, "Time of that sample" => finding.last_seen_at_us;
+    "acknowledged_by": Text, "User who acknowledged it; NULL if authentication is disabled" => nullable(&finding.acknowledged_by);
+    "acknowledged_at": Timestamp, "Time at which it was acknowledged" => finding.acknowledged_at_us;
+}
+
+static FINDINGS: SystemTable = SystemTable {
+    schema: INSPECTION,
+    name: "findings",
+    comment: "Open findings and the latest resolved ones",
+    columns: FINDING_COLUMNS,
+    reads: Reads::Nothing,
+    rows: |view| {
+        let findings = visible_findings(view, view.state.rules().findings());
+        findings.map(|(id, finding, row)| finding_row(view, id, finding, row)).collect()
+    },
+};
+
+typed_rows! {
+    const RESULT_COLUMNS;
+    fn result_row(view: &View, finding: &Finding, row: &RuleRow) {
+        let node = NodeKey::parse(&row.node_type, &row.node_id).ok().and_then(|key| view.state.nodes.get(&key));
+        let instance = node.map_or(row.node_id.as_str(), |node| instance(node));
+        let status_address = node.map(|node| node.description.ip.as_str());
+        let unknown = finding.is_unknown.then(|| format!("Not confirmed since {} UTC.", timestamp_text(finding.last_seen_at_us)));
+        let details = unknown.as_deref().into_iter().chain(hint(view, finding)).collect::<Vec<_>>().join(" ");
+    }
+    "RULE": Text, "Rule name" => finding.rule.as_str();
+    "ITEM": Text, "What is affected" => row.item.as_str();
+    "TYPE": Text, "Node type; empty for the whole cluster" => row.node_type.as_str();
+    "INSTANCE": Text, "The node's instance label, or its ID if the label is not set" => instance;
+    "STATUS_ADDRESS": Text, "Address reported by the node" => status_address;
+    "VALUE": Text, "Last value" => row.value.as_str();
+    "REFERENCE": Text, "Threshold or expected value" => row.reference.as_str();
+    "SEVERITY": Text, "Severity: info, warning or critical" => severity_name(finding.severity());
+    "DETAILS": Text, "The rule's hint, after a notice if the finding's state is unknown" => details;
+}
+
+static INSPECTION_RESULT: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "inspection_result",
+    comment: "Findings that have fired and are not resolved",
+    columns: RESULT_COLUMNS,
+    reads: Reads::Nothing,
+    rows: |view| {
+        let fired = view.state.rules().open().filter(|(_, finding)| finding.fired_at_us.is_some());
+        visible_findings(view, fired).map(|(_, finding, row)| result_row(view, finding, row)).collect()
+    },
+};
+
+typed_rows! {
+    const TIDB_RULE_COLUMNS;
+    fn tidb_rule_row(definition: &RuleDefinition) {}
+    "NAME": Text, "Rule name" => definition.name.as_str();
+    "TYPE": Text, "Always inspection" => "inspection";
+    "COMMENT": Text, "The rule's hint" => definition.hint.as_str();
+}
+
+static INSPECTION_RULES: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "inspection_rules",
+    comment: "Rules; inspection.rules has their definitions",
+    columns: TIDB_RULE_COLUMNS,
+    reads: Reads::Nothing,
+    rows: |view| visible_rules(view).map(|(_, definition)| tidb_rule_row(definition)).collect(),
+};
+
+impl View {
+    /// If these tables include findings: why an empty result might not mean that all is well.
+    pub(super) fn finding_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
+        let shows_findings = |table: &&SystemTable| tables.contains(&(table.schema, table.name));
+        if ![&FINDINGS, &INSPECTION_RESULT].iter().any(shows_findings) {
+            return Vec::new();
+        }
+        if let Err(error) = crate::history::check_level(&self.state) {
+            return vec![format!("rules are not evaluated: {error}")];
+        }
+        let enabled = || visible_rules(self).filter(|(rule, _)| !rule.is_disabled);
+        let evaluated_at_us =
+            enabled().filter(|(rule, _)| rule.sample_id > 0).map(|(rule, _)| rule.sampled_at_us).max();
+        let stale_after_s = (INTERVALS_UNTIL_STALE * self.state.history().policy().interval_s).max(STALE_AFTER_S_MIN);
+        let is_old =
+            |at_us: i64| u64::try_from(clock::now_us().saturating_sub(at_us)).unwrap_or(0) / 1_000_000 > stale_after_s;
+        let mut warnings = match evaluated_at_us {
+            None => vec!["no rule has been evaluated yet; rules run on each history sample".to_owned()],
+            Some(at_us) if is_old(at_us) => vec![format!(
+                "findings are out of date: rules last ran on the sample of {} UTC; see information_schema.history_policy",
+                timestamp_text(at_us)
+            )],
+            Some(_) => Vec::new(),
+        };
+        let failed = enabled().filter(|(rule, _)| matches!(rule.status(), RuleStatus::Error | RuleStatus::Truncated));
+        match failed.count() {
+            0 => {}
+            count => warnings.push(format!(
+                "findings are incomplete: {count} of the rules failed or were truncated; see inspection.rules"
+            )),
+        }
+        let is_hidden =
+            |rule: &Rule| rule.definition.as_ref().is_some_and(|own| !is_visible(&own.reads, self.rights()));
+        if self.state.rules().all().any(|(_, rule)| is_hidden(rule)) {
+            warnings.push("the findings of rules that read tables outside your privileges are not shown".to_owned());
+        }
+        warnings
+    }
+}
