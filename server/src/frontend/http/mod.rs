@@ -1,23 +1,32 @@
-//! The HTTP frontend: health checks (`/livez` or `/healthz`, and `/readyz`), `/metrics`, and SQL at `/v1/query`.
+//! The HTTP frontend: health checks (`/livez` or `/healthz`, and `/readyz`), `/metrics`, the API under `/v1`, and the web
+//! console at `/`.
 //!
 //! Probes use plaintext. When authentication is enabled, users connect over TLS on the same port.
 
+mod assets;
 mod auth;
+mod cookie;
+mod origin;
 mod probes;
 mod problem;
 mod query;
+mod report;
 mod request;
 mod response;
+mod session;
+mod watch;
 
 use std::future::{Ready, ready};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::extract::Extension;
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::header::{CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
+use axum::response::Response;
 use axum::routing::get;
+use axum::{Router, middleware};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -26,10 +35,11 @@ use tokio::task::JoinSet;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
+use tower::Layer;
 use unum_common::process;
 
 pub use self::auth::Trusted;
-use self::auth::{Caller, not_for_all};
+use self::auth::{Caller, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
 pub use self::query::QueryApi;
@@ -39,21 +49,21 @@ use super::revocations::Revocations;
 use super::tls::secure;
 use crate::service::cluster::init::Founder;
 
-/// Connections: some that probe, scrape and ask.
+/// The limit on open connections.
 const CONNECTIONS: Bounds = Bounds::of(256);
 
-/// How long a request may take to come, and a connection to ask for the next one.
+/// The time allowed for a request's headers, including the idle time before them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is served to whom.
+/// The routes, and the means to identify their callers.
 #[derive(Debug)]
-struct Door {
+struct Server {
     routes: Router,
     trusted: Trusted,
     revocations: Revocations,
 }
 
-/// Serves the HTTP port until `stop`; then finishes what was asked.
+/// Serves the HTTP port until `stop`, then completes the requests in progress.
 pub async fn serve(
     listener: Listener,
     (probes, queries): (Probes, QueryApi),
@@ -61,11 +71,17 @@ pub async fn serve(
     revocations: Revocations,
     stop: CancellationToken,
 ) {
-    let routes = probes::routes(probes).merge(query::routes(queries)).merge(alive());
-    serve_routes(listener, Door { routes, trusted, revocations }, stop).await;
+    let api = query::routes(queries.clone())
+        .merge(report::routes(queries.clone()))
+        .layer(middleware::from_fn_with_state(queries.clone(), session::renew))
+        .merge(session::routes(queries.clone()))
+        .merge(watch::routes(queries.clone(), stop.clone()))
+        .layer(middleware::from_fn(session::without_password_dialog));
+    let routes = probes::routes(probes).merge(api).merge(assets::routes(queries)).merge(liveness());
+    serve_routes(listener, Server { routes, trusted, revocations }, stop).await;
 }
 
-/// Serves the HTTP port of a replica that waits for its group, until `stop`.
+/// Serves the HTTP port of a replica that is waiting for `unum init`, until `stop`.
 pub async fn serve_founder(
     listener: Listener,
     founder: Founder,
@@ -77,28 +93,30 @@ pub async fn serve_founder(
         move || async move { (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", founder.told())) };
     let render = async move |Extension(caller): Extension<Caller>| {
         process::record();
-        if caller.is_trusted { Ok(metrics.render()) } else { Err(not_for_all()) }
+        if caller.is_trusted { Ok(metrics.render()) } else { Err(untrusted_host()) }
     };
-    let routes = Router::new().route("/readyz", get(not_ready)).route("/metrics", get(render)).merge(alive());
-    serve_routes(listener, Door { routes, trusted, revocations: Revocations::default() }, stop).await;
+    let routes = Router::new().route("/", get(not_ready.clone())).route("/readyz", get(not_ready));
+    let routes = routes.route("/metrics", get(render)).merge(liveness());
+    serve_routes(listener, Server { routes, trusted, revocations: Revocations::default() }, stop).await;
 }
 
-async fn serve_routes(listener: Listener, mut door: Door, stop: CancellationToken) {
-    door.routes = door
+async fn serve_routes(listener: Listener, mut server: Server, stop: CancellationToken) {
+    server.routes = server
         .routes
-        .fallback(nothing_here(StatusCode::NOT_FOUND))
-        .method_not_allowed_fallback(nothing_here(StatusCode::METHOD_NOT_ALLOWED));
-    let (certificates, door) = (listener.certificates(), Arc::new(door));
+        .fallback(no_route(StatusCode::NOT_FOUND))
+        .method_not_allowed_fallback(no_route(StatusCode::METHOD_NOT_ALLOWED))
+        .layer(middleware::map_response(add_security_headers));
+    let (certificates, server) = (listener.certificates(), Arc::new(server));
     let connections = listener.connections(CONNECTIONS, MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
         tokio::select! {
             came = connections.accept() => {
-                // Who is turned away hears nothing: there is no protocol yet.
+                // A rejected connection gets no response, because it is not yet known whether it uses TLS.
                 if let Came::Taken(connection) = came {
-                    let (certificates, door, stop) = (certificates.clone(), Arc::clone(&door), stop.clone());
+                    let (certificates, server, stop) = (certificates.clone(), Arc::clone(&server), stop.clone());
                     served.spawn(async move {
-                        if let Err(error) = serve_one(connection, certificates.as_ref(), &door, stop).await {
+                        if let Err(error) = serve_one(connection, certificates.as_ref(), &server, stop).await {
                             tracing::debug!(%error, "HTTP connection closed");
                         }
                     });
@@ -114,22 +132,22 @@ async fn serve_routes(listener: Listener, mut door: Door, stop: CancellationToke
 async fn serve_one(
     connection: Connection,
     certificates: Option<&unum_proto::pki::tls::Certificates>,
-    door: &Door,
+    server: &Server,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
-    let mut caller = Caller::at(&connection.connect_info(), &door.trusted);
+    let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
     let stream = match certificates {
         Some(certificates) if connection.begins_with_tls().await? => {
-            let (stream, shown) = secure(connection, certificates, &door.revocations).await?;
-            caller = caller.over_tls(shown);
+            let (stream, identity) = secure(connection, certificates, &server.revocations).await?;
+            caller = caller.over_tls(identity);
             Either::Right(Box::new(stream))
         }
         _ => Either::Left(connection),
     };
-    let service = TowerToHyperService::new(door.routes.clone().layer(Extension(caller)));
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
-    let mut serving = pin!(server.serve_connection(TokioIo::new(stream), service));
+    let service = TowerToHyperService::new(Extension(caller).layer(server.routes.clone()));
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         served = serving.as_mut() => served,
         () = stop.cancelled() => {
@@ -140,8 +158,18 @@ async fn serve_one(
     .map_err(std::io::Error::other)
 }
 
-/// What whoever asks for something else hears.
-fn nothing_here(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
+/// Keeps browsers from running, framing or embedding a response. The console's files bring their own policy.
+async fn add_security_headers(mut response: Response) -> Response {
+    const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+    let (headers, value) = (response.headers_mut(), HeaderValue::from_static);
+    headers.insert(X_CONTENT_TYPE_OPTIONS, value("nosniff"));
+    headers.insert(RESOURCE_POLICY, value("same-origin"));
+    headers.entry(CONTENT_SECURITY_POLICY).or_insert(value("default-src 'none'; frame-ancestors 'none'"));
+    response
+}
+
+/// The handler for unknown paths and methods.
+fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
     move |method, uri| {
         let why = format!(
             "no route for {method} {}; send SQL to POST /v1/query, which /v1/openapi.json describes",
@@ -151,7 +179,7 @@ fn nothing_here(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + 
     }
 }
 
-/// The process answers: that is all.
-fn alive() -> Router {
+/// Probes that succeed whenever the process responds.
+fn liveness() -> Router {
     Router::new().route("/healthz", get(|| async { "ok\n" })).route("/livez", get(|| async { "ok\n" }))
 }

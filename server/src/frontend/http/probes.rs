@@ -14,7 +14,7 @@ use unum_host::log_writer::LogLines;
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{AlarmKind, Group};
 
-use super::auth::{Caller, not_for_all};
+use super::auth::{Caller, untrusted_host};
 use crate::service::query::QueryService;
 
 /// How long `/readyz` waits for the barrier: less than a probe's usual second.
@@ -92,7 +92,7 @@ async fn render(
     Extension(caller): Extension<Caller>,
 ) -> Result<String, (StatusCode, &'static str)> {
     if !caller.is_trusted {
-        return Err(not_for_all());
+        return Err(untrusted_host());
     }
     let members = probes.group.members();
     let replica = probes.group.replica().to_string();

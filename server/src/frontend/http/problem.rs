@@ -18,7 +18,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    fn new(status: StatusCode, failure: Failure) -> Self {
+    pub(super) fn new(status: StatusCode, failure: Failure) -> Self {
         let header = match status {
             StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, "Basic realm=\"unum\", charset=\"UTF-8\"")),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Some((RETRY_AFTER, "1")),
@@ -46,6 +46,11 @@ impl Problem {
     /// Whoever asks may not.
     pub fn forbidden(why: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, Failure { code: 1142, state: b"42000", message: why.into() })
+    }
+
+    /// Whether the request lacks valid credentials.
+    pub fn is_unauthenticated(&self) -> bool {
+        self.status == StatusCode::UNAUTHORIZED
     }
 
     /// As JSON, in a line.

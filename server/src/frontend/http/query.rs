@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tower_http::compression::CompressionLayer;
 use unum_proto::model::ResultFooter;
 
-use super::auth::{Caller, is_no_page};
+use super::auth::Caller;
 use super::problem::Problem;
 use super::request::{Asked, drain};
 use super::response::{PIECE_BYTES, Rows, Written};
@@ -45,12 +45,12 @@ const NODES_TOTAL: HeaderName = HeaderName::from_static("unum-nodes-total");
 const ROWS: HeaderName = HeaderName::from_static("unum-rows");
 const WARNINGS: HeaderName = HeaderName::from_static("unum-warnings");
 
-/// Who answers.
+/// The services behind the `/v1` routes.
 #[derive(Debug, Clone)]
 pub struct QueryApi {
-    /// Queries.
+    /// Runs statements.
     pub queries: Arc<QueryService>,
-    /// Users with a password.
+    /// Verifies passwords and tokens.
     pub log_ins: LogInService,
     /// Rejects SQL from other hosts. Set without `--certs` and `--insecure`, where the port may be open only for monitoring.
     pub local_only: bool,
@@ -75,16 +75,7 @@ async fn ask(State(api): State<QueryApi>, Extension(caller): Extension<Caller>, 
 
 async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
-    let admitted = match is_no_page(&head, !api.log_ins.is_needed()) {
-        _ if api.local_only && !caller.is_local => Err(Problem::forbidden(format!(
-            "SQL from {} is rejected because authentication is disabled; query from the replica's host, or start unumd with \
-             --certs DIR (or with --insecure to give every host full access)",
-            caller.host(),
-        ))),
-        Ok(()) => caller.who(&head.headers, &api.log_ins).await,
-        Err(page) => Err(page),
-    };
-    let (who, user) = match admitted {
+    let (who, user) = match api.admit(caller, &head).await {
         Ok(admitted) => admitted,
         Err(refused) => {
             drain(body).await;
@@ -92,7 +83,10 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         }
     };
     let version = head.version;
-    let Asked { query, format, bigint } = Asked::read(&head, body, user).await?;
+    let Asked { query, format, bigint, interval_ms } = Asked::read(&head, body, user).await?;
+    if interval_ms.is_some() {
+        return Err(Problem::wrong("interval_ms applies only to /v1/watch"));
+    }
     let asker = Asker { who, host: caller.host(), connection: None };
     let (head, mut parts) = api.queries.execute(query, asker).await?.head().await?;
     let mut written = Written::begin(format, bigint, &head)?;

@@ -48,6 +48,7 @@ struct Said {
     timeout_ms: u32,
     format: Option<Format>,
     bigint: BigInt,
+    interval_ms: Option<u32>,
 }
 
 /// What a request asks for.
@@ -59,6 +60,8 @@ pub struct Asked {
     pub format: Format,
     /// The form of large numbers in it.
     pub bigint: BigInt,
+    /// The time between the runs of a watch.
+    pub interval_ms: Option<u32>,
 }
 
 impl Asked {
@@ -67,11 +70,8 @@ impl Asked {
     /// # Errors
     /// When it is too large, or asks for what there is not.
     pub async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
-        if let Some(encoding) = head.headers.get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
-            let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
-            return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
-        }
-        let body = String::from_utf8(whole(body).await?).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
+        let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
+        let body = String::from_utf8(body).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
         // Some editors mark that a file is UTF-8.
         let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
         let reads_only = head.method != Method::POST;
@@ -115,7 +115,7 @@ impl Asked {
             let why = "the Accept header excludes every result format; accept application/json or text/csv";
             Problem::wrong(why).with_status(StatusCode::NOT_ACCEPTABLE)
         })?;
-        Ok(Self { query, format, bigint: said.bigint })
+        Ok(Self { query, format, bigint: said.bigint, interval_ms: said.interval_ms })
     }
 }
 
@@ -132,14 +132,24 @@ fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     }
 }
 
-/// The body of a request.
-async fn whole(body: Body) -> Result<Vec<u8>, Problem> {
+/// Reads a JSON body of at most `bytes_max` bytes.
+pub async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
+    let body = whole(head, body, bytes_max, "send a smaller one").await?;
+    serde_json::from_slice(&body).map_err(|error| Problem::wrong(format!("invalid JSON body: {error}")))
+}
+
+/// Reads an uncompressed body. `remedy` completes the error for one that exceeds `bytes_max`.
+async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &str) -> Result<Vec<u8>, Problem> {
+    if let Some(encoding) = head.headers.get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
+        let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
+        return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
+    }
     let late = |_| Problem::wrong("timed out reading the request body").with_status(StatusCode::REQUEST_TIMEOUT);
-    let read = tokio::time::timeout(BODY_TIMEOUT, read(body, MESSAGE_BYTES_MAX)).await.map_err(late)?;
+    let read = tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max)).await.map_err(late)?;
     // Half a statement is another one.
     let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
     bytes.ok_or_else(|| {
-        let why = format!("the request is larger than {MESSAGE_BYTES_MAX} bytes; bind long values, or push them");
+        let why = format!("the request is larger than {bytes_max} bytes; {remedy}");
         Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
     })
 }
@@ -241,7 +251,7 @@ fn in_query(query: &str) -> Result<Map<String, Json>, Problem> {
     }
     for (name, text) in url::form_urlencoded::parse(query.as_bytes()) {
         let value = match name.as_ref() {
-            "params" | "min_revision" | "timeout_ms" => read_json(&text)
+            "params" | "min_revision" | "timeout_ms" | "interval_ms" => read_json(&text)
                 .map_err(|why| Problem::wrong(format!("{name} must be valid JSON, got {text:?}: {why}")))?,
             _ => Json::String(text.into_owned()),
         };

@@ -4,6 +4,8 @@
 //! or dropping the user invalidates the token immediately. Privileges are looked up for each request. Password checks
 //! are rate limited per address.
 
+mod session;
+
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,6 +25,8 @@ use unum_proto::model::{Principal, ROOT, UserName, Who};
 use unum_proto::pki::tls::{Certificates, Shown};
 use unum_raft::{BarrierError, Group};
 
+use self::session::Logouts;
+pub(crate) use self::session::{Session, SessionToken};
 use crate::service::audit::{AuditLog, Entry, Outcome};
 use crate::service::auth::mysql_scramble;
 use crate::service::auth::mysql_scramble::Scramble;
@@ -91,6 +95,7 @@ struct Inner {
     remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
     /// The same of those who say it again and again, by name and network, and since when it stands there.
     before: Mutex<HashMap<(String, String), Said>>,
+    logouts: Logouts,
 }
 
 /// A password that was right.
@@ -108,7 +113,8 @@ impl LogInService {
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         let (rates, places) = (RateLimiter::default(), Semaphore::new(AT_ONCE_MAX));
         let (known, remembered, before) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before }))
+        let logouts = Logouts::default();
+        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before, logouts }))
     }
 
     /// Whether anybody is asked who he is.
@@ -118,11 +124,18 @@ impl LogInService {
 
     /// A token for a password, and for how long it is good.
     pub async fn log_in(&self, user: &str, password: String, address: &str) -> Result<(String, Duration), LogInError> {
-        let this = &self.0;
-        let certificates = this.certificates.as_ref().ok_or(LogInError::NotNeeded)?;
-        let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
-        let claims = this.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
-        Ok((certificates.vouch(&claims).ok_or(LogInError::NotNeeded)?, VALID))
+        let claims = self.verify_password(user, password, address).await?;
+        let token = self.0.certificates.as_ref().and_then(|certificates| certificates.vouch(&claims));
+        Ok((token.ok_or(LogInError::NotNeeded)?, VALID))
+    }
+
+    /// Verifies a password, audits the attempt, and returns the claims of a new token.
+    async fn verify_password(&self, user: &str, password: String, address: &str) -> Result<Claims, LogInError> {
+        if !self.is_needed() {
+            return Err(LogInError::NotNeeded);
+        }
+        let claims = tokio::time::timeout(TIMEOUT, self.0.claims(user, password, address));
+        self.0.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
     }
 
     /// Logs somebody in for as long as his connection is there.
@@ -209,25 +222,8 @@ impl LogInService {
             }
             (None, None) => return Err(LogInError::NotNeeded.to_string()),
         };
-        // A token that is good for longer was made by nobody who knows the rules.
-        let left_us = claims.until_us.saturating_sub(clock::now_us());
-        if left_us < 0 || left_us > 2 * i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX) {
-            return Err("the token has expired; log in again".to_owned());
-        }
-        let state = this.group.state_reader().newest();
-        // Whoever signed for the signer may have left: what he signed meanwhile counts, unless it was revoked.
-        let is_member = |signer: &Shown| matches!(signer.who, Who::Replica(id) if this.group.has_member(id));
-        let is_believed = |signer: &Shown| !state.is_revoked(&signer.who, signer.made_at_us);
-        let strange = signers.iter().find(|signer| !is_believed(signer));
-        if let Some(signer) = strange.or_else(|| signers.first().filter(|signer| !is_member(signer))) {
-            return Err(format!("the token is signed by {}, which is no longer trusted; log in again", signer.who));
-        }
-        let since = state.accounts.get(&claims.user).map(|account| account.since);
-        // This replica may be behind the one that looked at the password. Nobody logs in as root.
-        match since == Some(claims.since) || (state.revision < claims.seen_at && claims.user.as_str() != ROOT) {
-            true => Ok(Principal::LoggedIn { user: claims.user, since: claims.since }),
-            false => Err(format!("the password of {} was changed or the user was dropped; log in again", claims.user)),
-        }
+        this.check_token(&claims, &signers)?;
+        Ok(Principal::LoggedIn { user: claims.user, since: claims.since })
     }
 }
 
@@ -252,6 +248,28 @@ fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
 }
 
 impl Inner {
+    /// Checks a correctly signed token for expiry, untrusted signers and password changes.
+    fn check_token(&self, claims: &Claims, signers: &[Shown]) -> Result<(), String> {
+        // No correct replica issues a token with a longer lifetime.
+        let left_us = claims.until_us.saturating_sub(clock::now_us());
+        if left_us < 0 || left_us > 2 * i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX) {
+            return Err("the token has expired; log in again".to_owned());
+        }
+        let state = self.group.state_reader().newest();
+        // The signer must be a member. The replica that issued its certificate may have left, but must not be revoked.
+        let is_member = |signer: &Shown| matches!(signer.who, Who::Replica(id) if self.group.has_member(id));
+        let revoked = signers.iter().find(|signer| state.is_revoked(&signer.who, signer.made_at_us));
+        if let Some(signer) = revoked.or_else(|| signers.first().filter(|signer| !is_member(signer))) {
+            return Err(format!("the token is signed by {}, which is no longer trusted; log in again", signer.who));
+        }
+        let since = state.accounts.get(&claims.user).map(|account| account.since);
+        // This replica may be behind the one that verified the password. Root has no password.
+        match since == Some(claims.since) || (state.revision < claims.seen_at && claims.user.as_str() != ROOT) {
+            true => Ok(()),
+            false => Err(format!("the password of {} was changed or the user was dropped; log in again", claims.user)),
+        }
+    }
+
     /// The current accounts or, without a quorum, this replica's last known ones and the reason.
     ///
     /// A login names the password's revision, so one with a superseded password is rejected by any newer state.

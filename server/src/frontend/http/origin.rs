@@ -1,0 +1,103 @@
+//! Protection against cross-site request forgery (CSRF) and DNS rebinding.
+//!
+//! Any web page can make a browser send requests to a replica, including one that only listens on loopback. Browsers
+//! label such requests with `Origin` or `Sec-Fetch-Site`, which pages cannot set. A page of another origin cannot add the
+//! `Unum-Console` header either: that needs a CORS preflight, which no route grants.
+
+use std::net::IpAddr;
+
+use axum::http::HeaderName;
+use axum::http::header::{HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+
+use super::problem::Problem;
+
+/// The header that marks the console's requests.
+pub const CONSOLE: HeaderName = HeaderName::from_static("unum-console");
+
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// What caused a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Initiator {
+    /// A client without the headers of a browser.
+    Program,
+    /// A URL that a browser opened from its address bar, a bookmark or another application.
+    Navigation,
+    /// A same-origin request with the `Unum-Console` header.
+    Console,
+}
+
+impl Initiator {
+    /// Classifies a request, and rejects it if it comes from a page other than the console.
+    pub fn of(head: &Parts, is_tls: bool) -> Result<Self, Problem> {
+        let header = |name| head.headers.get(name).map(|value| value.as_bytes());
+        let is_own = |origin: &[u8]| {
+            // An https origin without TLS is a proxy that terminates it.
+            let authority = origin.strip_prefix(b"https://").or(origin.strip_prefix(b"http://").filter(|_| !is_tls));
+            authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host(head).as_bytes()))
+        };
+        match (head.headers.contains_key(CONSOLE), header(FETCH_SITE), header(ORIGIN)) {
+            (false, None, None) => Ok(Self::Program),
+            (false, Some(b"none"), None) => Ok(Self::Navigation),
+            (true, None | Some(b"same-origin"), origin) if origin.is_none_or(is_own) => Ok(Self::Console),
+            _ => Err(Problem::forbidden(
+                "requests from browser pages other than this replica's console are rejected; call the API from a backend",
+            )),
+        }
+    }
+}
+
+/// The host and port that a request is addressed to. Empty if it names none.
+pub fn host(head: &Parts) -> &str {
+    let header = head.headers.get(HOST).and_then(|host| host.to_str().ok());
+    header.or_else(|| head.uri.authority().map(Authority::as_str)).unwrap_or_default()
+}
+
+/// Whether a host is outside the public DNS, so that a website cannot point its own name at a replica.
+pub fn is_private_name(host: &str) -> bool {
+    const NEVER_PUBLIC: [&str; 7] = ["local", "localhost", "internal", "lan", "home", "corp", "test"];
+    const HOME: &str = "home.arpa";
+    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    let name = name.trim_end_matches('.');
+    let is_address = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    let top_level = name.rsplit_once('.').map(|(_, last)| last);
+    // Other names under .arpa are delegated to the owners of addresses.
+    let is_home =
+        name.to_ascii_lowercase().strip_suffix(HOME).is_some_and(|name| name.is_empty() || name.ends_with('.'));
+    is_address
+        || is_home
+        || top_level.is_none_or(|top_level| NEVER_PUBLIC.iter().any(|known| known.eq_ignore_ascii_case(top_level)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn public_names_are_not_private() {
+        for private in [
+            "10.0.0.1:7401",
+            "[::1]:7401",
+            "localhost:7401",
+            "db-1",
+            "unum-0.unum.default.svc.cluster.local:7401",
+            "db.home.arpa",
+            "",
+        ] {
+            assert!(is_private_name(private), "{private}");
+        }
+        for public in [
+            "example.com:7401",
+            "rebound.example.com",
+            "10.0.0.1.example.com:80",
+            "1.2.3",
+            "example.com.:7401",
+            "a.8.b.d.0.1.0.0.2.ip6.arpa",
+            "athome.arpa",
+        ] {
+            assert!(!is_private_name(public), "{public}");
+        }
+    }
+}

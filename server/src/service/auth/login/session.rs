@@ -1,0 +1,128 @@
+//! Console sessions: login tokens that the issuing replica renews while they are in use.
+//!
+//! A session token is a login token followed by the session's end, so the same checks apply to it. Only the replica that
+//! verified the password renews it. Otherwise a token forged by a compromised replica could outlive that replica's
+//! revocation.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use lru::LruCache;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use unum_common::clock;
+use unum_proto::model::{ClusterId, Principal, ReplicaId, UserName, Who};
+
+use super::{Claims, LogInError, LogInService, VALID};
+
+/// The time after a login beyond which a session is not renewed.
+const SESSION_MAX: Duration = Duration::from_secs(12 * 60 * 60);
+
+/// Logouts that a replica remembers.
+const LOGOUTS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
+
+/// The payload of a session token.
+#[derive(Debug, Serialize, Deserialize)]
+struct Payload {
+    claims: Claims,
+    /// Microseconds since the epoch. With the user, it also identifies the session.
+    ends_at_us: i64,
+}
+
+/// A session whose token has been verified.
+#[derive(Debug)]
+pub(crate) struct Session {
+    payload: Payload,
+    /// Whether this replica signed the token.
+    is_own: bool,
+}
+
+impl Session {
+    pub(crate) fn principal(&self) -> Principal {
+        Principal::LoggedIn { user: self.payload.claims.user.clone(), since: self.payload.claims.since }
+    }
+
+    fn id(&self) -> (UserName, i64) {
+        (self.payload.claims.user.clone(), self.payload.ends_at_us)
+    }
+}
+
+/// A signed session token.
+pub(crate) struct SessionToken {
+    pub(crate) text: String,
+    pub(crate) valid_for: Duration,
+}
+
+/// Sessions that logged out on this replica. Without them, a late response could restore the cookie by renewing it.
+#[derive(Debug)]
+pub(super) struct Logouts(Mutex<LruCache<(UserName, i64), ()>>);
+
+impl Default for Logouts {
+    fn default() -> Self {
+        let mut sessions = LruCache::unbounded();
+        // Unlike `new`, this allocates nothing in advance.
+        sessions.resize(LOGOUTS_MAX);
+        Self(Mutex::new(sessions))
+    }
+}
+
+fn micros(duration: Duration) -> i64 {
+    i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
+}
+
+impl LogInService {
+    /// The cluster in which this service's sessions are valid.
+    pub(crate) fn cluster_id(&self) -> ClusterId {
+        self.0.group.cluster_id()
+    }
+
+    /// The replica that signs this service's tokens.
+    pub(crate) fn replica(&self) -> ReplicaId {
+        self.0.group.replica()
+    }
+
+    /// Verifies a password and starts a session. Returns the user's canonical name and the token.
+    pub(crate) async fn open_session(
+        &self,
+        user: &str,
+        password: String,
+        address: &str,
+    ) -> Result<(UserName, SessionToken), LogInError> {
+        let claims = self.verify_password(user, password, address).await?;
+        let payload = Payload { claims, ends_at_us: clock::now_us() + micros(SESSION_MAX) };
+        let token = self.sign(&payload).ok_or(LogInError::NotNeeded)?;
+        Ok((payload.claims.user, token))
+    }
+
+    /// Verifies a session token. The error explains why it is not valid.
+    pub(crate) fn session(&self, token: &str) -> Result<Session, String> {
+        let certificates = self.0.certificates.as_ref().ok_or_else(|| LogInError::NotNeeded.to_string())?;
+        let (payload, signers) = certificates.vouched::<Payload>(token).map_err(|invalid| invalid.to_string())?;
+        self.0.check_token(&payload.claims, &signers)?;
+        let is_own = signers.first().is_some_and(|signer| signer.who == Who::Replica(self.replica()));
+        let session = Session { payload, is_own };
+        if self.0.logouts.0.lock().contains(&session.id()) {
+            return Err("the session has ended; log in again".to_owned());
+        }
+        Ok(session)
+    }
+
+    /// Returns a new token if the current one is past half of its lifetime and may be extended.
+    pub(crate) fn renew_session(&self, Session { mut payload, is_own }: Session) -> Option<SessionToken> {
+        let (now_us, old_until_us) = (clock::now_us(), payload.claims.until_us);
+        let is_due = old_until_us.saturating_sub(now_us) < micros(VALID) / 2;
+        payload.claims.until_us = payload.ends_at_us.min(now_us + micros(VALID));
+        (is_own && is_due && payload.claims.until_us > old_until_us).then(|| self.sign(&payload))?
+    }
+
+    /// Makes this replica reject the session's tokens. Other replicas accept them until they expire.
+    pub(crate) fn close_session(&self, session: &Session) {
+        self.0.logouts.0.lock().put(session.id(), ());
+    }
+
+    fn sign(&self, payload: &Payload) -> Option<SessionToken> {
+        let left_us = payload.claims.until_us.saturating_sub(clock::now_us());
+        let valid_for = Duration::from_micros(left_us.try_into().unwrap_or_default());
+        Some(SessionToken { text: self.0.certificates.as_ref()?.vouch(payload)?, valid_for })
+    }
+}
