@@ -1,8 +1,14 @@
 //! Tests of `unumd demo`.
 
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use unum_chaos_tests::harness::cluster::{binary, signal, until};
+use anyhow::Context;
+use serde_json::json;
+use unum_chaos_tests::harness::cluster::{Process, binary, signal, until, until_in};
+use unum_client::Client;
+
+use crate::console_api::Http;
 
 #[test]
 fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
@@ -41,5 +47,84 @@ async fn a_demo_that_is_told_to_stop_removes_its_directory() -> anyhow::Result<(
     let ended = until("the demo ends", async || child.try_wait().ok()?).await?;
     assert!(ended.success(), "{ended:?}");
     assert_eq!(files(), 0, "the temporary directory is not empty");
+    Ok(())
+}
+
+/// The text in the column `v` of each row.
+async fn values(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
+    let result = client.query(sql).await.with_context(|| sql.to_owned())?;
+    Ok(result.rows().map(|row| row.get("v")).collect::<Result<_, _>>()?)
+}
+
+async fn await_values(client: &Client, sql: &str, expected: &[&str]) -> anyhow::Result<()> {
+    let mut last = Ok(Vec::new());
+    let matched = until(sql, async || {
+        last = values(client, sql).await;
+        last.as_ref().is_ok_and(|values| values == expected).then_some(())
+    });
+    matched.await.with_context(|| format!("expected {expected:?}, found {last:?}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
+    const REGRESSED: &str = "SELECT node_id AS v FROM cluster_statements_summary
+        WHERE digest_text LIKE '%FROM invoices%' AND db_time_per_second > 2 ORDER BY 1";
+    const BLOCKED: &str = "SELECT node_id AS v FROM cluster_lock_waits";
+    const FINDINGS: &str = "SELECT CONCAT(rule, ' ', node_id) AS v FROM inspection.findings
+        WHERE state = 'firing' AND node_type <> 'unum' AND rule <> 'replication_lag' ORDER BY 1";
+    let dir = tempfile::tempdir()?;
+    let args = ["demo", "--scenario", "incident"].map(str::to_owned);
+    let demo = Process::spawn(&binary("unumd")?, &args, &dir.path().join("demo.log"))?;
+    let has_said = async |text: &str| {
+        let said = until_in(Duration::from_secs(180), text, async || demo.log().contains(text).then_some(()));
+        said.await.with_context(|| demo.log())
+    };
+    has_said("12 databases named sim_* are simulated").await?;
+    let log = demo.log();
+    let printed = |prefix| log.lines().find_map(|line| line.strip_prefix(prefix)).with_context(|| log.clone());
+    let console = Http::new(printed("Console: http://")?.trim_end_matches('/'));
+    assert_eq!(console.send("GET /", "")?.status, 200);
+    let client = Client::connect(printed("Endpoints: ")?.split(',')).await?.with_timeout(Duration::from_secs(60));
+
+    has_said("The incident continues").await?;
+    let simulated = "SELECT CONCAT(COUNT(*)) AS v FROM nodes WHERE id LIKE 'sim%' AND labels LIKE '%simulated%'";
+    assert_eq!(values(&client, simulated).await?, ["12"]);
+    let audited = "SELECT `user` AS v FROM cluster_audit_log WHERE statement LIKE 'SET CONFIG%random_page_cost%'";
+    await_values(&client, audited, &["deploy"]).await?;
+    await_values(&client, REGRESSED, &["sim_billing_1", "sim_billing_2", "sim_billing_3"]).await?;
+    await_values(&client, BLOCKED, &["sim_shop_1"; 3]).await?;
+    await_values(&client, FINDINGS, &["database_down sim_catalog_2", "lock_wait sim_shop_1"]).await?;
+    await_values(&client, "SELECT id AS v FROM nodes WHERE status <> 'up'", &["sim_catalog_2"]).await?;
+
+    client.query("CREATE SAMPLE").await?;
+    let range =
+        json!({"from": "2020-01-01T00:00:00Z", "to": "9999-01-01T00:00:00Z", "baseline": "calm", "format": "json"});
+    let report = console.send("POST /v1/report", &range.to_string())?;
+    assert_eq!((report.status, report.header("unum-report-incomplete")), (200, None), "{report:?}");
+    let findings = report.json()?["findings"].as_array().cloned().unwrap_or_default();
+    for (kind, evidence) in [
+        ("slower_statement", "random_page_cost was changed from 1.1 to 40 by deploy"),
+        ("lock_waits", "belonged to support"),
+        ("node_down", "connection refused"),
+    ] {
+        let found = findings.iter().any(|finding| finding["kind"] == kind && finding.to_string().contains(evidence));
+        assert!(found, "no {kind} with {evidence:?} in {findings:#?}");
+    }
+
+    let holder = "SELECT CONCAT(id) AS v FROM cluster_processlist WHERE `user` = 'support'";
+    let holder = values(&client, holder).await?.concat();
+    client.query(&format!("KILL {holder} ON NODE 'mysql/sim_shop_1'")).await?;
+    await_values(&client, BLOCKED, &[]).await?;
+    let latest_change = async || values(&client, "SELECT CONCAT(MAX(id)) AS v FROM config_changes").await;
+    client.query(&format!("ROLLBACK CHANGE {}", latest_change().await?.concat())).await?;
+    await_values(&client, REGRESSED, &[]).await?;
+
+    let changed = "SELECT node_type AS v FROM cluster_config WHERE `key` = 'work_mem' AND value = '64MB'";
+    client.query("SET CONFIG postgres work_mem = '64MB' CANARY 1").await?;
+    await_values(&client, changed, &["postgres"]).await?;
+    client.query(&format!("RESUME CHANGE {}", latest_change().await?.concat())).await?;
+    await_values(&client, changed, &["postgres"; 5]).await?;
+
+    assert_eq!(demo.terminate(Duration::from_secs(60))?, Some(0));
     Ok(())
 }

@@ -1,0 +1,94 @@
+//! The timeline of the `incident` scenario.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use unum_sdk::Client;
+
+use super::agent::Agent;
+use super::simulation::Fleet;
+use super::{START_TIMEOUT, say};
+
+const SAMPLE_INTERVAL_S: u64 = 5;
+
+/// The time before the incident. Reports compare with it.
+const CALM: Duration = Duration::from_secs(5 * SAMPLE_INTERVAL_S);
+
+/// The time between two steps, in which at least one sample is taken.
+const STEP: Duration = Duration::from_secs(SAMPLE_INTERVAL_S + 2);
+
+/// The user of the scenario's statements in the audit log.
+const USER: &str = "deploy";
+
+/// A typing error for 4.0, which makes the planner avoid indexes.
+const CHANGE: &str = "SET CONFIG postgres random_page_cost = 40";
+
+const BLOCKED_NODE: &str = "sim_shop_1";
+const FAILING_NODE: &str = "sim_catalog_2";
+
+/// The simulated databases and their agents, which stop when this is dropped.
+pub struct Incident {
+    client: Client,
+    fleet: Arc<Mutex<Fleet>>,
+    _agents: JoinSet<()>,
+}
+
+impl Incident {
+    /// Starts the agents and fast sampling. Returns when every node has pushed.
+    pub async fn prepare(client: &Client) -> anyhow::Result<Self> {
+        let client = client.clone().with_timeout(START_TIMEOUT).with_user(USER);
+        // This returns once the new cluster has its initial feature level, which history and KILL need.
+        client.upgrade_status().await.context("cannot read the feature level")?;
+        let fleet = Fleet::new()?;
+        let nodes = fleet.nodes();
+        say(&format!(
+            "Scenario: the {} databases named sim_* are simulated. In {} s, a configuration change slows a statement down; \
+             then sessions block on {BLOCKED_NODE}, and {FAILING_NODE} fails.",
+            nodes.len(),
+            CALM.as_secs(),
+        ));
+        let fleet = Arc::new(Mutex::new(fleet));
+        let agents = nodes.into_iter().map(|node| Agent::start(&client, node, Arc::clone(&fleet)));
+        let agents = futures::future::try_join_all(agents).await?.into_iter().map(Agent::run).collect();
+        let incident = Self { client, fleet, _agents: agents };
+        incident.execute(&format!("ALTER HISTORY INTERVAL {SAMPLE_INTERVAL_S} SECOND RETENTION 2 HOUR")).await?;
+        Ok(incident)
+    }
+
+    /// Plays the steps. Returns when a sample contains the effects of the last one, which then persist.
+    pub async fn unfold(&self, announce: fn(&str)) -> anyhow::Result<()> {
+        let first = self.sample().await?;
+        sleep(CALM).await;
+        let last = self.sample().await?;
+        self.execute(&format!("CREATE BASELINE calm FROM SAMPLE {first} TO SAMPLE {last}")).await?;
+
+        self.execute(CHANGE).await?;
+        announce(&format!("User {USER} ran {CHANGE}. The baseline `calm` covers the time before."));
+        sleep(STEP).await;
+
+        self.fleet.lock().database(BLOCKED_NODE).block_sessions();
+        announce(&format!("An idle transaction blocks other sessions on {BLOCKED_NODE}."));
+        sleep(STEP).await;
+
+        self.fleet.lock().database(FAILING_NODE).fail();
+        announce(&format!("{FAILING_NODE} refuses connections."));
+        sleep(STEP).await;
+
+        self.sample().await?;
+        announce("The incident continues until you roll the change back and kill the blocking session.");
+        Ok(())
+    }
+
+    async fn sample(&self) -> anyhow::Result<u64> {
+        let result = self.execute("CREATE SAMPLE").await?;
+        Ok(result.rows().next().context("CREATE SAMPLE returned no row")?.get("sample_id")?)
+    }
+
+    async fn execute(&self, sql: &str) -> anyhow::Result<unum_sdk::QueryResult> {
+        self.client.query(sql).await.with_context(|| format!("{sql} failed"))
+    }
+}

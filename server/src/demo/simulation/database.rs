@@ -1,0 +1,340 @@
+//! The state of one simulated database, and how it develops over time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::AddAssign;
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use unum_sdk::NodeDescription;
+use unum_sdk::config::ConfigOutcome;
+use unum_sdk::kill::KillOutcome;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::services::{Plan, Service, Statement};
+use super::settings::Settings;
+
+/// The connections of an application to each of its databases.
+const POOL_SIZE: usize = 12;
+
+/// The time that a database has run before the demo starts.
+const UPTIME_S: f64 = 9.0 * 86_400.0;
+
+const SLOW_FROM_S: f64 = 1.0;
+const SLOW_QUERIES_MAX: usize = 50;
+
+/// The slowest execution of a statement takes up to this many times its average.
+const TAIL_MAX: f64 = 4.0;
+
+/// The rows in a page, and the share of page reads that miss the cache.
+const ROWS_PER_PAGE: u64 = 60;
+pub const CACHE_MISS_RATIO: f64 = 0.002;
+
+/// The work of some executions.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Work {
+    pub executions: u64,
+    /// Includes `lock_s`.
+    pub seconds: f64,
+    pub lock_s: f64,
+    pub rows_examined: u64,
+    /// Rows returned or changed.
+    pub rows: u64,
+}
+
+impl Work {
+    fn new(statement: &Statement, plan: Plan, executions: u64) -> Self {
+        let (rows_examined, rows) = (executions * plan.rows_examined, executions * statement.rows);
+        Self { executions, seconds: executions as f64 * plan.seconds, lock_s: 0.0, rows_examined, rows }
+    }
+
+    /// Each execution also descends an index.
+    pub fn pages(self) -> f64 {
+        (3 * self.executions + self.rows_examined / ROWS_PER_PAGE) as f64
+    }
+}
+
+impl AddAssign for Work {
+    fn add_assign(&mut self, other: Self) {
+        self.executions += other.executions;
+        self.seconds += other.seconds;
+        self.lock_s += other.lock_s;
+        self.rows_examined += other.rows_examined;
+        self.rows += other.rows;
+    }
+}
+
+/// The statistics of one statement.
+#[derive(Debug)]
+pub struct Summary {
+    pub statement: &'static Statement,
+    /// Since the database started.
+    pub total: Work,
+    /// Since the previous poll.
+    pub recent: Work,
+    pub slowest_s: f64,
+    /// Time running and time waiting for locks since the agent started, including unfinished executions.
+    pub sampled_running_s: f64,
+    pub sampled_waiting_s: f64,
+}
+
+#[derive(Debug, Clone)]
+pub struct Session {
+    pub id: u64,
+    pub user: &'static str,
+    /// The index of the running statement's [`Summary`].
+    pub running: Option<usize>,
+    /// The start of the statement or of the idle time.
+    pub since_us: i64,
+    /// Whether it is in the blocking chain.
+    pub holds_locks: bool,
+    pub blocked_by: Option<u64>,
+}
+
+impl Session {
+    pub fn host(&self) -> String {
+        format!("198.51.100.{}:{}", 10 + self.id % 4, 40_000 + self.id % 20_000)
+    }
+}
+
+#[derive(Debug)]
+pub struct SlowQuery {
+    pub at_us: i64,
+    pub session: Session,
+    pub statement: &'static Statement,
+    pub work: Work,
+}
+
+#[derive(Debug)]
+pub struct Database {
+    pub node: NodeDescription,
+    pub service: &'static Service,
+    /// The position in its service, from 1.
+    pub number: u32,
+    pub settings: Settings,
+    pub summaries: Vec<Summary>,
+    pub sessions: Vec<Session>,
+    pub slow_queries: VecDeque<SlowQuery>,
+    /// Connections so far, which is also the last session ID.
+    pub connections: u64,
+    pub lock_waits: u64,
+    pub lag_s: f64,
+    /// The 1, 5 and 15 minute load averages.
+    pub load: [f64; 3],
+    pub started_us: i64,
+    pub agent_started_us: i64,
+    /// The time of the latest poll, and the seconds since the one before.
+    pub now_us: i64,
+    pub interval_s: f64,
+    /// The status counters at the previous poll.
+    pub previous_status: BTreeMap<String, f64>,
+    /// The last successful poll of a database that has failed, and the polls since.
+    pub failure: Option<(i64, u64)>,
+    random: StdRng,
+}
+
+impl Database {
+    pub fn new(node: NodeDescription, service: &'static Service, number: u32, now_us: i64) -> Self {
+        let mut random = StdRng::seed_from_u64(xxh3_64(node.key.id.as_str().as_bytes()));
+        let summary = |statement: &'static Statement| Summary {
+            statement,
+            total: Work::new(statement, statement.plan, (statement.per_second * UPTIME_S) as u64),
+            recent: Work::default(),
+            slowest_s: TAIL_MAX * statement.plan.seconds,
+            sampled_running_s: 0.0,
+            sampled_waiting_s: 0.0,
+        };
+        let statements = service.statements.iter().filter(|statement| number == 1 || statement.is_read());
+        let summaries: Vec<_> = statements.map(summary).collect();
+        let load = summaries.iter().map(|summary| summary.total.seconds).sum::<f64>() / UPTIME_S;
+        let mut database = Self {
+            node,
+            service,
+            number,
+            settings: Settings::new(service.engine, number),
+            summaries,
+            sessions: Vec::new(),
+            slow_queries: VecDeque::new(),
+            connections: random.random_range(2000..9000),
+            lock_waits: 0,
+            lag_s: 0.0,
+            load: [load; 3],
+            started_us: now_us - micros(UPTIME_S),
+            agent_started_us: now_us,
+            // The first poll needs an interval.
+            now_us: now_us - micros(1.0),
+            interval_s: 1.0,
+            previous_status: BTreeMap::new(),
+            failure: None,
+            random,
+        };
+        for _ in 0..POOL_SIZE {
+            database.connect();
+        }
+        database
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.number == 1
+    }
+
+    /// A service's third node is smaller, and is overloaded first.
+    pub fn cores(&self) -> u32 {
+        if self.number == 3 { 4 } else { 8 }
+    }
+
+    /// The average number of sessions that were running, without those that waited for locks.
+    pub fn busy_sessions(&self) -> f64 {
+        self.summaries.iter().map(|summary| summary.recent.seconds).sum::<f64>() / self.interval_s
+    }
+
+    pub fn seconds_since(&self, time_us: i64) -> f64 {
+        (self.now_us - time_us).max(0) as f64 / 1e6
+    }
+
+    fn connect(&mut self) -> &mut Session {
+        self.connections += 1;
+        let (id, user, since_us) = (self.connections, self.service.name, self.now_us);
+        let index = self.sessions.len();
+        self.sessions.push(Session { id, user, running: None, since_us, holds_locks: false, blocked_by: None });
+        &mut self.sessions[index]
+    }
+
+    /// Runs the workload until `now_us`.
+    pub fn advance(&mut self, now_us: i64) {
+        self.previous_status = super::status::counters(self).into_iter().map(|row| (row.name, row.number)).collect();
+        // The clock can go back.
+        self.interval_s = ((now_us - self.now_us) as f64 / 1e6).max(1e-3);
+        self.now_us = now_us;
+        if let Some((_, polls)) = &mut self.failure {
+            *polls += 1;
+            self.summaries.iter_mut().for_each(|summary| summary.recent = Work::default());
+        } else {
+            for session in self.sessions.iter_mut().filter(|session| !session.holds_locks) {
+                (session.running, session.since_us) = (None, now_us - micros(self.random.random_range(0.0..2.0)));
+            }
+            (0..self.summaries.len()).for_each(|index| self.execute(index));
+        }
+        let busy = self.busy_sessions();
+        for (load, window_s) in self.load.iter_mut().zip([60.0, 300.0, 900.0]) {
+            *load += (busy - *load) * (1.0 - (-self.interval_s / window_s).exp());
+        }
+        // An overloaded replica applies a tenth of the changes, and catches up quickly afterwards.
+        let growth = if !self.is_primary() && busy > f64::from(self.cores()) { 0.9 } else { -8.0 };
+        self.lag_s = (self.lag_s + growth * self.interval_s).max(0.0);
+    }
+
+    /// Executes one statement for the last interval.
+    fn execute(&mut self, index: usize) {
+        let (summary, random) = (&mut self.summaries[index], &mut self.random);
+        let statement = summary.statement;
+        let mut plan = statement.sequential_plan.filter(|_| self.settings.avoids_indexes()).unwrap_or(statement.plan);
+        plan.seconds *= random.random_range(0.95..1.05);
+        let wave = 0.06 * (self.now_us as f64 / 30e6 + index as f64).sin();
+        let expected = statement.per_second * self.interval_s * (1.0 + wave + random.random_range(-0.04..0.04));
+        // Adding a random fraction rounds without bias.
+        let work = Work::new(statement, plan, (expected + random.random::<f64>()) as u64);
+        summary.recent = work;
+        summary.total += work;
+        summary.sampled_running_s += work.seconds;
+        let waiters = self.sessions.iter().filter(|session| session.holds_locks && session.running == Some(index));
+        summary.sampled_waiting_s += waiters.count() as f64 * self.interval_s;
+        let slowest_s = work.seconds.min(plan.seconds * random.random_range(2.0..TAIL_MAX));
+
+        let active = (work.seconds / self.interval_s + random.random::<f64>()) as usize;
+        let idle = self.sessions.iter_mut().filter(|session| !session.holds_locks && session.running.is_none());
+        for session in idle.take(active) {
+            session.running = Some(index);
+            session.since_us = self.now_us - micros(plan.seconds * random.random::<f64>());
+        }
+        let mut pool = self.sessions.iter().filter(|session| !session.holds_locks);
+        if let Some(session) = pool.nth(random.random_range(0..POOL_SIZE)).cloned() {
+            self.record(index, session, Work { seconds: slowest_s, ..Work::new(statement, plan, 1) });
+        }
+    }
+
+    /// Records the latency of one execution.
+    fn record(&mut self, index: usize, session: Session, work: Work) {
+        let summary = &mut self.summaries[index];
+        summary.slowest_s = summary.slowest_s.max(work.seconds);
+        if work.seconds >= SLOW_FROM_S {
+            if self.slow_queries.len() == SLOW_QUERIES_MAX {
+                self.slow_queries.pop_front();
+            }
+            self.slow_queries.push_back(SlowQuery { at_us: self.now_us, session, statement: summary.statement, work });
+        }
+    }
+
+    /// Leaves a transaction idle. One session waits for it, and two more wait for that one.
+    ///
+    /// # Panics
+    /// If the database runs no `UPDATE`.
+    pub fn block_sessions(&mut self) {
+        let is_update = |summary: &Summary| summary.statement.updated_table().is_some();
+        let (first, last) = (self.summaries.iter().position(is_update), self.summaries.iter().rposition(is_update));
+        assert!(first.is_some(), "{} has no statement to block", self.node.key);
+        let mut join = |user, running, blocked_by| {
+            let session = self.connect();
+            *session = Session { user, running, holds_locks: true, blocked_by, ..*session };
+            Some(session.id)
+        };
+        let holder = join("support", None, None);
+        let waiter = join("checkout", first, holder);
+        join("checkout", last, waiter);
+        join("warehouse", last, waiter);
+        self.lock_waits += 3;
+    }
+
+    /// Stops the database. Its host and its agent keep running.
+    pub fn fail(&mut self) {
+        self.failure = Some((self.now_us, 0));
+    }
+
+    pub fn connection_error(&self) -> Option<String> {
+        let (ip, port) = (&self.node.ip, self.service.engine.port());
+        self.failure.map(|_| format!("cannot connect to {ip}:{port}: connection refused (simulated)"))
+    }
+
+    pub fn set(&mut self, key: &str, value: String) -> ConfigOutcome {
+        self.connection_error().map_or_else(|| self.settings.set(key, value), ConfigOutcome::Failed)
+    }
+
+    /// As in a real server, cancelling the statement of an idle session leaves its locks in place.
+    pub fn kill(&mut self, id: u64, query_only: bool) -> KillOutcome {
+        if let Some(error) = self.connection_error() {
+            return KillOutcome::Failed(error);
+        }
+        let Some(index) = self.sessions.iter().position(|session| session.id == id) else {
+            return KillOutcome::NoSession("the session has ended; query cluster_processlist again".to_owned());
+        };
+        let session = &mut self.sessions[index];
+        match (session.holds_locks, query_only) {
+            (true, true) if session.running.is_none() => {}
+            // After a cancelled statement, the application rolls back and disconnects.
+            (true, _) => self.end_transaction(id),
+            (false, true) => session.running = None,
+            (false, false) => {
+                self.sessions.remove(index);
+                self.connect();
+            }
+        }
+        KillOutcome::Killed
+    }
+
+    /// Disconnects a session of the blocking chain. Those that waited for it then finish and disconnect too.
+    fn end_transaction(&mut self, id: u64) {
+        self.sessions.retain(|session| session.id != id);
+        while let Some(waiter) = self.sessions.iter().find(|session| session.blocked_by == Some(id)).cloned() {
+            self.end_transaction(waiter.id);
+            let Some(index) = waiter.running else { continue };
+            let (statement, lock_s) = (self.summaries[index].statement, self.seconds_since(waiter.since_us));
+            let work =
+                Work { seconds: statement.plan.seconds + lock_s, lock_s, ..Work::new(statement, statement.plan, 1) };
+            self.summaries[index].total += work;
+            self.record(index, waiter, work);
+        }
+    }
+}
+
+fn micros(seconds: f64) -> i64 {
+    (seconds * 1e6) as i64
+}
