@@ -25,6 +25,7 @@
 //! ```
 //!
 //! - [`Client`] runs queries, with failover between endpoints within its timeout.
+//! - [`Watch`] streams the changes of a query's result.
 //! - [`Publisher`] pushes exactly once while it holds the lease on the node's name.
 //! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
 //!

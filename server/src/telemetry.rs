@@ -106,6 +106,7 @@ const METRICS: &[(&str, &str)] = &[
         "unum_unfinished_tables_dropped_total",
         "Multipart table uploads discarded because the remaining parts did not arrive",
     ),
+    ("unum_watches", "Open watches on this replica"),
 ];
 
 /// Installs the process's metrics recorder, once; returns what renders it as Prometheus text.

@@ -55,27 +55,33 @@ pub fn write(
         }
         return Ok(out.flush()?);
     }
-    let rows = result.row_count();
-    let count = format!("{rows} row{}", if rows == 1 { "" } else { "s" });
-    match format {
-        Format::Table => {
-            writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?;
-            writeln!(out, "{count}{}", footer(result, took))?;
-        }
-        Format::Vertical => {
-            vertical(result, out)?;
-            writeln!(out, "{count}{}", footer(result, took))?;
-        }
-        Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        Format::Csv | Format::CsvSafe | Format::Tsv | Format::Json | Format::Ndjson => {
-            out.write_all(&machine_readable(result, format))?;
-        }
+    write_rows(result, format, true, out)?;
+    if matches!(format, Format::Table | Format::Vertical) {
+        writeln!(out, "{}{}", row_count(result.row_count() as u64), footer(result, took))?;
     }
     Ok(out.flush()?)
 }
 
+/// Writes rows without a footer. CSV and TSV omit their header line unless `is_first` is set.
+pub fn write_rows(result: &QueryResult, format: Format, is_first: bool, out: &mut dyn Write) -> Result<(), ArrowError> {
+    match format {
+        Format::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
+        Format::Vertical => vertical(result, out)?,
+        Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
+        Format::Csv | Format::CsvSafe | Format::Tsv | Format::Json | Format::Ndjson => {
+            out.write_all(&machine_readable(result, format, is_first))?;
+        }
+    }
+    Ok(())
+}
+
+/// `1 row` or `2 rows`.
+pub fn row_count(rows: u64) -> String {
+    format!("{rows} row{}", if rows == 1 { "" } else { "s" })
+}
+
 /// ` in 2.1 ms · replica 2 · revision 118 · 3 of 3 nodes up`, and how many warnings there are, if any
-fn footer(result: &QueryResult, took: Option<Duration>) -> String {
+pub fn footer(result: &QueryResult, took: Option<Duration>) -> String {
     let mut footer = took.map_or_else(String::new, |took| format!(" in {:.1} ms", took.as_secs_f64() * 1000.0));
     footer.push_str(&format!(" · replica {} · revision {}", result.replica, result.revision));
     if result.nodes_total > 0 {
@@ -170,7 +176,7 @@ fn vertical(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError>
     Ok(())
 }
 
-fn machine_readable(result: &QueryResult, format: Format) -> Vec<u8> {
+fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> Vec<u8> {
     let syntax = match format {
         Format::Csv => Syntax::Csv,
         Format::CsvSafe => Syntax::CsvSafe,
@@ -178,8 +184,14 @@ fn machine_readable(result: &QueryResult, format: Format) -> Vec<u8> {
         _ => Syntax::Json,
     };
     let names: Vec<&str> = result.schema.fields().iter().map(|field| field.name().as_str()).collect();
-    let mut out = if format == Format::Json { vec![b'['] } else { Vec::new() };
+    let mut out = Vec::new();
     let writer = RowWriter::begin(syntax, Destination::Console, &names, &mut out);
+    if !has_header {
+        out.clear();
+    }
+    if format == Format::Json {
+        out.push(b'[');
+    }
     let rows = result.batches().iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row)));
     for (number, (batch, row)) in rows.enumerate() {
         if format == Format::Json && number > 0 {

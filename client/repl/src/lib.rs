@@ -1,12 +1,12 @@
 //! The interactive SQL shell, and execution of SQL from a file, a pipe or the command line.
 //!
 //! - `split` divides input into statements and meta commands; `meta` parses the latter.
-//! - `runner` executes them in order, using `format`, `pager` and `editor`.
+//! - `runner` executes them in order, using `format`, `pager`, `editor` and `watch`.
 //! - `prompt` reads from the terminal, using `completer`, `highlighter` and `history`.
 //! - `output` has the CSV, TSV and JSON writers, which the server's HTTP API also uses.
 //! - [`run_script`] runs non-interactive input.
 //!
-//! SQL is parsed by the replicas, not by this crate.
+//! SQL is parsed by the replicas. This crate recognizes only the `WATCH` prefix.
 
 mod completer;
 mod editor;
@@ -21,6 +21,7 @@ mod pager;
 mod prompt;
 mod runner;
 mod split;
+mod watch;
 
 use std::io::Write;
 use std::path::Path;

@@ -256,7 +256,7 @@ fn unknown(typed: &str) -> Error {
 pub fn help() -> String {
     let lines = COMMANDS.iter().map(|(written, what)| format!("  {written:<18} {what}"));
     let head = "End a statement with ; or \\g, or with \\G for expanded display. Tab completes, Ctrl-R searches the \
-     history,\nand Ctrl-C cancels the running query.";
+     history,\nand Ctrl-C cancels the running query. WATCH [EVERY 5s] SELECT … prints changes until Ctrl-C.";
     [head.to_owned()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
 }
 

@@ -3,7 +3,7 @@
 //! The prompt and scripts share this code. The pager, the editor and `\watch` are interactive only.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::time::{Duration, Instant};
 
 use unum_proto::model::Value;
@@ -11,7 +11,7 @@ use unum_sdk::{Client, Error};
 
 use crate::meta::Meta;
 use crate::split::Part;
-use crate::{Format, editor, format, meta, pager, split};
+use crate::{Format, editor, format, meta, pager, split, watch};
 
 /// How deep files may read files.
 const READS_NESTED_MAX: usize = 16;
@@ -98,13 +98,16 @@ impl<'a> Runner<'a> {
     }
 
     async fn statement(&mut self, statement: &Statement, vertical: bool, paged: bool) -> Result<(), Error> {
+        let format = if vertical || self.expanded { Format::Vertical } else { self.format };
+        if let Some(watched) = watch::parse(&statement.sql)? {
+            return self.print_changes(watched, &statement.values, format).await;
+        }
         let started = Instant::now();
         let mut result = self.client.query_with(&statement.sql, statement.values.iter().cloned()).await?;
         if statement.is_metadata {
             result.warnings.clear();
         }
         let took = self.timing.then(|| started.elapsed());
-        let format = if vertical || self.expanded { Format::Vertical } else { self.format };
         let mut text = Vec::new();
         format::write(&result, took, format, &mut text)
             .map_err(|e| Error::Refused(format!("the result cannot be shown: {e}")))?;
@@ -114,10 +117,33 @@ impl<'a> Runner<'a> {
             (None, false) => self.out.write_all(&text).and_then(|()| self.out.flush()),
         };
         // At the prompt, the footer counts them and SHOW WARNINGS lists them. A script has no such chance.
-        let mut warnings = result.warnings.iter().filter(|_| !self.interactive);
-        let warn = |warning: &String| writeln!(std::io::stderr(), "warning: {}", unum_host::terminal::told(warning));
-        let written = written.and_then(|()| warnings.try_for_each(warn));
+        let written = written.and_then(|()| if self.interactive { Ok(()) } else { warn(&result.warnings) });
         written.map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))
+    }
+
+    /// Runs a `WATCH` until it fails, its output is closed, or Ctrl-C drops this future or ends the process.
+    async fn print_changes(
+        &mut self,
+        watched: watch::Statement<'_>,
+        values: &[Value],
+        format: Format,
+    ) -> Result<(), Error> {
+        let mut changes = self.client.watch_with(watched.select, values.iter().cloned(), watched.interval).await?;
+        let mut printer = watch::Printer::new(format);
+        loop {
+            let printed = printer.print(&changes.next().await?);
+            let (text, warnings) = printed.map_err(|e| Error::Refused(format!("the result cannot be shown: {e}")))?;
+            let out: &mut dyn Write = match &mut self.file {
+                Some(file) => file,
+                None => &mut *self.out,
+            };
+            match out.write_all(&text).and_then(|()| out.flush()).and_then(|()| warn(&warnings)) {
+                Ok(()) => {}
+                // The reader has seen enough, as in `| head`.
+                Err(e) if e.kind() == ErrorKind::BrokenPipe => return Ok(()),
+                Err(e) => return Err(Error::Refused(format!("the result cannot be written: {e}"))),
+            }
+        }
     }
 
     fn say(&mut self, text: &str) -> Result<(), Error> {
@@ -213,6 +239,12 @@ impl<'a> Runner<'a> {
         ];
         self.say(&lines.join("\n"))
     }
+}
+
+fn warn(warnings: &[String]) -> std::io::Result<()> {
+    warnings
+        .iter()
+        .try_for_each(|warning| writeln!(std::io::stderr(), "warning: {}", unum_host::terminal::told(warning)))
 }
 
 fn on_off(on: bool) -> &'static str {

@@ -29,7 +29,7 @@ pub struct Client {
     pub(crate) timeout: Duration,
     consistency: Consistency,
     user: String,
-    session: Session,
+    pub(crate) session: Session,
     sql_session: Arc<Mutex<SqlSession>>,
 }
 
@@ -128,7 +128,7 @@ impl Client {
         sql: &str,
         parameters: impl IntoIterator<Item = Value>,
     ) -> Result<QueryResult, QueryError> {
-        let session = self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let session = self.sql_session();
         let result = self.send_statement(sql, parameters.into_iter().collect(), session.clone()).await?;
         // No replica remembers a session: what a statement changed of it goes with the next one.
         self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).apply(&session, &result.footer);
@@ -141,13 +141,18 @@ impl Client {
         Ok(self.send_statement(sql, Vec::new(), SqlSession::default()).await?.into())
     }
 
-    async fn send_statement(
+    pub(crate) fn sql_session(&self) -> SqlSession {
+        self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The request for a statement of this client.
+    pub(crate) fn statement(
         &self,
         sql: &str,
         parameters: Vec<Value>,
         session: SqlSession,
-    ) -> Result<transport::RawResult, QueryError> {
-        let query = &Query {
+    ) -> Result<Query, QueryError> {
+        Ok(Query {
             // Only a replica knows whether the statement changes something. If it does, it is done once for this key, however
             // often it is sent.
             change_key: format!("{:032x}", rand::random::<u128>()),
@@ -158,7 +163,16 @@ impl Client {
             parameters,
             ..Query::new(sql.to_owned(), 0)
                 .map_err(|too_long| QueryError { code: ErrorCode::LimitExceeded, error: too_long.into() })?
-        };
+        })
+    }
+
+    async fn send_statement(
+        &self,
+        sql: &str,
+        parameters: Vec<Value>,
+        session: SqlSession,
+    ) -> Result<transport::RawResult, QueryError> {
+        let query = &self.statement(sql, parameters, session)?;
         let number = &AtomicU32::new(0);
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time, number).await };

@@ -4,6 +4,9 @@
 
 use crate::Error;
 
+/// MySQL's `ER_TABLE_DEF_CHANGED`.
+pub(crate) const SCHEMA_CHANGED: u32 = 1412;
+
 /// Why a statement failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -32,6 +35,8 @@ pub enum ErrorCode {
     OutcomeUnknown,
     /// Any other failure, including statement errors from replicas of version 0.1.0, which send no code.
     Other,
+    /// The columns of a watched result changed.
+    SchemaChanged,
 }
 
 /// A failure of [`Client::execute`](crate::Client::execute).
@@ -59,6 +64,7 @@ impl QueryError {
             (_, 1305) => ErrorCode::UnknownFunction,
             (_, 1041 | 1104 | 1226) => ErrorCode::LimitExceeded,
             (_, 1317) => ErrorCode::Killed,
+            (_, SCHEMA_CHANGED) => ErrorCode::SchemaChanged,
             (_, 3024) | (Error::Deadline { .. }, _) => ErrorCode::Timeout,
             _ => ErrorCode::Other,
         };

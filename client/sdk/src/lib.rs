@@ -1,6 +1,7 @@
 //! Unum's Rust SDK: query a cluster in SQL, publish a node's tables and administer the cluster.
 //!
 //! - [`Client`] runs queries and administrative requests, with failover between endpoints within its timeout.
+//! - [`Watch`] streams the changes of a query's result.
 //! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.
 //! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
 //! - [`kill`] handles `KILL … ON NODE` requests.
@@ -20,6 +21,8 @@ mod error;
 mod error_code;
 pub mod export;
 pub mod kill;
+#[doc(hidden)]
+pub mod multiset;
 mod publisher;
 #[doc(hidden)]
 pub mod result;
@@ -27,6 +30,7 @@ mod retry;
 mod session;
 mod table;
 mod transport;
+mod watch;
 
 pub use builder::ClientBuilder;
 pub use certs::reload::keep_up;
@@ -44,3 +48,4 @@ pub use unum_proto::model::{
 };
 pub use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
 pub use unum_proto::pki::tls::Certificates;
+pub use watch::{Watch, WatchBatch};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tonic::{Code, Status};
+use tonic::Status;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{ChangeRequest, FeatureLevel, ReplicaStatus, UpgradeStatus};
 use unum_proto::wire;
@@ -13,7 +13,7 @@ use unum_proto::wire::upgrade_client::UpgradeClient;
 use super::Endpoint;
 use super::channel::Channel;
 use super::download::Download;
-use super::status::to_attempt;
+use super::status::{to_attempt, to_attempt_if_served};
 use crate::Error;
 use crate::backup::Header;
 use crate::retry::Attempt;
@@ -78,19 +78,8 @@ pub(crate) async fn finalize_upgrade(
     Ok(FeatureLevel::new(reply.into_inner().feature_level))
 }
 
-/// Version 0.1.0 has no upgrade service, but another endpoint may have been upgraded already.
 fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
-    // With authentication, that version denies methods that it does not know.
-    let is_denied = status.code() == Code::PermissionDenied
-        && status.message().contains("user/")
-        && status.message().contains(" may not call unum.v1.Upgrade/");
-    if status.code() != Code::Unimplemented && !is_denied {
-        return to_attempt(&endpoint.addr, status);
-    }
-    Attempt::Unsupported(format!(
-        "{} does not serve the upgrade commands; they require the client port of a replica with version 0.2.0 or later",
-        endpoint.addr,
-    ))
+    to_attempt_if_served(&endpoint.addr, status, "Upgrade", "the upgrade commands")
 }
 
 /// A backup that comes.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tonic::Status;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::wire;
 use unum_proto::wire::history_export_client::HistoryExportClient;
@@ -10,7 +11,7 @@ use super::Endpoint;
 use super::admin::late;
 use super::channel::Channel;
 use super::download::Download;
-use super::status::to_attempt;
+use super::status::to_attempt_if_served;
 use crate::retry::Attempt;
 
 pub(crate) type ExportStream = Download<wire::ExportPiece>;
@@ -19,14 +20,18 @@ fn client(endpoint: &Endpoint) -> HistoryExportClient<Channel> {
     HistoryExportClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
+fn failed(endpoint: &Endpoint, status: &Status) -> Attempt {
+    to_attempt_if_served(&endpoint.addr, status, "HistoryExport", "the history export")
+}
+
 pub(crate) async fn list_blocks(endpoint: &Endpoint, time: Duration) -> Result<Vec<wire::ExportableBlock>, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).list_blocks(wire::ListBlocksRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(reply.into_inner().blocks)
 }
 
 pub(crate) async fn export_block(endpoint: &Endpoint, block: u64, time: Duration) -> Result<ExportStream, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).export_block(wire::ExportBlockRequest { block })).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(Download::new(endpoint, "export", reply.into_inner(), |piece| (&piece.data, piece.crc32)))
 }

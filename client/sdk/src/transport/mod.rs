@@ -19,6 +19,7 @@ mod publish;
 mod query;
 mod raw_result;
 mod status;
+mod watch;
 mod wrong_port;
 
 pub(crate) use access::{Asked, certificate, token, token_request};
@@ -32,4 +33,5 @@ pub(crate) use login::LogIn;
 pub(crate) use publish::{PublishStream, register, release};
 pub(crate) use query::execute;
 pub(crate) use raw_result::{RawResult, Rows};
+pub(crate) use watch::{RawBatch, Update, WatchStream};
 pub(crate) use wrong_port::explain_wrong_port;

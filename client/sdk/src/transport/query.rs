@@ -67,7 +67,7 @@ fn failed(endpoint: &Endpoint, status: &tonic::Status, number: &AtomicU32) -> At
 }
 
 /// Whether the process is gone, and not only the way to it.
-async fn is_dead(addr: &str) -> bool {
+pub(super) async fn is_dead(addr: &str) -> bool {
     let refused = async {
         loop {
             match TcpStream::connect(addr).await {

@@ -53,6 +53,21 @@ pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
     }
 }
 
+/// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
+pub(super) fn to_attempt_if_served(addr: &str, status: &Status, service: &str, feature: &str) -> Attempt {
+    // With authentication, that version denies methods that it does not know.
+    let is_denied = status.code() == Code::PermissionDenied
+        && status.message().contains("user/")
+        && status.message().contains(&format!(" may not call unum.v1.{service}/"));
+    if status.code() != Code::Unimplemented && !is_denied {
+        return to_attempt(addr, status);
+    }
+    Attempt::Unsupported(format!(
+        "{addr} does not serve {feature}: the replica is too old, or this is not its client port; use a replica with \
+         version 0.2.0 or later"
+    ))
+}
+
 /// Whether the status was made here because there is no connection, and not sent by a replica.
 fn not_connected(status: &Status) -> bool {
     sources(status).any(|error| error.downcast_ref::<ConnectError>().is_some())
@@ -107,7 +122,22 @@ mod tests {
 
     use rustls::{AlertDescription, CertificateError, Error};
 
-    use super::certificate_failure;
+    use tonic::Status;
+
+    use super::{Attempt, certificate_failure, to_attempt_if_served};
+
+    #[test]
+    fn a_missing_service_is_reported_as_an_old_replica() {
+        for (status, is_old) in [
+            (Status::unimplemented(""), true),
+            (Status::permission_denied("user/ann may not call unum.v1.QueryWatch/Watch"), true),
+            (Status::permission_denied("node/a/b may not call unum.v1.QueryWatch/Watch"), false),
+            (Status::permission_denied("user/ann may not read nodes"), false),
+        ] {
+            let attempt = to_attempt_if_served("a:1", &status, "QueryWatch", "WATCH");
+            assert_eq!(matches!(&attempt, Attempt::Unsupported(why) if why.contains("too old")), is_old, "{attempt:?}");
+        }
+    }
 
     #[test]
     fn certificate_failures_give_cause_and_remedy() {

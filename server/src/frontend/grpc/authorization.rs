@@ -30,7 +30,7 @@ const ALL: &[Kind] = &[Kind::Replica, Kind::Node, Kind::User];
 const USERS: &[Kind] = &[Kind::User];
 
 /// The methods that clients are served, and whose they are. Whoever speaks for a node does so for its own only, which services look at.
-const METHODS: [(&str, &[Kind]); 36] = [
+const METHODS: [(&str, &[Kind]); 37] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -49,6 +49,7 @@ const METHODS: [(&str, &[Kind]); 36] = [
     ("/unum.v1.Ingest/Release", ALL),
     ("/unum.v1.Query/Execute", USERS),
     ("/unum.v1.Query/LookUp", USERS),
+    ("/unum.v1.QueryWatch/Watch", USERS),
     ("/unum.v1.Sessions/ReportKill", ALL),
     ("/unum.v1.Sessions/WatchKills", ALL),
     ("/unum.v1.Upgrade/Finalize", USERS),

@@ -24,6 +24,7 @@ mod sessions;
 pub(super) mod status;
 mod upgrade;
 mod uploads;
+mod watch;
 mod zero_copy;
 
 pub use bootstrap::serve_founder;

@@ -20,7 +20,7 @@ use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, Resul
 const BATCH_ROWS_MAX: usize = 1 << 16;
 
 /// Bytes of Arrow IPC in one message: well below the message limit.
-const PIECE_BYTES: usize = 512 * 1024;
+pub(super) const PIECE_BYTES: usize = 512 * 1024;
 
 /// Rows that are cut into messages without a copy: whoever does not read a message may keep it for long, and with it all that it was cut from.
 const UNCUT_BYTES_MAX: usize = 2 * PIECE_BYTES;

@@ -16,6 +16,7 @@ use unum_proto::wire::history_export_server::HistoryExportServer;
 use unum_proto::wire::history_transfer_server::HistoryTransferServer;
 use unum_proto::wire::ingest_server::IngestServer;
 use unum_proto::wire::query_server::QueryServer;
+use unum_proto::wire::query_watch_server::QueryWatchServer;
 use unum_proto::wire::replica_server::ReplicaServer;
 use unum_proto::wire::sessions_server::SessionsServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
@@ -37,6 +38,7 @@ use super::replica::ReplicaApi;
 use super::sessions::SessionsApi;
 use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
+use super::watch::WatchApi;
 use super::{authorization, status, zero_copy};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::flight;
@@ -153,6 +155,11 @@ pub async fn serve(
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
+    let watch =
+        WatchApi { queries: Arc::clone(&query), log_ins: log_ins.clone(), schemas: Arc::default(), stop: stop.clone() };
+    let watch = QueryWatchServer::new(watch)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let query = QueryServer::new(QueryApi::new(query, stop.clone()))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -174,6 +181,7 @@ pub async fn serve(
         .layer(layer_fn(move |service| Authorization::new(service, permitted.clone())))
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))
+        .add_service(cluster.only(watch))
         .add_service(cluster.only(config))
         .add_service(cluster.only(sessions))
         .add_service(cluster.only(admin))

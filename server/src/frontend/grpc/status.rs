@@ -28,10 +28,10 @@ use unum_raft::transport::error::InboundError;
 use unum_raft::transport::stop;
 use unum_raft::{BarrierError, ProposeError};
 
-use crate::frontend::mysql::error::number_and_state;
+use crate::frontend::mysql::error::{number_and_state, number_and_state_of_watch};
 use crate::service::auth::login::LogInError;
 use crate::service::cluster::init;
-use crate::service::query;
+use crate::service::{query, watch};
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -113,6 +113,15 @@ pub fn from_query(error: query::Error) -> Status {
     }
     metrics::counter!("unum_query_errors_total", "code" => format!("{code:?}")).increment(1);
     error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into())
+}
+
+pub fn from_watch(error: watch::Error) -> Status {
+    let code = match error {
+        watch::Error::Query(error) => return from_query(error),
+        watch::Error::TooMany(_) | watch::Error::SlowClient(_) => Code::Unavailable,
+        watch::Error::SchemaChanged => Code::Aborted,
+    };
+    error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into())
 }
 
 /// A read that is not confirmed, whatever it is for.

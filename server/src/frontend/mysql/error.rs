@@ -12,7 +12,7 @@ use unum_sql::{Mistake, Named};
 
 use super::wire::Broken;
 use crate::service::auth::login::LogInError;
-use crate::service::query;
+use crate::service::{query, watch};
 
 /// What a client is told that something failed by.
 #[derive(Debug, Clone)]
@@ -28,6 +28,9 @@ pub struct Failure {
 const GENERAL: &[u8; 5] = b"HY000";
 const SYNTAX: &[u8; 5] = b"42000";
 const CONNECTION: &[u8; 5] = b"08S01";
+
+/// The number and SQLSTATE for a limit on concurrent statements or watches.
+pub(crate) const TOO_MANY: (u16, &[u8; 5]) = (1226, SYNTAX);
 
 impl Failure {
     const fn new(code: u16, state: &'static [u8; 5], message: String) -> Self {
@@ -154,13 +157,23 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
         query::Error::Killed(_) | query::Error::Gone | query::Error::ChangeEnded(_) => (1317, b"70100"),
         query::Error::NoQuery(_) => (1094, GENERAL),
         query::Error::OverMemory(_) => (1041, GENERAL),
-        query::Error::TooMany(_) => (1226, SYNTAX),
+        query::Error::TooMany(_) => TOO_MANY,
         query::Error::Stopping { .. } => (1053, CONNECTION),
         query::Error::Barrier(_)
         | query::Error::ChangeUnknown(_)
         | query::Error::KillUnknown(_)
         | query::Error::ChangeRefused(_)
         | query::Error::KillFailed { .. } => (1105, GENERAL),
+    }
+}
+
+/// The MySQL error number and SQLSTATE of a failed watch.
+pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static [u8; 5]) {
+    match error {
+        watch::Error::Query(error) => number_and_state(error),
+        watch::Error::TooMany(_) => TOO_MANY,
+        watch::Error::SchemaChanged => (1412, GENERAL),
+        watch::Error::SlowClient(_) => (1161, CONNECTION),
     }
 }
 

@@ -22,6 +22,8 @@ use crate::service::query_log::{End, QueryHandle, Tracked};
 pub(super) enum Wants {
     /// Run it.
     Rows,
+    /// Run it for a watch, if it is a read of current data.
+    WatchedRows,
     /// Only describe its result columns.
     Columns,
 }
@@ -63,7 +65,7 @@ impl Replica {
         result: Result<T, Error>,
     ) -> Result<T, Error> {
         match (result, wants) {
-            (Ok(value), Wants::Rows) => {
+            (Ok(value), Wants::Rows | Wants::WatchedRows) => {
                 tracked.finish();
                 Ok(value)
             }

@@ -115,6 +115,11 @@ impl QueryHandle {
         let _ = self.statement.set((StatementText::Text(sql.to_owned()), Arc::clone(lookup.digest())));
     }
 
+    /// Sets the text of a watched SELECT. Its values are masked like those of any query.
+    pub fn set_text(&self, sql: &str, digest: Digest) {
+        let _ = self.statement.set((StatementText::Text(sql.to_owned()), Arc::new(digest)));
+    }
+
     /// It asks Raft for a change: however it ends from here on, the change may have been made.
     pub fn set_may_have_changed(&self) {
         self.may_have_changed.store(true, Ordering::Release);

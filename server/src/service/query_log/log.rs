@@ -25,6 +25,7 @@ use super::processlist::Shown;
 use super::slow_query::SlowQueries;
 use super::snapshots::{SnapshotError, Snapshots};
 use super::statements_summary::Summaries;
+use super::watches::{OpenWatch, TooManyWatches, Watches};
 use super::{processlist, slow_query, statements_summary};
 
 /// How long a statement may go on whose user is gone.
@@ -56,6 +57,7 @@ struct Inner {
     slow_count: AtomicU64,
     statements: Mutex<Statements>,
     connections: Connections,
+    watches: Watches,
     memory: Arc<SharedMemory>,
     slow: Mutex<SlowQueries>,
     summaries: Mutex<Summaries>,
@@ -78,6 +80,7 @@ impl QueryLog {
             slow_count: AtomicU64::new(0),
             statements: Mutex::default(),
             connections: Connections::default(),
+            watches: Watches::default(),
             memory,
             slow: Mutex::default(),
             summaries: Mutex::default(),
@@ -98,6 +101,16 @@ impl QueryLog {
         let query = Arc::new(QueryHandle::new(id, request, may_read, Arc::clone(memory)));
         statements.all.insert(id, Arc::clone(&query));
         Ok(Tracked { log: self.clone(), query, is_withdrawn: false })
+    }
+
+    /// Lists a watch until the returned registration is dropped.
+    ///
+    /// # Errors
+    /// When the replica or the user has too many.
+    pub fn open_watch(&self, request: Request) -> Result<OpenWatch, TooManyWatches> {
+        let Inner { replica, first, count, watches, memory, .. } = self.0.as_ref();
+        let id = QueryId::new(*replica, first.wrapping_add(count.fetch_add(1, Ordering::Relaxed)));
+        watches.open(*replica, QueryHandle::new(id, request, true, Arc::clone(memory)))
     }
 
     /// Whether a query may wait for the state that it reads.
@@ -156,12 +169,15 @@ impl QueryLog {
     pub fn kill(&self, Kill { id, connection, only_of }: Kill<'_>) -> bool {
         let is_connected = self.0.connections.kill(id, only_of, connection);
         let query = self.0.statements.lock().all.get(&id).cloned();
-        let query = query.filter(|query| only_of.is_none_or(|user| query.request.user == user));
-        query.iter().for_each(|query| {
-            query.end.set(End::Killed);
-            query.set_stage("ending");
-        });
-        query.is_some() || is_connected
+        let mut is_killed = is_connected;
+        for query in self.0.watches.get(id).into_iter().chain(query) {
+            if only_of.is_none_or(|user| query.request.user == user) {
+                query.end.set(End::Killed);
+                query.set_stage("ending");
+                is_killed = true;
+            }
+        }
+        is_killed
     }
 
     /// Ends the statements of those who are no users any more, or have another password.
@@ -182,14 +198,18 @@ impl QueryLog {
     pub fn running(&self) -> Vec<Row> {
         let mut idle: BTreeMap<QueryId, _> = self.0.connections.guests().into_iter().collect();
         let running = self.queries();
-        running.iter().for_each(|query| drop(idle.remove(&query.id)));
+        running.iter().for_each(|(_, query)| drop(idle.remove(&query.id)));
         let idle = idle.iter().map(|(id, guest)| Shown::idle(*id, guest));
-        let running = running.iter().map(|query| Shown::query(query, processlist::INFO_BYTES_MAX));
+        let running = running.iter().map(|(command, query)| Shown::query(command, query, processlist::INFO_BYTES_MAX));
         running.chain(idle).map(|shown| processlist::row(&shown)).collect()
     }
 
-    fn queries(&self) -> Vec<Arc<QueryHandle>> {
-        self.0.statements.lock().all.values().cloned().collect()
+    /// The running queries and open watches by ID, each with its command. A watch hides its current run.
+    fn queries(&self) -> Vec<(&'static str, Arc<QueryHandle>)> {
+        let mut listed: BTreeMap<_, _> =
+            self.0.statements.lock().all.iter().map(|(id, query)| (*id, ("Query", Arc::clone(query)))).collect();
+        listed.extend(self.0.watches.all().into_iter().map(|watch| (watch.id, ("Watch", watch))));
+        listed.into_values().collect()
     }
 
     /// What SHOW STATUS shows of it.
@@ -209,7 +229,8 @@ impl QueryLog {
     pub fn running_table(&self) -> Result<TableSnapshot, Invalid> {
         let running = self.queries();
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
-        let rows = running.iter().map(|query| processlist::row(&Shown::query(query, info_bytes_max)));
+        let rows =
+            running.iter().map(|(command, query)| processlist::row(&Shown::query(command, query, info_bytes_max)));
         table("processlist", processlist::COLUMNS, rows.collect())
     }
 

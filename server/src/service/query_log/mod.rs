@@ -12,6 +12,7 @@ pub mod processlist;
 pub mod slow_query;
 mod snapshots;
 pub mod statements_summary;
+mod watches;
 
 pub use self::admission::{HELD_MAX, TooMany};
 pub use self::connections::OpenConnection;
@@ -19,3 +20,4 @@ pub use self::end::{End, EndSignal};
 pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::log::{HistoryMark, Options, QueryLog, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};
+pub use self::watches::{OpenWatch, TooManyWatches};

@@ -1,4 +1,4 @@
-//! The `processlist` table: running queries and idle connections, with TiDB's columns.
+//! The `processlist` table: running queries, watches and idle connections, with TiDB's columns.
 
 use std::time::Instant;
 
@@ -26,15 +26,15 @@ pub(super) struct Shown<'a> {
 }
 
 impl<'a> Shown<'a> {
-    /// A query.
-    pub(super) fn query(query: &'a QueryHandle, info_bytes_max: usize) -> Self {
+    /// A query or a watch.
+    pub(super) fn query(command: &'static str, query: &'a QueryHandle, info_bytes_max: usize) -> Self {
         let request = &query.request;
         Self {
             id: query.id,
             user: &request.user,
             host: &request.host,
             schema: &request.schema,
-            command: "Query",
+            command,
             since: query.started,
             stage: query.stage(),
             info: Some(cut(query.text(), info_bytes_max)),
@@ -59,7 +59,7 @@ typed_rows! {
     "user": Text, "User name; client-supplied if authentication is disabled" => shown.user;
     "host": Text, "Client address" => shown.host;
     "db": Text, "Default schema" => shown.schema;
-    "command": Text, "Query, or Sleep for an idle MySQL connection (listed only by the replica that serves it)" => shown.command;
+    "command": Text, "Query, Watch, or Sleep for an idle MySQL connection (listed only by the replica that serves it)" => shown.command;
     "time": Int64, "Seconds since the query started or the connection became idle" => i64::try_from(shown.since.elapsed().as_secs()).unwrap_or(i64::MAX);
     "state": Text, "Execution stage" => shown.stage;
     "info": Text, "Statement text, truncated to 4096 bytes (fewer when many queries are running)" => shown.info;

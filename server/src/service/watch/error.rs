@@ -1,0 +1,44 @@
+//! Why a watch ends.
+
+use std::time::Duration;
+
+use unum_proto::model::Invalid;
+
+use crate::service::query;
+use crate::service::query_log::TooManyWatches;
+
+/// Why a watch did not start, or ended.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The request was rejected, a run failed, or the watch was killed.
+    #[error(transparent)]
+    Query(#[from] query::Error),
+    /// Another replica may accept it.
+    #[error(transparent)]
+    TooMany(#[from] TooManyWatches),
+    /// A column was added, removed, renamed or given another type.
+    #[error("the columns of the watched result changed; start a new watch")]
+    SchemaChanged,
+    /// The client did not take a batch in time. It can resume.
+    #[error("the client did not read the watch for {} s; resume it", .0.as_secs())]
+    SlowClient(Duration),
+}
+
+impl From<unum_sql::Error> for Error {
+    fn from(error: unum_sql::Error) -> Self {
+        Self::Query(error.into())
+    }
+}
+
+impl From<Invalid> for Error {
+    fn from(invalid: Invalid) -> Self {
+        unum_sql::Error::Invalid(invalid.to_string()).into()
+    }
+}
+
+impl From<arrow::error::ArrowError> for Error {
+    fn from(error: arrow::error::ArrowError) -> Self {
+        unum_sql::Error::Internal(format!("cannot compare the watched results: {error}")).into()
+    }
+}
