@@ -1,0 +1,52 @@
+// POST /v1/query.
+
+import { request, type ApiError } from './http';
+
+const TIMEOUT_MS = 30_000;
+
+/** BIGINT and DECIMAL values arrive as strings, so that IDs beyond 2^53 stay exact. */
+export type Numeric = string | number | null;
+export type Value = Numeric | boolean;
+export type AnyRow = Record<string, Value>;
+
+export interface ResultColumn {
+  name: string;
+  type: string;
+}
+
+export interface Answer<Row = AnyRow> {
+  columns: ResultColumn[];
+  rows: Row[];
+  revision: number;
+  replica: number;
+  elapsed_us: number;
+  warnings: string[];
+}
+
+export interface QueryOptions {
+  consistency?: 'stale';
+  timeoutMs?: number;
+  /** Makes it safe to send a change again after its outcome was lost. */
+  idempotencyKey?: string;
+  signal?: AbortSignal;
+}
+
+export async function query<Row = AnyRow>(sql: string, options: QueryOptions = {}): Promise<Answer<Row>> {
+  const { consistency, timeoutMs = TIMEOUT_MS, idempotencyKey, signal } = options;
+  const body = { sql, bigint: 'string', consistency, timeout_ms: timeoutMs };
+  const headers = idempotencyKey ? { 'Idempotency-Key': idempotencyKey } : undefined;
+  return JSON.parse(await request('POST', '/v1/query', { body, headers, timeoutMs, signal })) as Answer<Row>;
+}
+
+export const isNumeric = (column: ResultColumn) => /^(BIGINT|DOUBLE|DECIMAL)/.test(column.type);
+export const isTime = (column: ResultColumn) => /^(DATE|TIMESTAMP)/.test(column.type);
+
+const UNKNOWN_COLUMN = 1054;
+const UNKNOWN_TABLE = 1146;
+
+/** Whether a query failed because no node has pushed its table or column, now or in enough samples. */
+export function isMissingData(error: ApiError): boolean {
+  return [UNKNOWN_TABLE, UNKNOWN_COLUMN].includes(error.code) || error.message.includes('needs two samples');
+}
+
+export const isDenied = (error: ApiError) => error.status === 403;

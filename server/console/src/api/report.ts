@@ -1,0 +1,101 @@
+// POST /v1/report. The types mirror client/report/src/model.rs.
+
+import { utcOffset } from '../lib/format';
+import { request } from './http';
+import type { AnyRow } from './query';
+
+const TIMEOUT_MS = 10 * 60_000;
+
+export interface ReportRequest {
+  from: string;
+  to: string;
+  compare_from?: string;
+  compare_to?: string;
+  baseline?: string;
+  nodes?: string[];
+}
+
+export type ReportFormat = 'html' | 'markdown' | 'json';
+
+export function fetchReport(body: ReportRequest, format: ReportFormat, signal?: AbortSignal): Promise<string> {
+  return request('POST', '/v1/report', {
+    body: { ...body, format, utc_offset: utcOffset(Date.parse(body.from)) },
+    timeoutMs: TIMEOUT_MS,
+    signal,
+  });
+}
+
+export type ReportStatus = 'ok' | 'no_data' | 'withheld' | 'failed';
+
+export interface Report {
+  range: ReportRange;
+  reference: ReportRange;
+  reference_origin: string;
+  node_filter: string[];
+  gaps: { from: string; to: string }[];
+  caveats: { subject: string; status: ReportStatus; message: string }[];
+  findings: ReportFinding[];
+  omitted_findings: number;
+  changes: ReportChange[];
+  sections: { id: string; title: string; charts: ReportChart[]; tables: ReportTable[] }[];
+}
+
+export interface ReportRange {
+  from: string;
+  to: string;
+  seconds: number;
+}
+
+export interface ReportFinding {
+  node: string;
+  other_nodes: number;
+  summary: string;
+  statement: string | null;
+  details: { text: string; statement: string | null; sql: string }[];
+  db_time_s: number | null;
+  db_time_percent: number | null;
+  is_lower_bound: boolean;
+  onset: ReportRange;
+  last_seen: string;
+  sql: string;
+  changes: ReportChange[];
+}
+
+export interface ReportChange {
+  node: string;
+  other_nodes: number;
+  time: string;
+  is_time_exact: boolean;
+  text: string;
+  statement: string | null;
+  sql: string;
+}
+
+export interface ReportSource {
+  id: string;
+  title: string;
+  sql: string;
+  status: ReportStatus;
+  message: string | null;
+  warnings: string[];
+}
+
+export interface ReportChart extends ReportSource {
+  /** Bucket boundaries: one more than each series has values. */
+  times: string[];
+  series: { name: string; values: (number | null)[] }[];
+}
+
+export interface ReportColumn {
+  name: string;
+  label: string;
+  unit: 'text' | 'node' | 'statement' | 'number' | 'seconds' | 'percent' | 'time';
+  is_sum: boolean;
+}
+
+export interface ReportTable extends ReportSource {
+  note: string;
+  columns: ReportColumn[];
+  rows: AnyRow[];
+  is_truncated: boolean;
+}

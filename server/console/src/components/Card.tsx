@@ -1,0 +1,41 @@
+// A titled section that can show the SQL behind it.
+
+import type { ComponentChildren } from 'preact';
+import { useId, useState } from 'preact/hooks';
+import { href } from '../state/route';
+
+export interface CardProps {
+  title: string;
+  subtitle?: ComponentChildren;
+  /** Controls in the header. */
+  tools?: ComponentChildren;
+  statements?: string[];
+  children: ComponentChildren;
+}
+
+export function Card({ title, subtitle, tools, statements = [], children }: CardProps) {
+  const titleId = useId();
+  const [showsSql, setShowsSql] = useState(false);
+  return (
+    <section class="card" aria-labelledby={titleId}>
+      <header>
+        <h2 id={titleId}>{title}</h2>
+        <span class="subtitle">{subtitle}</span>
+        {tools}
+        {statements.length > 0 && (
+          <button type="button" class="quiet" aria-expanded={showsSql} onClick={() => setShowsSql(!showsSql)}>
+            {showsSql ? 'Hide SQL' : 'Show SQL'}
+          </button>
+        )}
+      </header>
+      {showsSql &&
+        [...new Set(statements)].map((statement, index) => (
+          <div class="card-sql" key={index}>
+            <pre>{statement}</pre>
+            <a href={href('sql', { q: statement })}>Open in editor</a>
+          </div>
+        ))}
+      {children}
+    </section>
+  );
+}

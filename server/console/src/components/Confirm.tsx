@@ -1,0 +1,94 @@
+// Shows a statement that changes something, and runs it after confirmation.
+//
+// The dialog belongs to the shell, not to the row that opened it: a refresh cannot close it or change its target.
+
+import { createContext, type ComponentChildren } from 'preact';
+import { useContext, useState } from 'preact/hooks';
+import { query, type Answer } from '../api/query';
+import { useRestriction, type Privilege } from '../state/privileges';
+import { useAction } from '../state/useAction';
+import { refreshAll } from '../state/useQuery';
+import { Dialog } from './Dialog';
+import { Notice } from './messages';
+
+export interface Confirmation {
+  title: string;
+  body: ComponentChildren;
+  statement: string;
+  /** The label of the button that runs the statement. */
+  verb: string;
+  isDestructive?: boolean;
+  /** Announced after success. */
+  done: string;
+  onDone?: (answer: Answer) => void;
+}
+
+export const ConfirmContext = createContext<(confirmation: Confirmation) => void>(() => undefined);
+
+/** `crypto.randomUUID` is unavailable on plain HTTP. */
+const randomKey = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
+
+interface DialogProps {
+  confirmation: Confirmation;
+  onClose: () => void;
+  onDone: (message: string) => void;
+}
+
+export function ConfirmDialog({ confirmation, onClose, onDone }: DialogProps) {
+  const { title, body, statement, verb, isDestructive } = confirmation;
+  const [idempotencyKey] = useState(randomKey);
+  const { start, isRunning, error } = useAction();
+  const run = () =>
+    start(async () => {
+      const answer = await query(statement, { idempotencyKey });
+      confirmation.onDone?.(answer);
+      onDone([confirmation.done, ...answer.warnings].join(' '));
+      refreshAll();
+    });
+  return (
+    <Dialog title={title} isBusy={isRunning} onClose={onClose}>
+      <div>{body}</div>
+      <pre tabIndex={0}>{statement}</pre>
+      {error && (
+        <Notice tone="critical">
+          {error.message}{' '}
+          {error.status === 0 && 'The outcome is unknown. Retrying here applies the change at most once.'}
+        </Notice>
+      )}
+      <footer>
+        <button type="button" autofocus disabled={isRunning} onClick={onClose}>
+          Cancel
+        </button>
+        <button type="button" class={isDestructive ? 'danger' : 'primary'} disabled={isRunning} onClick={run}>
+          {isRunning ? 'Running…' : verb}
+        </button>
+      </footer>
+    </Dialog>
+  );
+}
+
+interface ButtonProps {
+  privilege: Privilege;
+  /** A further reason to disable the button. */
+  restriction?: string;
+  confirmation: () => Confirmation;
+  class?: string;
+  children: string;
+}
+
+/** A button that is disabled in the past, on stale data and without the privilege. */
+export function ChangeButton(props: ButtonProps) {
+  const confirm = useContext(ConfirmContext);
+  const restriction = useRestriction(props.privilege) ?? props.restriction;
+  return (
+    <button
+      type="button"
+      class={props.class ?? 'small'}
+      disabled={restriction !== undefined}
+      title={restriction}
+      onClick={() => confirm(props.confirmation())}
+    >
+      {props.children}
+    </button>
+  );
+}

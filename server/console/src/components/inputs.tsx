@@ -1,0 +1,75 @@
+// Form controls that several pages use.
+
+import { groupBy } from '../lib/group';
+import { nodeName, type NodeKey } from '../sql/nodes';
+import { sql } from '../sql/template';
+import { NODES_MAX } from '../state/nodes';
+import { useTime } from '../state/time';
+import { useQuery } from '../state/useQuery';
+
+interface SegmentedProps<Key extends string> {
+  label: string;
+  options: Record<Key, string>;
+  value: Key;
+  onChange: (value: Key) => void;
+}
+
+/** A row of buttons of which one is pressed. */
+export function Segmented<Key extends string>({ label, options, value, onChange }: SegmentedProps<Key>) {
+  return (
+    <div class="segmented" role="group" aria-label={label}>
+      {(Object.keys(options) as Key[]).map((key) => (
+        <button type="button" key={key} aria-pressed={key === value} onClick={() => onChange(key)}>
+          {options[key]}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+interface InputProps {
+  label: string;
+  value: string;
+  onChange: (value: string) => void;
+}
+
+export function FilterInput({ label, value, onChange }: InputProps) {
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      value={value}
+      onInput={(event) => onChange(event.currentTarget.value)}
+    />
+  );
+}
+
+/** Selects `type` or `type/id`. `none` is the label of the empty selection. */
+export function NodeSelect({ label, none, value, onChange }: InputProps & { none: string }) {
+  const { answer } = useQuery<NodeKey>(
+    sql`SELECT node_type, id AS node_id FROM ${useTime().table(sql`nodes`)} ORDER BY node_type, id LIMIT ${NODES_MAX}`,
+    { once: true },
+  );
+  const nodes = answer?.rows ?? [];
+  const isListed = value === '' || nodes.some((node) => node.node_type === value || nodeName(node) === value);
+  return (
+    <label class="field">
+      <span>{label}</span>
+      <select value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+        <option value="">{none}</option>
+        {!isListed && <option value={value}>{value}</option>}
+        {[...groupBy(nodes, (node) => node.node_type)].map(([type, members]) => (
+          <optgroup key={type} label={type}>
+            <option value={type}>All {type} nodes</option>
+            {members.map(nodeName).map((name) => (
+              <option key={name} value={name}>
+                {name}
+              </option>
+            ))}
+          </optgroup>
+        ))}
+      </select>
+    </label>
+  );
+}

@@ -1,0 +1,11 @@
+// The entry point of app.js and app.css.
+
+import { render } from 'preact';
+import { App } from './shell/App';
+import './styles/theme.css';
+import './styles/controls.css';
+import './styles/shell.css';
+import './styles/panel.css';
+import './styles/pages.css';
+
+render(<App />, document.body);

@@ -1,0 +1,153 @@
+// Starts a change. It can be applied only after a dry run of the same inputs.
+
+import { useState } from 'preact/hooks';
+import { query, type Answer } from '../../api/query';
+import { Card } from '../../components/Card';
+import { ChangeButton } from '../../components/Confirm';
+import { NodeSelect } from '../../components/inputs';
+import { Notice, Warnings } from '../../components/messages';
+import { plural } from '../../lib/format';
+import { nodeCondition } from '../../sql/nodes';
+import { identifier, sql } from '../../sql/template';
+import { useRestriction } from '../../state/privileges';
+import { setParams } from '../../state/route';
+import { useAction } from '../../state/useAction';
+import { useQuery } from '../../state/useQuery';
+import { Preview, type PlannedSetting } from './Preview';
+
+const SUGGESTIONS_MAX = 5000;
+
+const ROLLOUTS = {
+  one: {
+    label: 'Canary: one node first',
+    clause: sql`CANARY 1`,
+    effect: 'One node changes now, and the rest when you resume.',
+  },
+  tenth: {
+    label: 'Canary: 10% first',
+    clause: sql`CANARY 10%`,
+    effect: '10% of them change now, and the rest when you resume.',
+  },
+  all: { label: 'All nodes at once', clause: sql``, effect: 'The change takes effect at once.' },
+};
+
+function Suggestions({ id, nodes }: { id: string; nodes: string }) {
+  const { answer } = useQuery<{ key: string }>(
+    sql`SELECT DISTINCT \`key\` FROM cluster_config WHERE ${nodeCondition(nodes)} ORDER BY 1 LIMIT ${SUGGESTIONS_MAX}`,
+    { once: true },
+  );
+  return (
+    <datalist id={id}>
+      {answer?.rows.map(({ key }) => (
+        <option key={key} value={key} />
+      ))}
+    </datalist>
+  );
+}
+
+export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: string; initialSetting: string }) {
+  const [form, setForm] = useState({
+    nodes: initialNodes,
+    setting: initialSetting,
+    value: '',
+    rollout: 'one' as keyof typeof ROLLOUTS,
+  });
+  const restriction = useRestriction('CONFIG');
+  const dryRun = useAction<Answer<PlannedSetting>>();
+  const edit = (fields: Partial<typeof form>) => {
+    dryRun.reset();
+    setForm({ ...form, ...fields });
+  };
+
+  const { nodes, setting, value } = form;
+  const isOneNode = nodes.includes('/');
+  const rollout = ROLLOUTS[isOneNode ? 'all' : form.rollout];
+  const statement = sql`SET CONFIG ${isOneNode ? nodes : identifier(nodes)} ${setting.trim()} = ${value} ${rollout.clause}`;
+  const isComplete = nodes !== '' && setting.trim() !== '';
+  const submit = (event: Event) => {
+    event.preventDefault();
+    dryRun.start((signal) => query(sql`${statement} DRY RUN`.text, { signal }));
+  };
+  const confirmation = (plan: Answer<PlannedSetting>) => ({
+    title: `Change ${setting} on ${plural(plan.rows.length, 'node')}?`,
+    body: `${rollout.effect} It is rejected if the setting has changed since the dry run.`,
+    statement: sql`${statement} IF REVISION = ${plan.revision}`.text,
+    verb: 'Apply change',
+    done: 'The change was started.',
+    onDone(answer: Answer) {
+      edit({ value: '' });
+      setParams({ change: String(answer.rows[0]?.change_id ?? '') });
+    },
+  });
+
+  const plan = dryRun.result;
+  return (
+    <Card
+      title="Change a setting"
+      subtitle="A dry run shows the effect before anything changes"
+      statements={isComplete ? [statement.text] : []}
+    >
+      {restriction && <Notice tone="neutral">{restriction}</Notice>}
+      <form onSubmit={submit}>
+        <fieldset class="form-row" disabled={restriction !== undefined}>
+          <NodeSelect
+            label="Nodes"
+            none="Choose nodes"
+            value={nodes}
+            onChange={(selected) => edit({ nodes: selected })}
+          />
+          <label class="field grow">
+            <span>Setting</span>
+            <input
+              list="settings"
+              autocomplete="off"
+              spellcheck={false}
+              value={setting}
+              onInput={(event) => edit({ setting: event.currentTarget.value })}
+            />
+          </label>
+          <label class="field grow">
+            <span>New value</span>
+            <input
+              autocomplete="off"
+              spellcheck={false}
+              value={value}
+              onInput={(event) => edit({ value: event.currentTarget.value })}
+            />
+          </label>
+          <label class="field">
+            <span>Rollout</span>
+            <select
+              disabled={isOneNode}
+              value={isOneNode ? 'all' : form.rollout}
+              onChange={(event) => edit({ rollout: event.currentTarget.value as keyof typeof ROLLOUTS })}
+            >
+              {Object.entries(ROLLOUTS).map(([id, { label }]) => (
+                <option key={id} value={id}>
+                  {label}
+                </option>
+              ))}
+            </select>
+          </label>
+          <button type="submit" class={plan ? undefined : 'primary'} disabled={!isComplete || dryRun.isRunning}>
+            Dry run
+          </button>
+        </fieldset>
+      </form>
+      {nodes && !restriction && <Suggestions id="settings" nodes={nodes} />}
+      {dryRun.error && <Notice tone="critical">{dryRun.error.message}</Notice>}
+      {plan && (
+        <>
+          <Preview rows={plan.rows} />
+          <Warnings warnings={plan.warnings} />
+          <div class="card-actions">
+            <span role="status">Nothing has changed yet. {rollout.effect}</span>
+            <ChangeButton privilege="CONFIG" class="primary" confirmation={() => confirmation(plan)}>
+              {`Apply to ${plural(plan.rows.length, 'node')}`}
+            </ChangeButton>
+          </div>
+        </>
+      )}
+    </Card>
+  );
+}

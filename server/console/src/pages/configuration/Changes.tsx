@@ -1,0 +1,71 @@
+// The changes that were made through Unum, and their progress.
+
+import { Badge } from '../../components/Badge';
+import { Code, Meter, When } from '../../components/cells';
+import { DataTable, type Column } from '../../components/DataTable';
+import { Panel } from '../../components/Panel';
+import { sql } from '../../sql/template';
+import { href } from '../../state/route';
+import { useTime } from '../../state/time';
+import { useQuery } from '../../state/useQuery';
+import { ChangeButtons } from './ChangeButtons';
+
+interface Change {
+  id: string;
+  state: string;
+  statement: string;
+  targets: string;
+  applied: string;
+  failed: string;
+  who: string | null;
+  created_at: string;
+}
+
+const COLUMNS: Column<Change>[] = [
+  { label: 'Change', cell: (row) => <a href={href('configuration', { change: row.id })}>{row.id}</a> },
+  { label: 'Time', cell: (row) => <When time={row.created_at} /> },
+  {
+    label: 'Statement',
+    kind: 'wide',
+    cell: (row) => (
+      <>
+        <Code text={row.statement} />
+        {row.who && <small>by {row.who}</small>}
+      </>
+    ),
+  },
+  { label: 'State', cell: (row) => <Badge>{row.state}</Badge> },
+  {
+    label: 'Applied',
+    kind: 'number',
+    cell: ({ applied, targets, failed }) => (
+      <Meter
+        percent={(100 * Number(applied)) / Number(targets)}
+        label={`${applied} of ${targets}${failed === '0' ? '' : `, ${failed} failed`}`}
+        tone={failed === '0' ? undefined : 'critical'}
+      />
+    ),
+  },
+  { label: 'Actions', kind: 'actions', cell: (row) => <ChangeButtons id={row.id} state={row.state} /> },
+];
+
+export function Changes() {
+  const time = useTime();
+  const query = useQuery<Change>(sql`
+SELECT id, state, statement, targets, applied, failed, who, created_at FROM config_changes
+WHERE created_at <= ${time.to} ORDER BY id DESC`);
+  return (
+    <Panel
+      title="Rollouts"
+      subtitle="Changes made through Unum"
+      query={query}
+      note={
+        time.isPast &&
+        'These changes were started before the selected time. Their progress has no history and is current.'
+      }
+      empty="No change that you can read has been made through Unum."
+    >
+      {(rows) => <DataTable label="Rollouts" columns={COLUMNS} rows={rows} rowKey={(row) => row.id} pageSize={5} />}
+    </Panel>
+  );
+}

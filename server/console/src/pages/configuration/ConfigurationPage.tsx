@@ -1,0 +1,25 @@
+// The Configuration page: differences between nodes, and changes from dry run to rollback.
+
+import { RecentChanges } from '../../panels/RecentChanges';
+import type { Route } from '../../state/route';
+import { ChangeForm } from './ChangeForm';
+import { ChangeProgress } from './ChangeProgress';
+import { Changes } from './Changes';
+import { Differences } from './Differences';
+
+export function ConfigurationPage({ route: { params } }: { route: Route }) {
+  const change = /^\d+$/.exec(params.get('change') ?? '')?.[0];
+  const nodes = params.get('nodes') ?? '';
+  const setting = params.get('key') ?? '';
+  return (
+    <>
+      <ChangeForm key={`${nodes} ${setting}`} initialNodes={nodes} initialSetting={setting} />
+      {change && <ChangeProgress key={change} id={change} />}
+      <Changes />
+      <div class="columns even">
+        <Differences />
+        <RecentChanges />
+      </div>
+    </>
+  );
+}

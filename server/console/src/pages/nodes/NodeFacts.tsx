@@ -1,0 +1,89 @@
+// One node's status and host.
+
+import { Badge } from '../../components/Badge';
+import { LongText } from '../../components/cells';
+import { Notice } from '../../components/messages';
+import { Panel } from '../../components/Panel';
+import { formatBytes, formatTime } from '../../lib/format';
+import { sql } from '../../sql/template';
+import { labelList } from '../../state/nodes';
+import { href } from '../../state/route';
+import { useTime } from '../../state/time';
+import { useQuery } from '../../state/useQuery';
+
+interface Facts {
+  status: string;
+  status_since: string;
+  received_at: string | null;
+  ip: string | null;
+  version: string | null;
+  labels: string | null;
+  hostname: string | null;
+  os: string | null;
+  cores: string | null;
+  memory_total: string | null;
+  started_at: string | null;
+}
+
+function FactList({ row }: { row: Facts }) {
+  const facts = {
+    'Last push': formatTime(row.received_at),
+    Started: row.started_at && formatTime(row.started_at),
+    Version: row.version,
+    Address: row.ip,
+    Host: row.hostname,
+    System: row.os,
+    Cores: row.cores,
+    Memory: row.memory_total && formatBytes(row.memory_total),
+    Labels: labelList(row.labels).join(', '),
+  };
+  return (
+    <>
+      {row.status !== 'up' && (
+        <Notice tone="warning">
+          This node is {row.status}. The panels below show the last data that it pushed, and Sources may name the cause.
+        </Notice>
+      )}
+      <dl class="facts">
+        <div>
+          <dt>Status</dt>
+          <dd>
+            {/* A failing source makes a node stale without advancing status_since. */}
+            <Badge>{row.status}</Badge> {row.status !== 'stale' && `since ${formatTime(row.status_since)}`}
+          </dd>
+        </div>
+        {Object.entries(facts).map(
+          ([name, value]) =>
+            value && (
+              <div key={name}>
+                <dt>{name}</dt>
+                <dd>
+                  <LongText text={value} />
+                </dd>
+              </div>
+            ),
+        )}
+      </dl>
+    </>
+  );
+}
+
+export function NodeFacts({ type, id }: { type: string; id: string }) {
+  const time = useTime();
+  const query = useQuery<Facts>(sql`
+SELECT n.status, n.status_since, n.received_at, n.ip, n.version, n.labels,
+  i.hostname, i.os, i.cores, i.memory_total, i.started_at
+FROM ${time.table(sql`nodes`)} n
+LEFT JOIN ${time.table(sql`cluster_node_info`)} i ON i.node_type = n.node_type AND i.node_id = n.id
+WHERE n.node_type = ${type} AND n.id = ${id}`);
+  return (
+    <Panel
+      title="Summary"
+      tools={<a href={href('statements', { nodes: `${type}/${id}` })}>Statements of this node</a>}
+      query={query}
+      empty="This node does not exist at the selected time."
+    >
+      {([row]) => row && <FactList row={row} />}
+    </Panel>
+  );
+}

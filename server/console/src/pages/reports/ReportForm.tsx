@@ -1,0 +1,108 @@
+// Chooses a report's nodes and reference. Its range is the time picker's.
+
+import { useState } from 'preact/hooks';
+import type { ReportRequest } from '../../api/report';
+import { Card } from '../../components/Card';
+import { NodeSelect } from '../../components/inputs';
+import { Notice } from '../../components/messages';
+import { formatTime, parseTime, toLocalInput, toRfc3339 } from '../../lib/format';
+import { sql } from '../../sql/template';
+import { useTime, type Samples } from '../../state/time';
+import { useQuery } from '../../state/useQuery';
+
+const DAY_MS = 86_400_000;
+const BASELINE_PREFIX = 'baseline:';
+
+const REFERENCES = {
+  default: 'The time before the range',
+  day: 'The same time a day earlier',
+  week: 'The same time a week earlier',
+  custom: 'Another range',
+};
+
+const iso = (timeMs: number) => new Date(timeMs).toISOString();
+
+function comparison(reference: string, samples: Samples, custom: { from: string; to: string }): Partial<ReportRequest> {
+  const earlier = (days: number) => ({ compare_from: iso(parseTime(samples.firstAt) - days * DAY_MS) });
+  if (reference === 'day') return earlier(1);
+  if (reference === 'week') return earlier(7);
+  if (reference === 'custom')
+    return { compare_from: iso(Date.parse(custom.from)), compare_to: iso(Date.parse(custom.to)) };
+  return reference.startsWith(BASELINE_PREFIX) ? { baseline: reference.slice(BASELINE_PREFIX.length) } : {};
+}
+
+interface Props {
+  isRunning: boolean;
+  onSubmit: (request: ReportRequest) => void;
+  onCancel: () => void;
+}
+
+export function ReportForm({ isRunning, onSubmit, onCancel }: Props) {
+  const { samples, firstSample, atMs, rangeS } = useTime();
+  const [nodes, setNodes] = useState('');
+  const [reference, setReference] = useState('default');
+  const [custom, setCustom] = useState(() => {
+    const startMs = (atMs ?? Date.now()) - rangeS * 1000;
+    return { from: toLocalInput(startMs - rangeS * 1000), to: toLocalInput(startMs) };
+  });
+  const baselines = useQuery<{ name: string }>(
+    sql`SELECT name FROM information_schema.history_baselines ORDER BY name`,
+  );
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (!samples) return;
+    const range = { from: toRfc3339(samples.firstAt), to: toRfc3339(samples.lastAt) };
+    onSubmit({ ...range, ...comparison(reference, samples, custom), nodes: nodes ? [nodes] : [] });
+  };
+  const timeField = (end: 'from' | 'to') => (
+    <label class="field">
+      <span>Compare {end}</span>
+      <input
+        type="datetime-local"
+        step={1}
+        required
+        value={custom[end]}
+        onInput={(event) => setCustom({ ...custom, [end]: event.currentTarget.value })}
+      />
+    </label>
+  );
+  const { obstacle } = firstSample;
+  return (
+    <Card
+      title="Workload report"
+      subtitle={
+        samples && `${formatTime(samples.firstAt)} to ${formatTime(samples.lastAt)}. The time picker sets the range.`
+      }
+    >
+      {obstacle?.kind === 'unavailable' && <Notice tone="neutral">{obstacle.message}</Notice>}
+      <form class="form-row" onSubmit={submit}>
+        <NodeSelect label="Nodes" none="All nodes" value={nodes} onChange={setNodes} />
+        <label class="field">
+          <span>Compare with</span>
+          <select value={reference} onChange={(event) => setReference(event.currentTarget.value)}>
+            {Object.entries(REFERENCES).map(([id, label]) => (
+              <option key={id} value={id}>
+                {label}
+              </option>
+            ))}
+            {baselines.answer?.rows.map(({ name }) => (
+              <option key={name} value={BASELINE_PREFIX + name}>
+                Baseline {name}
+              </option>
+            ))}
+          </select>
+        </label>
+        {reference === 'custom' && timeField('from')}
+        {reference === 'custom' && timeField('to')}
+        <button type="submit" class="primary" disabled={isRunning || obstacle !== undefined}>
+          Create report
+        </button>
+        {isRunning && (
+          <button type="button" onClick={onCancel}>
+            Cancel
+          </button>
+        )}
+      </form>
+    </Card>
+  );
+}

@@ -1,0 +1,73 @@
+// A statement's result as a grid, a chart or a CSV file.
+
+import { useMemo, useState } from 'preact/hooks';
+import { isNumeric, isTime, type Answer, type AnyRow, type ResultColumn } from '../../api/query';
+import { Card } from '../../components/Card';
+import { LongText } from '../../components/cells';
+import { DataTable, type Column } from '../../components/DataTable';
+import { Segmented } from '../../components/inputs';
+import { Empty, Warnings } from '../../components/messages';
+import { toCsv } from '../../lib/csv';
+import { download } from '../../lib/download';
+import { formatSeconds, formatTime, plural } from '../../lib/format';
+import { ResultChart } from './ResultChart';
+
+const PAGE_SIZE = 50;
+
+export interface Outcome {
+  statement: string;
+  answer: Answer;
+  receivedAtMs: number;
+}
+
+function gridColumn(column: ResultColumn): Column<AnyRow> {
+  return {
+    label: column.name,
+    kind: isNumeric(column) ? 'number' : undefined,
+    sortBy: (row) => row[column.name],
+    cell(row) {
+      const value = row[column.name];
+      return value == null ? <i class="muted">NULL</i> : <LongText text={String(value)} />;
+    },
+  };
+}
+
+export function ResultCard({ outcome: { statement, answer, receivedAtMs } }: { outcome: Outcome }) {
+  const [view, setView] = useState<'grid' | 'chart'>('grid');
+  const columns = useMemo(() => answer.columns.map(gridColumn), [answer]);
+  const facts = [
+    plural(answer.rows.length, 'row'),
+    formatSeconds(answer.elapsed_us / 1e6),
+    `revision ${answer.revision}`,
+    `run at ${formatTime(receivedAtMs)}`,
+  ];
+  return (
+    <Card
+      title="Result"
+      subtitle={<span role="status">{facts.join(' · ')}</span>}
+      statements={[statement]}
+      tools={
+        <>
+          <Segmented label="View" options={{ grid: 'Grid', chart: 'Chart' }} value={view} onChange={setView} />
+          <button
+            type="button"
+            class="small"
+            onClick={() => download('result.csv', toCsv(answer.columns, answer.rows))}
+          >
+            Download CSV
+          </button>
+        </>
+      }
+    >
+      {answer.rows.length === 0 && <Empty>The statement returned no rows.</Empty>}
+      {answer.rows.length > 0 && view === 'chart' && <ResultChart answer={answer} />}
+      {answer.rows.length > 0 && view === 'grid' && (
+        <div class="grid">
+          <DataTable label="Result" columns={columns} rows={answer.rows} pageSize={PAGE_SIZE} />
+          {answer.columns.some(isTime) && <p class="footnote">Times in the grid are in UTC.</p>}
+        </div>
+      )}
+      <Warnings warnings={answer.warnings} />
+    </Card>
+  );
+}

@@ -1,0 +1,158 @@
+// The findings of the rules, for the cluster or one node.
+
+import { useState } from 'preact/hooks';
+import { Badge } from '../components/Badge';
+import { LongText, NodeLink, When } from '../components/cells';
+import { ChangeButton } from '../components/Confirm';
+import { DataTable, type Column } from '../components/DataTable';
+import { Segmented } from '../components/inputs';
+import { Empty } from '../components/messages';
+import { Panel } from '../components/Panel';
+import { formatTime, plural } from '../lib/format';
+import { groupBy } from '../lib/group';
+import { nodeCondition } from '../sql/nodes';
+import { integer, sql } from '../sql/template';
+import { useTime } from '../state/time';
+import { useQuery } from '../state/useQuery';
+
+const FINDINGS_MAX = 1000;
+
+interface Finding {
+  id: string;
+  rule: string;
+  severity: string;
+  state: string;
+  node_type: string | null;
+  node_id: string | null;
+  item: string | null;
+  value: string | null;
+  reference: string | null;
+  hint: string | null;
+  started_at: string;
+  fired_at: string | null;
+  resolved_at: string | null;
+  acknowledged_by: string | null;
+  acknowledged_at: string | null;
+}
+
+/** Whether a finding has fired and is not resolved. */
+const isActive = (row: Finding) => row.fired_at !== null && ['firing', 'unknown'].includes(row.state);
+
+const ruleTitle = (name: string) =>
+  name.replaceAll('_', ' ').replace(/\b(cpu|id|wal)\b/g, (word) => word.toUpperCase());
+
+const subject = ({ node_type, node_id }: Finding) =>
+  node_type && node_id ? (
+    <NodeLink name={`${node_type}/${node_id}`} />
+  ) : (
+    <span class="muted">{node_type ?? 'cluster'}</span>
+  );
+
+function Acknowledge({ finding }: { finding: Finding }) {
+  if (finding.acknowledged_at) {
+    return <small>Acknowledged{finding.acknowledged_by && ` by ${finding.acknowledged_by}`}</small>;
+  }
+  if (finding.state === 'resolved') return null;
+  const confirmation = () => ({
+    title: 'Acknowledge this finding?',
+    body: `Other users will see that you know about ${finding.rule}. The finding stays open until its cause is gone.`,
+    statement: sql`ACKNOWLEDGE FINDING ${integer(finding.id)}`.text,
+    verb: 'Acknowledge',
+    done: 'The finding was acknowledged.',
+  });
+  return (
+    <ChangeButton privilege="NODE_ADMIN" confirmation={confirmation}>
+      Acknowledge
+    </ChangeButton>
+  );
+}
+
+const COLUMNS: Column<Finding>[] = [
+  { label: 'Severity', cell: (row) => <Badge tone={isActive(row) ? undefined : 'neutral'}>{row.severity}</Badge> },
+  { label: 'Node', cell: subject, sortBy: (row) => row.node_id },
+  {
+    label: 'Finding',
+    kind: 'wide',
+    sortBy: (row) => row.rule,
+    cell: (row) => (
+      <>
+        <b class="rule-name" title={row.rule}>
+          {ruleTitle(row.rule)}
+        </b>{' '}
+        <LongText text={[row.item, row.value].filter(Boolean).join(': ')} />
+        {row.reference && <span class="muted"> (expected {row.reference})</span>}
+        <small>{row.hint}</small>
+      </>
+    ),
+  },
+  {
+    label: 'State',
+    cell: (row) => (
+      <span class="nowrap">
+        {row.state}
+        {row.state === 'resolved' && <small>at {formatTime(row.resolved_at)}</small>}
+      </span>
+    ),
+  },
+  { label: 'Since', cell: (row) => <When time={row.started_at} />, sortBy: (row) => row.started_at },
+  { label: 'Actions', kind: 'actions', cell: (row) => <Acknowledge finding={row} /> },
+];
+
+export function Findings({ node }: { node?: string }) {
+  const time = useTime();
+  const [scope, setScope] = useState<'active' | 'all'>('active');
+  const state = time.isPast
+    ? sql`CASE WHEN resolved_at <= ${time.to} THEN 'resolved' WHEN fired_at <= ${time.to} THEN 'firing' ELSE 'pending' END AS state`
+    : sql`state`;
+  const findings = useQuery<Finding>(sql`
+SELECT id, rule, severity, node_type, node_id, item, value, reference, hint, started_at, fired_at, resolved_at,
+  acknowledged_by, acknowledged_at, ${state}
+FROM inspection.findings
+WHERE started_at <= ${time.to} AND (resolved_at IS NULL OR resolved_at > ${scope === 'active' ? time.to : time.from})
+  AND ${node ? nodeCondition(node) : sql`TRUE`}
+ORDER BY state = 'resolved', state = 'pending' OR fired_at IS NULL, FIELD(severity, 'critical', 'warning', 'info'),
+  acknowledged_at IS NOT NULL, started_at, id
+LIMIT ${FINDINGS_MAX}`);
+  const rules = useQuery<{ checked: string }>(
+    sql`SELECT COUNT(*) AS checked FROM inspection.rules WHERE status = 'ok'`,
+  );
+
+  const open = findings.answer?.rows.filter((row) => row.state !== 'resolved') ?? [];
+  const counts = [...groupBy(open, (row) => (isActive(row) ? row.severity : 'pending'))].map(
+    ([name, rows]) => `${rows.length} ${name}`,
+  );
+  const checked = Number(rules.answer?.rows[0]?.checked);
+  const shown = findings.answer?.rows.filter((row) => scope === 'all' || isActive(row)) ?? [];
+  const empty = `No ${scope === 'active' ? 'active ' : ''}findings in the data that you can read.`;
+  const pastNote = 'Values and acknowledgements are the latest ones, not those at the selected time.';
+  return (
+    <Panel
+      title="Findings"
+      subtitle={[...counts, !time.isPast && checked && `${plural(checked, 'rule')} checked`]
+        .filter(Boolean)
+        .join(' · ')}
+      tools={
+        <Segmented
+          label="Findings to show"
+          options={{ active: 'Active', all: 'All in range' }}
+          value={scope}
+          onChange={setScope}
+        />
+      }
+      query={findings}
+      extras={[rules]}
+      limit={FINDINGS_MAX}
+      note={time.isPast && shown.length > 0 && pastNote}
+      empty={empty}
+      missing="This cluster has no rules."
+    >
+      {() =>
+        shown.length > 0 ? (
+          <DataTable label="Findings" columns={COLUMNS} rows={shown} rowKey={(row) => row.id} pageSize={5} />
+        ) : (
+          <Empty>{empty}</Empty>
+        )
+      }
+    </Panel>
+  );
+}

@@ -1,0 +1,57 @@
+// Buttons that cancel a session's statement or close the session.
+
+import { Code } from '../components/cells';
+import { ChangeButton } from '../components/Confirm';
+import { nodeName, REPLICA_TYPE, type NodeKey } from '../sql/nodes';
+import { integer, sql } from '../sql/template';
+
+export interface Target extends NodeKey {
+  id: string;
+  /** Whether the row is current: up, stale or down. */
+  status: string;
+  user: string | null;
+  host: string | null;
+  info: string | null;
+}
+
+export function KillButtons({ target }: { target: Target }) {
+  const node = nodeName(target);
+  // Without ON NODE, KILL affects Unum's own queries.
+  const onNode = target.node_type === REPLICA_TYPE ? sql`` : sql`ON NODE ${node}`;
+  const restriction = target.status === 'up' ? undefined : `The node's sessions are ${target.status}.`;
+  const body = (effect: string) => (
+    <>
+      <p>
+        Session {target.id} on <b>{node}</b> belongs to <b>{target.user ?? 'an unknown user'}</b>
+        {target.host && ` at ${target.host}`}. {effect}
+      </p>
+      <Code text={target.info} />
+    </>
+  );
+  const killQuery = () => ({
+    title: 'Kill this query?',
+    body: body('The statement that it is running is cancelled. Its transaction may keep its locks.'),
+    statement: sql`KILL QUERY ${integer(target.id)} ${onNode}`.text,
+    verb: 'Kill query',
+    isDestructive: true,
+    done: `The query of session ${target.id} on ${node} was killed.`,
+  });
+  const killSession = () => ({
+    title: 'Kill this session?',
+    body: body('It is closed, and its open transaction is rolled back.'),
+    statement: sql`KILL ${integer(target.id)} ${onNode}`.text,
+    verb: 'Kill session',
+    isDestructive: true,
+    done: `Session ${target.id} on ${node} was killed.`,
+  });
+  return (
+    <span class="buttons">
+      <ChangeButton privilege="CONNECTION_ADMIN" restriction={restriction} confirmation={killQuery}>
+        Kill query
+      </ChangeButton>
+      <ChangeButton privilege="CONNECTION_ADMIN" restriction={restriction} confirmation={killSession}>
+        Kill session
+      </ChangeButton>
+    </span>
+  );
+}

@@ -1,0 +1,101 @@
+// The frame around every page, and the state that pages share.
+
+import type { ComponentChildren } from 'preact';
+import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
+import type { Session } from '../api/session';
+import { ConfirmContext, ConfirmDialog, type Confirmation } from '../components/Confirm';
+import { Empty, Notice } from '../components/messages';
+import { ConnectionContext, useHeartbeat } from '../state/connection';
+import { PrivilegeContext, useGrants } from '../state/privileges';
+import { useRoute } from '../state/route';
+import { parseSelection } from '../state/selection';
+import { TimeContext, useTimeWindow } from '../state/time';
+import { PastBanner, StaleBanner } from './banners';
+import { PAGES } from './pages';
+import { useShortcuts } from './shortcuts';
+import { Sidebar } from './Sidebar';
+import { TimePicker } from './TimePicker';
+
+const TOAST_MS = 8000;
+
+export function Shell({ session, onToggleTheme }: { session: Session; onToggleTheme: () => void }) {
+  const route = useRoute();
+  const connection = useHeartbeat();
+  const time = useTimeWindow(parseSelection(route.params));
+  const hasPrivilege = useGrants(session);
+  const [confirmation, setConfirmation] = useState<Confirmation>();
+  const [toast, setToast] = useState('');
+  const heading = useRef<HTMLHeadingElement>(null);
+  useShortcuts(time, connection);
+
+  const page = PAGES.find(({ id }) => id === (route.path[0] ?? 'overview'));
+  const path = route.path.join('/');
+  const title = page ? route.path.slice(1).join('/') || page.title : 'Page not found';
+  useEffect(() => {
+    document.title = `${title} · Unum`;
+    scrollTo(0, 0);
+    heading.current?.focus();
+  }, [title]);
+  // The browser's Back button works while a dialog is open, and can lead into the past.
+  useEffect(() => setConfirmation(undefined), [path, time.atMs]);
+  useEffect(() => {
+    const timer = setTimeout(() => setToast(''), TOAST_MS);
+    return () => clearTimeout(timer);
+  }, [toast]);
+
+  const finish = (message: string) => {
+    setConfirmation(undefined);
+    setToast(message);
+  };
+  return (
+    <ConnectionContext.Provider value={connection}>
+      <TimeContext.Provider value={time}>
+        <PrivilegeContext.Provider value={hasPrivilege}>
+          <ConfirmContext.Provider value={setConfirmation}>
+            <div class="shell">
+              <Sidebar session={session} current={page} onToggleTheme={onToggleTheme} />
+              <main>
+                <div class="top">
+                  <header>
+                    <h1 ref={heading} tabIndex={-1}>
+                      {title}
+                    </h1>
+                    <TimePicker />
+                  </header>
+                  <StaleBanner replica={session.replica} />
+                  <PastBanner />
+                </div>
+                <div class="page">
+                  <ErrorBoundary key={path}>
+                    {page ? (
+                      <page.View route={route} />
+                    ) : (
+                      <Empty>This page does not exist. Choose one from the menu.</Empty>
+                    )}
+                  </ErrorBoundary>
+                </div>
+                <div class="toast" role="status">
+                  {toast}
+                </div>
+                {confirmation && (
+                  <ConfirmDialog
+                    confirmation={confirmation}
+                    onClose={() => setConfirmation(undefined)}
+                    onDone={finish}
+                  />
+                )}
+              </main>
+            </div>
+          </ConfirmContext.Provider>
+        </PrivilegeContext.Provider>
+      </TimeContext.Provider>
+    </ConnectionContext.Provider>
+  );
+}
+
+/** Keeps the navigation usable if a page cannot render what a node pushed. */
+function ErrorBoundary({ children }: { children: ComponentChildren }) {
+  const [error] = useErrorBoundary(console.error) as [unknown, unknown];
+  if (!error) return <>{children}</>;
+  return <Notice tone="critical">This page cannot be displayed: {error instanceof Error && error.message}</Notice>;
+}

@@ -1,0 +1,20 @@
+// Conditions on `node_type` and `node_id`.
+
+import { sql, type Sql } from './template';
+
+export interface NodeKey {
+  node_type: string;
+  node_id: string;
+}
+
+/** The node type under which replicas publish their own tables. */
+export const REPLICA_TYPE = 'unum';
+
+export const nodeName = (node: NodeKey) => `${node.node_type}/${node.node_id}`;
+
+/** Selects `type` or `type/id`. The empty string selects all nodes except Unum's replicas. */
+export function nodeCondition(selection: string): Sql {
+  const [type, id] = selection.split('/');
+  if (!type) return sql`node_type <> ${REPLICA_TYPE}`;
+  return id ? sql`node_type = ${type} AND node_id = ${id}` : sql`node_type = ${type}`;
+}

@@ -1,0 +1,47 @@
+// Builds SQL. Every value passes through `quote`, so the text that a panel shows is exactly the text that ran.
+
+/** Why a query cannot run. */
+export type Obstacle = { kind: 'loading' } | { kind: 'unavailable'; message: string };
+
+/** A statement or a part of one. */
+export interface Sql {
+  readonly text: string;
+  /** The text without the sample IDs that advance in live mode. A panel keeps its rows while this stays the same. */
+  readonly identity: string;
+  /** A query that reads samples and no current table always returns the same rows, so it needs no polling. */
+  readonly readsSamples?: boolean;
+  readonly readsCurrent?: boolean;
+  readonly obstacle?: Obstacle;
+}
+
+const ESCAPES: Record<string, string> = { "'": "''", '\\': '\\\\', '\0': '\\0', '\r': '\\r', '\n': '\\n' };
+
+/** Returns a SQL literal. */
+export function quote(value: string | number): string {
+  if (typeof value === 'string') return `'${value.replace(/['\\\0\r\n]/g, (match) => ESCAPES[match] ?? match)}'`;
+  if (!Number.isFinite(value)) throw new RangeError(`${value} is not a valid SQL number`);
+  return value < 0 ? `(${value})` : String(value);
+}
+
+const fragment = (text: string): Sql => ({ text, identity: text });
+
+/** A template tag that quotes strings and numbers, and inserts other fragments unchanged. */
+export function sql(strings: TemplateStringsArray, ...values: (Sql | string | number)[]): Sql {
+  const parts = values.map((value) => (typeof value === 'object' ? value : fragment(quote(value))));
+  const join = (field: 'text' | 'identity') => strings.map((text, i) => text + (parts[i]?.[field] ?? '')).join('');
+  return {
+    text: join('text').trim(),
+    identity: join('identity'),
+    readsSamples: parts.some((part) => part.readsSamples),
+    readsCurrent: parts.some((part) => part.readsCurrent),
+    obstacle: parts.find((part) => part.obstacle)?.obstacle,
+  };
+}
+
+export const identifier = (name: string) => fragment(`\`${name.replaceAll('`', '``')}\``);
+
+/** An unsigned integer that may exceed 2^53, such as a session ID. */
+export function integer(digits: string): Sql {
+  if (!/^\d+$/.test(digits)) throw new RangeError(`${digits} is not a valid ID`);
+  return fragment(digits);
+}

@@ -1,0 +1,34 @@
+// Detects that the serving replica is unreachable or has lost quorum.
+
+import { createContext } from 'preact';
+import { useContext, useEffect } from 'preact/hooks';
+import type { ApiError } from '../api/http';
+import { parseTime } from '../lib/format';
+import { sql } from '../sql/template';
+import { refreshAll, useQuery } from './useQuery';
+
+/** Both the timeout of a heartbeat and the pause before the next one. */
+const HEARTBEAT_MS = 5000;
+
+export interface Connection {
+  /** Set while the replica cannot serve current data. */
+  error?: ApiError;
+  lastContactMs?: number;
+  /** The replica's clock, which the browser's may differ from. */
+  nowMs: () => number;
+}
+
+export function useHeartbeat(): Connection {
+  const { answer, receivedAtMs, error } = useQuery<{ now: string }>(sql`SELECT NOW(6) AS now`, {
+    timeoutMs: HEARTBEAT_MS,
+    pollMsMax: HEARTBEAT_MS,
+  });
+  const isLost = error !== undefined;
+  useEffect(() => (isLost ? refreshAll : undefined), [isLost]);
+  const now = answer?.rows[0]?.now;
+  const offsetMs = now && receivedAtMs ? parseTime(now) - receivedAtMs : 0;
+  return { error, lastContactMs: receivedAtMs, nowMs: () => Date.now() + offsetMs };
+}
+
+export const ConnectionContext = createContext<Connection>({ nowMs: Date.now });
+export const useConnection = () => useContext(ConnectionContext);

@@ -1,0 +1,93 @@
+// Runs a query and keeps its result current.
+
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { ApiError } from '../api/http';
+import { isDenied, isMissingData, query, type Answer, type QueryOptions } from '../api/query';
+import type { Sql } from '../sql/template';
+
+const POLL_MS = 5000;
+const POLL_MS_MAX = 60_000;
+
+/** An expensive query is repeated less often: the pause is at least this many times its time on the server. */
+const PAUSE_FACTOR = 5;
+
+export interface QueryState<Row> {
+  sql: Sql;
+  /** The latest result. Together with `error`, it is stale. */
+  answer?: Answer<Row>;
+  receivedAtMs?: number;
+  error?: ApiError;
+}
+
+interface Options extends Pick<QueryOptions, 'consistency' | 'timeoutMs'> {
+  /** Whether to run the query only until it succeeds. */
+  once?: boolean;
+  pollMs?: number;
+  pollMsMax?: number;
+}
+
+const refreshes = new EventTarget();
+
+/** Repeats all queries on the page now, for example after a change. */
+export const refreshAll = () => void refreshes.dispatchEvent(new Event('refresh'));
+
+export function useQuery<Row>(
+  sql: Sql,
+  { consistency, timeoutMs, once, pollMs = POLL_MS, pollMsMax = POLL_MS_MAX }: Options = {},
+): QueryState<Row> {
+  const key = sql.obstacle ? null : sql.identity;
+  const [state, setState] = useState<Omit<QueryState<Row>, 'sql'> & { key?: string }>({});
+  const latest = useRef(sql);
+  latest.current = sql;
+
+  useLayoutEffect(() => {
+    if (key === null) return;
+    const abort = new AbortController();
+    const { signal } = abort;
+    let result: typeof state = { key };
+    let settledText: string | undefined;
+    let costMs = 0;
+    let isRefreshWanted = false;
+    let wake: (() => void) | undefined;
+
+    const run = async ({ text, readsSamples, readsCurrent }: Sql) => {
+      const startMs = performance.now();
+      try {
+        const answer = await query<Row>(text, { consistency, timeoutMs, signal });
+        result = { key, answer, receivedAtMs: Date.now() };
+        costMs = answer.elapsed_us / 1000;
+        settledText = once || (readsSamples && !readsCurrent) ? text : undefined;
+      } catch (thrown) {
+        const error = ApiError.from(thrown);
+        costMs = performance.now() - startMs;
+        result = isDenied(error) || isMissingData(error) ? { key, error } : { ...result, error };
+        // Repeating a denied query would fill the audit log.
+        settledText = isDenied(error) ? text : undefined;
+      }
+      if (!signal.aborted) setState(result);
+    };
+
+    const poll = async () => {
+      while (!signal.aborted) {
+        isRefreshWanted = false;
+        if (!document.hidden && latest.current.text !== settledText) await run(latest.current);
+
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          setTimeout(resolve, isRefreshWanted ? 0 : Math.min(Math.max(pollMs, costMs * PAUSE_FACTOR), pollMsMax));
+        });
+      }
+    };
+
+    const refresh = () => {
+      isRefreshWanted = true;
+      wake?.();
+    };
+    refreshes.addEventListener('refresh', refresh, { signal });
+    document.addEventListener('visibilitychange', refresh, { signal });
+    void poll();
+    return () => abort.abort();
+  }, [key, consistency, timeoutMs, once, pollMs, pollMsMax]);
+
+  return state.key === key ? { ...state, sql } : { sql };
+}

@@ -1,0 +1,353 @@
+// The console on three replicas with TLS. chaos-tests/tests/compat/console.rs starts them and pushes the fleet.
+// The tests run in order and share the cluster. Usage: node cluster.test.js PASSWORD HOSTILE_TEXT URL=PID...
+
+import assert from 'node:assert/strict';
+import { after, afterEach, test } from 'node:test';
+import { quote } from '../../src/sql/template';
+import { atParam } from '../../src/state/selection';
+import { launchChromium } from '../chromium';
+import { awkwardStrings } from '../random';
+import { button, PAGES, sees, Tab } from './tab';
+
+const [password = '', hostile = '', ...members] = process.argv.slice(2);
+const replicas = members.map((member) => member.split('=')).map(([url = '', pid]) => ({ url, pid: Number(pid) }));
+const ORDERS = 'SELECT * FROM orders WHERE customer = ?';
+
+const browser = await launchChromium();
+after(() => browser.close());
+const tab = await Tab.open(browser, replicas[0]?.url ?? '');
+const { page } = tab;
+afterEach(() => tab.checkErrors());
+
+async function logIn(url: string, user: string): Promise<Tab> {
+  const other = await Tab.open(browser, url);
+  await other.submitLogin(user, password);
+  await other.panel('Findings').waitFor();
+  return other;
+}
+
+/** The end of the baseline: before the setting changed and the statement slowed. */
+async function calmTime(): Promise<string> {
+  const [row] = await tab.query('SELECT UNIX_TIMESTAMP(ended_at) AS s FROM information_schema.history_baselines');
+  return atParam(Number(row?.s) * 1000);
+}
+
+async function assertDisabled(scope: Tab, name: string, reason: RegExp): Promise<void> {
+  const control = button(scope.page, name).first();
+  assert.equal(await control.isDisabled(), true, name);
+  assert.match((await control.getAttribute('title')) ?? '', reason);
+}
+
+test('login rejects a wrong password, and keeps the session from scripts', async () => {
+  await tab.submitLogin('ann', 'wrong');
+  await page.getByRole('alert').waitFor();
+  tab.checkErrors(/status of 401/);
+  await tab.checkAccessibility();
+  await tab.submitLogin('ann', password);
+  await button(page, 'Log out ann').waitFor();
+  const cookies = await page.context().cookies();
+  assert.deepEqual(
+    cookies.map(({ httpOnly, secure, sameSite }) => [httpOnly, secure, sameSite]),
+    [[true, true, 'Strict']],
+  );
+  await page.reload();
+  await button(page, 'Log out ann').waitFor();
+});
+
+test('the overview shows what is down and which setting changed', async () => {
+  await tab.go('overview');
+  await sees(page.getByRole('heading', { level: 2 }).first(), 'Findings');
+  await sees(tab.rows('Findings', 'postgres/billing'), 'critical', 'database down');
+  await sees(tab.panel('Nodes').getByRole('link', { name: 'archive' }), 'down');
+  await sees(tab.panel('Nodes'), /\d+ warnings?/);
+  await sees(tab.rows('Recent changes', 'use_index'), 'on → off', 'mysql/shop_1', 'by root');
+  await sees(tab.panel('Database load').locator('figcaption'), 'mysql/shop_1');
+  assert.equal(await tab.rows('Unum replicas').count(), 3);
+  await tab.checkAccessibility();
+});
+
+test('the node list filters, and a node has charts, sources, sessions and settings', async () => {
+  await tab.go('nodes');
+  await tab.checkAccessibility();
+  await page.keyboard.press('/');
+  await page.keyboard.type('MYSQL zone=east');
+  await sees(tab.panel('All nodes'), '1 of 9 nodes');
+  await page.getByRole('link', { name: 'mysql/shop_1' }).click();
+  await sees(tab.panel('Utilization').locator('figcaption'), 'CPU42%');
+  await sees(tab.rows('Sources'), 'ok');
+  await sees(tab.rows('Sessions', 'holder'), '18446744073709551000');
+  await sees(tab.rows('Settings', 'use_index'), 'off');
+  await tab.settled();
+  await tab.checkAccessibility();
+  await page.goBack();
+  await sees(tab.panel('All nodes'), '1 of 9 nodes');
+});
+
+test('statements are ranked by database time', async () => {
+  await tab.go('statements');
+  await sees(tab.rows('Top statements').first(), ORDERS, 'mysql/shop_1', '50 ms');
+  await sees(tab.rows('Slow queries', 'mysql/shop_1'), '2.5 s');
+  assert.equal(await tab.rows('Slow queries', 'mysql/shop_1').count(), 1, 'a query in many samples is listed once');
+  await tab.checkAccessibility();
+});
+
+test('the time picker moves every page into the past and disables changes', async () => {
+  const at = await calmTime();
+  await tab.go('statements');
+  await button(page, /^Choose a time/).click();
+  const local = new Date(Date.parse(at) + 5.5 * 3_600_000).toISOString().slice(0, 19);
+  await page.getByLabel('Exact time').fill(local.replace(/:00$/, ''));
+  await page.keyboard.press('Enter');
+  await sees(tab.main, 'Viewing the past');
+  assert.ok(page.url().endsWith(`at=${at}`), page.url());
+  await sees(tab.rows('Top statements', ORDERS), /1 ms\s*1 ms/);
+  await assertDisabled(tab, 'Kill session', /past/);
+
+  await page.getByRole('link', { name: 'mysql/shop_1' }).first().click();
+  await sees(tab.rows('Settings', 'use_index'), /use_index\s*on/);
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await sees(tab.panel('Unum replicas'), 'This panel shows the present');
+  await sees(tab.panel('Recent changes'), 'No setting changed');
+  await page.getByRole('link', { name: 'Configuration' }).click();
+  await sees(tab.rows('Differences', 'pool_size'), 'mysql/shop_3');
+  assert.equal(await tab.rows('Differences', 'use_index').count(), 0);
+  assert.equal(await page.getByLabel('New value').isDisabled(), true);
+  await page.getByRole('link', { name: 'SQL', exact: true }).click();
+  await tab.run("SET CONFIG mysql pool_size = '1'");
+  await sees(page.getByRole('alert'), 'Only queries can run');
+  await tab.checkAccessibility();
+  await button(page, 'Return to live').click();
+  await button(page, /Live$/).waitFor();
+});
+
+test('every panel shows SQL that runs as it is', async () => {
+  for (const path of ['overview', 'statements', 'configuration']) {
+    await tab.go(path);
+    for (const panel of await page.getByRole('region').filter({ hasNotText: 'Change a setting' }).all()) {
+      await button(panel, 'Show SQL').press('Enter');
+      await tab.query(await panel.locator('pre').first().innerText());
+    }
+  }
+});
+
+test('hostile values stay text on every page', async () => {
+  const places = {
+    'nodes?filter=hostile': ['All nodes'],
+    'nodes/app/hostile': ['Summary', 'Sources', 'Sessions', 'Settings', 'Database load'],
+    'statements?nodes=app': ['Top statements', 'Slow queries', 'Blocking tree'],
+  };
+  for (const [path, panels] of Object.entries(places)) {
+    await tab.go(path);
+    for (const panel of panels) await sees(tab.panel(panel), hostile);
+    assert.equal(await tab.main.locator('img, script').count(), 0);
+  }
+  await tab.go(`statements?nodes=${encodeURIComponent("x' OR '1'='1")}`);
+  await sees(tab.panel('Top statements'), 'No database reported statements');
+
+  const texts = awkwardStrings(5, 300);
+  const [row = {}] = await tab.query(`SELECT ${texts.map((text, i) => `${quote(text)} AS c${i}`).join(', ')}`);
+  assert.deepEqual(Object.values(row), texts, 'the server reads what `quote` wrote');
+});
+
+test('the editor completes, runs, charts and exports', async () => {
+  await tab.go('sql');
+  const { editor } = tab;
+  await tab.write('SELECT * FROM ');
+  await editor.pressSequentially('cluster_lock_w');
+  await page.getByRole('option', { name: 'cluster_lock_waits' }).click();
+  await editor.pressSequentially(' WHERE blocking_q');
+  await page.getByRole('option', { name: 'blocking_query' }).click();
+  await sees(editor, 'SELECT * FROM cluster_lock_waits WHERE blocking_query');
+
+  await tab.run(
+    "SELECT info AS `=name`, -1 AS n, NULL AS z FROM cluster_processlist WHERE node_id = 'hostile' LIMIT 1",
+  );
+  await sees(tab.rows('Result'), hostile, 'NULL');
+  assert.equal(await tab.download('Download CSV'), `"'=name","n","z"\r\n"'${hostile.replaceAll('"', '""')}",-1,\r\n`);
+  await tab.checkAccessibility();
+
+  await tab.run("SELECT sampled_at, node_id, cpu FROM history.node_info WHERE node_id = 'shop_2'");
+  await sees(tab.rows('Result'), 'shop_2');
+  await button(page, 'Chart').click();
+  await sees(tab.panel('Result').locator('figcaption'), 'shop_242');
+  await tab.run('SELECT nothing');
+  await sees(page.getByRole('alert'), 'unknown column nothing');
+  tab.checkErrors(/status of 400/);
+});
+
+test('a shared link runs nothing, and a change in the editor asks first', async () => {
+  const statement = "CREATE VIEW shared AS SELECT '#&+%' AS a";
+  await tab.go('sql');
+  await tab.write(statement);
+  await button(page, 'Share').click();
+  const link = await tab.dialog.getByLabel('Link').inputValue();
+  const sent: string[] = [];
+  page.on('request', (request) => sent.push(request.postData() ?? ''));
+  await page.goto('about:blank');
+  await page.goto(link);
+  await sees(tab.panel('Editor'), 'came from a link');
+  await button(page, 'Run').click();
+  await sees(tab.dialog, statement);
+  await page.keyboard.press('Escape');
+  await button(page, 'Run').click();
+  assert.deepEqual(
+    sent.filter((body) => body.includes('CREATE VIEW')),
+    [],
+  );
+  await tab.confirm('Run statement');
+  assert.deepEqual(await tab.query('SELECT a FROM shared'), [{ a: '#&+%' }]);
+});
+
+test('a report compares with a baseline and can be downloaded', async () => {
+  await tab.go('reports');
+  await page.getByLabel('Compare with').selectOption({ label: 'Baseline calm' });
+  await button(page, 'Create report').click();
+  await sees(
+    tab.panel('Report findings'),
+    'calm',
+    /mysql\/shop_1: A statement slowed/,
+    'use_index was changed from on to off',
+  );
+  await tab.checkAccessibility();
+  await button(page, 'Statements').click();
+  await sees(tab.panel('Top statements'), ORDERS, hostile);
+  assert.match(await tab.download('Download HTML'), /^\s*<!DOCTYPE html>.*A statement slowed/s);
+});
+
+test('a reader can change nothing, and is logged out when the account is dropped', async () => {
+  const reader = await logIn(tab.url, 'bob');
+  await assertDisabled(reader, 'Acknowledge', /NODE_ADMIN/);
+  for (const path of [...PAGES, 'nodes/mysql/shop_1']) {
+    await reader.go(path);
+    assert.deepEqual(await reader.page.getByRole('alert').allInnerTexts(), [], path);
+  }
+  await sees(reader.panel('Sessions'), 'Not permitted');
+  await reader.go('configuration');
+  await sees(reader.panel('Change a setting'), 'Requires the CONFIG privilege');
+  assert.equal(await reader.page.getByLabel('New value').isDisabled(), true);
+  await reader.go('sql');
+  await reader.run("KILL 2 ON NODE 'mysql/shop_1'");
+  await button(reader.dialog, 'Run statement').click();
+  await sees(reader.dialog.getByRole('alert'), 'CONNECTION_ADMIN');
+
+  await tab.query('GRANT PROCESS TO bob');
+  await reader.page.reload();
+  await reader.go('statements');
+  await assertDisabled(reader, 'Kill session', /CONNECTION_ADMIN/);
+  await tab.query('DROP USER bob');
+  await reader.page.keyboard.press('1');
+  await sees(reader.main, 'Your session has ended');
+  reader.checkErrors(/status of 40[13]/);
+  await reader.page.close();
+});
+
+test('a finding is acknowledged', async () => {
+  await tab.go('overview');
+  const finding = tab.rows('Findings', 'database down');
+  await button(finding, 'Acknowledge').click();
+  await tab.confirm('Acknowledge');
+  await sees(finding, 'Acknowledged by ann');
+});
+
+test('KILL asks first and then ends the blocking session', async () => {
+  await tab.go('statements?nodes=mysql/shop_1');
+  const sessions = await tab.rows('Blocking tree').locator('td:first-child b').allInnerTexts();
+  assert.deepEqual(sessions, ['18446744073709551000', '2', '3']);
+  const kill = button(tab.rows('Blocking tree').first(), 'Kill session');
+  await kill.click();
+  await sees(tab.dialog, 'holder', "KILL 18446744073709551000 ON NODE 'mysql/shop_1'");
+  await tab.checkAccessibility();
+  // The focus starts on Cancel.
+  await page.keyboard.press('Enter');
+  await tab.dialog.waitFor({ state: 'detached' });
+  assert.deepEqual(
+    await tab.query("SELECT 1 FROM cluster_audit_log WHERE user = 'ann' AND statement LIKE 'KILL%'"),
+    [],
+  );
+  await kill.click();
+  await tab.confirm('Kill session');
+  await sees(tab.panel('Blocking tree'), 'No session is waiting');
+});
+
+test('a change goes through dry run, canary, resume and rollback', async () => {
+  const values = async () =>
+    (
+      await tab.query(
+        "SELECT value FROM cluster_config WHERE node_type = 'mysql' AND `key` = 'pool_size' ORDER BY node_id",
+      )
+    ).map((row) => row.value);
+  const progress = /^Change \d+$/;
+  const reached = async (pattern: string | RegExp) => tab.rows(progress, pattern).nth(2).waitFor();
+  await tab.go('configuration');
+  await page.getByRole('combobox', { name: 'Nodes' }).selectOption('mysql');
+  await page.getByRole('combobox', { name: 'Setting' }).fill('pool_size');
+  await page.getByLabel('New value').fill('other');
+  await button(page, 'Dry run').click();
+  await button(page, 'Apply to 3 nodes').waitFor();
+  await page.getByLabel('New value').fill(hostile);
+  await button(page, 'Apply to 3 nodes').waitFor({ state: 'detached' });
+  await button(page, 'Dry run').click();
+  await sees(tab.rows('Change a setting', 'mysql/shop_3'), 'large', hostile);
+  assert.deepEqual(await values(), ['small', 'small', 'large']);
+
+  await button(page, 'Apply to 3 nodes').click();
+  await tab.confirm('Apply change');
+  await sees(tab.panel(progress), '1 applied · 2 waiting');
+  await tab.checkAccessibility();
+  await button(tab.panel(progress), 'Resume').click();
+  await tab.confirm('Resume');
+  await reached(/applied.*onerror.*onerror/);
+  assert.deepEqual(await values(), [hostile, hostile, hostile]);
+
+  await button(tab.panel(progress), 'Roll back').click();
+  await sees(tab.dialog, 'large');
+  await tab.confirm('Roll back');
+  await reached(/applied.*(smallsmall|largelarge)/);
+  assert.deepEqual(await values(), ['small', 'small', 'large']);
+});
+
+test('the keyboard moves between pages and times, and the theme is remembered', async () => {
+  await tab.go('overview');
+  await page.keyboard.press('2');
+  await sees(page.locator('h1:focus'), 'Nodes');
+  await page.keyboard.press('[');
+  await sees(tab.main, 'Viewing the past');
+  await page.keyboard.press('l');
+  await button(page, /Live$/).waitFor();
+  await button(page, 'Switch theme').press('Enter');
+  await page.reload();
+  await page.locator('html[data-theme=dark]').waitFor();
+});
+
+test('logout ends the session', async () => {
+  await button(page, 'Log out ann').click();
+  await button(page, 'Log in').waitFor();
+  await assert.rejects(tab.query('SELECT 1'), /"status":401/);
+  // A refresh can race with the logout.
+  tab.checkErrors(/status of 401/);
+});
+
+test("after the leader is lost, its page is stale and a follower's page continues", async () => {
+  const probe = await logIn(tab.url, 'ann');
+  const [row] = await probe.query("SELECT id FROM replicas WHERE role = 'leader'");
+  await probe.page.close();
+  const index = Number(row?.id) - 1;
+  const [leader, follower] = [replicas[index], replicas[(index + 1) % replicas.length]];
+  assert.ok(leader && follower);
+  const [lost, surviving] = await Promise.all([logIn(leader.url, 'ann'), logIn(follower.url, 'ann')]);
+  await Promise.all([lost.settled(), surviving.settled()]);
+
+  process.kill(leader.pid, 'SIGKILL');
+  await surviving.page.context().setOffline(true);
+  await sees(lost.page.getByRole('alert'), /Data is stale since [\d :-]+\./);
+  await sees(lost.panel('Nodes'), 'Stale since', 'shop_1');
+  await assertDisabled(lost, 'Acknowledge', /stale/);
+  await lost.checkAccessibility();
+
+  await sees(surviving.page.getByRole('alert'), 'Data is stale');
+  await surviving.page.context().setOffline(false);
+  await surviving.page.getByText('Data is stale').waitFor({ state: 'detached' });
+  await sees(surviving.rows('Unum replicas').nth(index), 'follower');
+  await sees(surviving.rows('Unum replicas'), 'leader');
+  for (const each of [lost, surviving]) each.checkErrors(/net::ERR_|status of 50[34]/);
+});

@@ -1,0 +1,38 @@
+// A new replica without authentication, agents or history. Started by chaos-tests/tests/compat/console.rs.
+// Usage: node empty.test.js URL
+
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { launchChromium } from '../chromium';
+import { button, PAGES, sees, Tab } from './tab';
+
+const browser = await launchChromium();
+after(() => browser.close());
+const tab = await Tab.open(browser, process.argv[2] ?? '');
+
+test('tables that no node has pushed are empty states, not errors', async () => {
+  await tab.query('CREATE SAMPLE');
+  await tab.query('CREATE SAMPLE');
+  await tab.page.reload();
+  for (const path of [...PAGES, 'nodes/unum/unum_1', 'nodes/no/such']) {
+    for (const search of ['', '?at=2001-01-01T00:00:00Z']) {
+      await tab.go(path + search);
+      assert.deepEqual(await tab.page.getByRole('alert').allInnerTexts(), [], path + search);
+    }
+  }
+  await tab.go('statements');
+  await sees(tab.panel('Blocking tree'), 'No database has reported lock waits');
+  await sees(tab.panel('Top statements'), 'No database has published statement statistics');
+  await tab.go('nodes?at=2001-01-01T00:00:00Z');
+  await sees(tab.panel('All nodes'), 'too few history samples. History starts at');
+  tab.checkErrors(/status of 400/);
+});
+
+test('without authentication there is no login, and changes are enabled', async () => {
+  await tab.go('configuration?nodes=unum&key=sql.result_rows_max');
+  assert.equal(await button(tab.page, /^Log out/).count(), 0);
+  await tab.page.getByLabel('New value').fill('many');
+  await button(tab.page, 'Dry run').click();
+  await sees(tab.page.getByRole('alert'), 'sql.result_rows_max');
+  tab.checkErrors(/status of 40[09]/);
+});

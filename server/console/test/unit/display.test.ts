@@ -1,0 +1,36 @@
+// Number and time formats, the time selection and chart data.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { formatBytes, formatNumber, formatSeconds, formatTime, utcOffset } from '../../src/lib/format';
+import { alignPoints } from '../../src/lib/series';
+import { atParam, parseSelection } from '../../src/state/selection';
+
+process.env.TZ = 'America/St_Johns';
+
+test('numbers have units, and NULL is not zero', () => {
+  assert.deepEqual([0, 0.00047, 0.033, 90, null].map(formatSeconds), ['0 s', '470 µs', '33 ms', '1.5 min', '–']);
+  assert.deepEqual([0, '1536', 2 ** 30].map(formatBytes), ['0 B', '1.5 KiB', '1 GiB']);
+  assert.deepEqual(['1234567', 2.345678, 'text'].map(formatNumber), ['1,234,567', '2.35', '–']);
+});
+
+test('SQL times are UTC and are shown in the local zone', () => {
+  assert.equal(formatTime('2020-01-01 03:12:00.123456'), '2019-12-31 23:42:00');
+  assert.equal(utcOffset(Date.UTC(2020, 0)), '-03:30');
+});
+
+test('the selection survives the URL, and invalid parameters select the defaults', () => {
+  const parse = (search: string) => parseSelection(new URLSearchParams(search));
+  assert.deepEqual(parse(`at=${atParam(1_700_000_000_001)}&range=90`), { atMs: 1_700_000_001_000, rangeS: 90 });
+  for (const bad of ['', "at=x'&range=-1", 'at=%2B200000-01-01T00:00:00Z&range=NaN']) {
+    assert.deepEqual(parse(bad), { atMs: null, rangeS: 3600 });
+  }
+  assert.equal(parse('range=1e99').rangeS, 366 * 86_400);
+});
+
+test('a line breaks at a gap, but not at the times of other lines', () => {
+  const point = (series: string, timeMs: number) => ({ series, timeMs, value: 1 });
+  const { timesMs, series } = alignPoints([point('a', 0), point('b', 1), point('a', 2), point('a', 20)], 5);
+  assert.deepEqual(timesMs, [0, 1, 2, 7, 20]);
+  assert.deepEqual(series[0]?.values, [1, undefined, 1, null, 1]);
+});

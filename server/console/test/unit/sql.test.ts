@@ -1,0 +1,61 @@
+// Quoting and statement classification. The browser tests also check `quote` against the server's parser.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isReadOnly } from '../../src/sql/classify';
+import { nodeCondition } from '../../src/sql/nodes';
+import { identifier, integer, quote, sql } from '../../src/sql/template';
+import { awkwardStrings, seeded } from '../random';
+
+test('values become literals', () => {
+  assert.equal(sql`SELECT ${"a'b\\"}, 1-${-2}, ${identifier('x`y')}`.text, "SELECT 'a''b\\\\', 1-(-2), `x``y`");
+  assert.equal(nodeCondition("t'/i").text, "node_type = 't''' AND node_id = 'i'");
+  assert.equal(integer('18446744073709551615').text, '18446744073709551615');
+  for (const bad of ['', '1 OR 1', '-1', '1\n']) assert.throws(() => integer(bad), RangeError);
+  assert.throws(() => quote(NaN), RangeError);
+});
+
+test('a quoted string is exactly one literal', () => {
+  for (const text of awkwardStrings(1, 5000)) assert.match(quote(text), /^'(?:[^'\\]|''|\\.)*'$/s);
+});
+
+test('a fragment passes its obstacle and its kind of data to the statement', () => {
+  const sample = { ...sql`7`, identity: 'range', readsSamples: true, obstacle: { kind: 'loading' } as const };
+  const { text, identity, readsSamples, readsCurrent, obstacle } = sql`a ${sql`b ${sample}`}`;
+  assert.deepEqual(
+    [text, identity, readsSamples, readsCurrent, obstacle],
+    ['a b 7', 'a b range', true, false, sample.obstacle],
+  );
+});
+
+test('only queries run without confirmation', () => {
+  const reads = [
+    'select 1',
+    ' (SELECT 1)',
+    '-- a\n/* b\n */ # c\nWITH t AS (SELECT 1) SELECT * FROM t',
+    'SHOW TABLES',
+    'desc nodes',
+  ];
+  const others = [
+    '',
+    'KILL 1',
+    'selection',
+    '/*! KILL 1 */ SELECT 1',
+    '/* /* */ SELECT */ KILL 1',
+    '--\nKILL 1\nSELECT',
+    '-- a\rKILL 1\nSELECT',
+  ];
+  for (const statement of reads) assert.equal(isReadOnly(statement), true, statement);
+  for (const statement of others) assert.equal(isReadOnly(statement), false, statement);
+});
+
+test('comments neither hide a change nor a query', () => {
+  const below = seeded(2);
+  const fillers = [' ', '\n', '--\n', '-- SELECT\n', '# SELECT */\n', '/* SELECT */', '/*\nSELECT -- */', '/**/'];
+  const filler = () => Array.from({ length: below(6) }, () => fillers[below(fillers.length)]).join('');
+  for (let i = 0; i < 2000; i++) {
+    const [before, after] = [filler(), filler()];
+    assert.equal(isReadOnly(`${before}KILL 1${after}\nSELECT 1`), false, before + after);
+    assert.equal(isReadOnly(`${before}SELECT 1${after}`), true, before);
+  }
+});
