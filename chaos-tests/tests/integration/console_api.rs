@@ -401,13 +401,21 @@ async fn a_report_equals_that_of_the_command_with_the_same_grants() -> Result<()
     }
     let report = |changes| ann.send("POST /v1/report", &report_request(changes));
 
-    let served = report(json!({"from": times[1], "to": times[2], "compare_from": times[0], "compare_to": times[1]}))?;
-    assert_eq!((served.status, served.header("unum-report-incomplete")), (200, Some("withheld")), "{}", served.text());
     let (certs, endpoint) = (authority.issue("user/ann")?.display().to_string(), &cluster.member(1).addr);
     let range = ["--from", &times[1], "--to", &times[2], "--compare-from", &times[0], "--compare-to", &times[1]];
     let args = [&["report", "--format", "json", "--endpoints", endpoint, "--certs", &certs][..], &range].concat();
-    let command = run(&binary("unum")?, &args, "")?;
-    assert_eq!(served.text(), command.stdout, "{}", command.stderr);
+    let range = json!({"from": times[1], "to": times[2], "compare_from": times[0], "compare_to": times[1]});
+    // Reports also read current tables, which a new cluster is still creating and filling.
+    for attempts_left in (0..3).rev() {
+        let (served, command) = (report(range.clone())?, run(&binary("unum")?, &args, "")?);
+        let text = served.text();
+        assert_eq!((served.status, served.header("unum-report-incomplete")), (200, Some("withheld")), "{text}");
+        if text == command.stdout {
+            break;
+        }
+        let difference = text.lines().zip(command.stdout.lines()).find(|(served, written)| served != written);
+        ensure!(attempts_left > 0, "the reports differ: {difference:?} {}", command.stderr);
+    }
 
     root.query("GRANT admin TO ann").await?;
     let html = report(json!({"format": "html", "utc_offset": "+05:30", "nodes": ["unum"]}))?;
@@ -441,7 +449,7 @@ async fn reports_are_limited_and_stop_when_their_client_leaves() -> Result<()> {
     cluster.kill(3)?;
     let (http, request) = (Http::new(&cluster.member(1).http_addr), report_request(json!({})));
     let await_running = async |count: usize, within_s| {
-        let sql = "SELECT id FROM processlist WHERE info LIKE '%FROM information\\_schema.history%' AND info NOT LIKE '%processlist%'";
+        let sql = "SELECT id FROM information_schema.processlist WHERE info NOT LIKE '%processlist%' AND info LIKE '%history%'";
         let running = || http.send("POST /v1/query?consistency=stale", sql).and_then(|response| response.json());
         let is_reached = async || (running().ok()?["row_count"] == count).then_some(());
         let reached = until_in(Duration::from_secs(within_s), "the report queries match", is_reached).await;
