@@ -5,5 +5,6 @@
 
 mod arguments;
 mod collect;
+mod generate;
 mod outputs;
 mod round_trip;

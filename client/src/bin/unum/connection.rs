@@ -177,13 +177,23 @@ impl Connection {
     }
 
     fn showing(&self, certificates: Option<Certificates>) -> Result<ClientBuilder, Error> {
-        let client = Client::builder(self.endpoints.clone())
-            .timeout(self.timeout)
-            .cluster_id(self.cluster_id)
-            .certificates(certificates);
-        Ok(match &self.user {
-            Some(user) => client.password(user, password_of(user)?),
-            None => client,
+        Ok(self.builders(certificates)?(self.endpoints.clone()))
+    }
+
+    /// Returns a function that prepares a client of the given endpoints. The password is requested only once.
+    pub fn builders(&self, certificates: Option<Certificates>) -> Result<impl Fn(Vec<String>) -> ClientBuilder, Error> {
+        let login = match &self.user {
+            Some(user) => Some((user.clone(), password_of(user)?)),
+            None => None,
+        };
+        let (timeout, cluster_id) = (self.timeout, self.cluster_id);
+        Ok(move |endpoints: Vec<String>| {
+            let client =
+                Client::builder(endpoints).timeout(timeout).cluster_id(cluster_id).certificates(certificates.clone());
+            match &login {
+                Some((user, password)) => client.password(user, password),
+                None => client,
+            }
         })
     }
 

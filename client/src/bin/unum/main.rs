@@ -9,6 +9,8 @@ mod backup;
 mod bench;
 mod cert;
 mod connection;
+mod doctor;
+mod generate;
 mod history;
 mod identity;
 #[cfg(unix)]
@@ -23,10 +25,11 @@ mod token;
 mod upgrade;
 
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use unum_host::log_writer::LogLines;
@@ -50,6 +53,8 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run SQL interactively, or from -e, -f or standard input.
+    ///
+    /// `WATCH SELECT ...` prints the changes of a result until Ctrl-C; see docs/WATCH.md.
     Sql(sql::SqlArgs),
     Report(report::ReportArgs),
     /// Generate the CA, certificates, replica configuration and admin profile for a new cluster.
@@ -61,6 +66,12 @@ enum Command {
     /// Works without quorum. Exits with 0 if at least one endpoint reports a leader, 1 if none does, and 3 if no
     /// endpoint responds.
     Status(Connection),
+    /// Check quorum, versions, clocks, peer latency, disks and certificates, and print a remedy for each problem.
+    ///
+    /// Examines every member, including those that --endpoints omits, and works without quorum. Exits with 0 if there
+    /// are at most warnings, 1 if a check failed or could not run, 3 if no endpoint responds, and 4 if the client
+    /// certificate is not valid.
+    Doctor(Connection),
     /// Manage cluster membership.
     #[command(subcommand)]
     Member(admin::MemberCommand),
@@ -90,6 +101,16 @@ enum Command {
     Agent(agent::AgentArgs),
     Push(push::PushArgs),
     Bench(bench::BenchArgs),
+    /// Print a shell completion script.
+    Completions {
+        /// The shell to generate the script for.
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages of this command and its subcommands.
+    Man {
+        /// Output directory. Created if it does not exist.
+        dir: PathBuf,
+    },
 }
 
 /// What hangs when the process ends is left behind after this time: a hook that is being ended, an address that is looked up.
@@ -172,6 +193,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Setup(args) => setup::run(&args).map(done),
         Command::Init(connection) => admin::init(connection).await.map(done),
         Command::Status(connection) => admin::status(connection).await.map(done),
+        Command::Doctor(connection) => doctor::run(connection).await.map(done),
         Command::Member(command) => admin::member(command).await.map(done),
         Command::Node(command) => admin::node(command).await.map(done),
         Command::Backup(command) => backup::run(command).await.map(done),
@@ -180,6 +202,8 @@ async fn start(program: Program) -> ExitCode {
         Command::Leader(command) => admin::leader(command).await.map(done),
         Command::Upgrade(command) => upgrade::run(command).await.map(done),
         Command::Token(command) => token::run(command).await.map(done),
+        Command::Completions { shell } => generate::completions(Cli::command(), shell).map(done),
+        Command::Man { dir } => generate::man_pages(Cli::command(), &dir).map(done),
     };
     match result {
         Ok(code) => {

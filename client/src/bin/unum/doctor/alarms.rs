@@ -1,0 +1,43 @@
+//! Assigns each server alarm to a check, with a verdict and a remedy.
+
+use super::report::Verdict::{self, Failed, Warning};
+use super::survey::Alarm;
+
+pub const QUORUM: &str = "quorum";
+pub const PEER_LATENCY: &str = "peer latency";
+pub const DISK: &str = "disk";
+pub const CERTIFICATES: &str = "certificates";
+pub const OTHER: &str = "other alarms";
+
+const REISSUE: &str = "run `unum cert issue replica/ID --host HOST --authority DIR --out DIR`, install the files and \
+                       send SIGHUP; see docs/SECURITY.md#certificate-expiry-and-rotation";
+
+/// Returns the name of the check, the verdict and the remedy.
+pub fn classify(alarm: &Alarm) -> (&'static str, Verdict, &'static str) {
+    match alarm.name.as_str() {
+        "silent" => (QUORUM, Failed, "start that replica and check that its peer port is open, or replace it"),
+        "no_leader" => (QUORUM, Failed, "start the missing voters and check that their peer ports are open"),
+        "peer_latency" => (
+            PEER_LATENCY,
+            Failed,
+            "fix the network, or apply the WAN preset to every replica; see docs/CLUSTERING.md#network-latency",
+        ),
+        "disk_full" => (DISK, Failed, "free disk space, lower storage.disk_reserve_bytes, or drop tables or nodes"),
+        "slow_disk" => (DISK, Failed, "stop competing I/O, or move the data directory to a faster disk"),
+        "history_skipped" => (DISK, Warning, "free disk space, lower ALTER HISTORY SIZE, or check the replica's log"),
+        "certificate_ends" if alarm.value == 0 => (CERTIFICATES, Failed, REISSUE),
+        "certificate_ends" => (CERTIFICATES, Warning, REISSUE),
+        "no_signer" => (CERTIFICATES, Failed, REISSUE),
+        "insecure" => (CERTIFICATES, Warning, "enable mTLS; see docs/SECURITY.md#enable-mtls-on-an-existing-cluster"),
+        "catalog_full" => (OTHER, Warning, "query catalog_usage, then drop data or raise limits.catalog_bytes_max"),
+        "history_incomplete" => (OTHER, Warning, "wait for the copy, and start or remove unreachable members"),
+        "notifications_failing" => (OTHER, Warning, "check the leader's log and the [alertmanager] settings"),
+        "overloaded" => (OTHER, Failed, "push less often, or give the replicas more CPU or faster disks"),
+        "duplicate_replica" => (OTHER, Failed, "stop the copy; see docs/CLUSTERING.md#change-a-replicas-address"),
+        "from_the_past" | "copied" | "left_behind" => {
+            (OTHER, Failed, "see docs/BACKUP.md#rolled-back-or-copied-data-directories")
+        }
+        // A newer server can have more alarms.
+        _ => (OTHER, Failed, "see docs/MONITORING.md#alarms"),
+    }
+}
