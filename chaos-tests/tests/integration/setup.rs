@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use unum_chaos_tests::harness::cluster::{Finished, Process, binary, ports, run, until};
+use unum_chaos_tests::harness::host::skip_unless;
 
 /// Runs `unum` as somebody whose profiles are in that directory.
 fn unum(home: &Path, args: &[&str]) -> anyhow::Result<Finished> {
@@ -45,5 +46,30 @@ async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
     assert_eq!(asked("ann")?.code, Some(4));
     let wrong = unum(&home, &["status", "--profile", "other"])?;
     assert!(wrong.code == Some(2) && wrong.stderr.contains("profiles/other"), "{wrong:?}");
+
+    // The agent's environment file is complete except for the token.
+    let environment = std::fs::read_to_string(out.join("agent/unum-agent.env"))?;
+    let active: Vec<_> = environment.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    assert_eq!(active, [&format!("UNUM_ENDPOINTS={}", hosts.join(",")), "UNUM_CERTS=/var/lib/unum-agent/certs"]);
+    Ok(())
+}
+
+#[test]
+fn units_are_unprivileged_and_hardened() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let out = dir.path().join("cluster");
+    let done = unum(dir.path(), &["setup", "--replicas", "127.0.0.1", "--out", &out.display().to_string()])?;
+    assert_eq!(done.code, Some(0), "{done:?}");
+    let can_analyze = !skip_unless(&["systemd-analyze", "--version"]);
+    for (unit, user) in [("replica-1/unumd.service", "unum"), ("agent/unum-agent.service", "unum-agent")] {
+        let unit = out.join(unit);
+        assert!(std::fs::read_to_string(&unit)?.contains(&format!("\nUser={user}\n")), "{unit:?}");
+        if can_analyze {
+            // The threshold is in tenths of the exposure level.
+            let args = ["security", "--offline=true", "--threshold=30", &unit.display().to_string()];
+            let analysis = run(Path::new("systemd-analyze"), &args, "")?;
+            assert_eq!(analysis.code, Some(0), "{analysis:?}");
+        }
+    }
     Ok(())
 }

@@ -30,49 +30,10 @@ const AUTHORITY: &str = "authority";
 const WAN_PRESET: &str =
     "\n[raft]\nheartbeat_interval_ms = 500\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 3000\n";
 
-const UNIT: &str = "\
-[Unit]
-Description=Unum catalog replica
-Wants=network-online.target
-After=network-online.target
-StartLimitIntervalSec=0
-
-[Service]
-Type=notify
-WorkingDirectory=/etc/unum
-ExecStart=/usr/bin/unumd serve --config unumd.toml
-ExecReload=/bin/kill -HUP $MAINPID
-Restart=on-failure
-RestartSec=5
-RestartPreventExitStatus=64 78
-WatchdogSec=30
-LimitNOFILE=65536
-User=unum
-StateDirectory=unum
-StateDirectoryMode=0700
-ReadWritePaths=/etc/unum/certs
-UMask=0077
-CapabilityBoundingSet=
-NoNewPrivileges=yes
-ProtectSystem=strict
-ProtectHome=yes
-PrivateTmp=yes
-PrivateDevices=yes
-ProtectClock=yes
-ProtectControlGroups=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
-RestrictNamespaces=yes
-RestrictSUIDSGID=yes
-SystemCallArchitectures=native
-SystemCallFilter=@system-service
-SystemCallErrorNumber=EPERM
-
-[Install]
-WantedBy=multi-user.target
-";
+// The Debian packages install the same files.
+const SERVER_UNIT: &str = include_str!("systemd/unumd.service");
+const AGENT_UNIT: &str = include_str!("systemd/unum-agent.service");
+const AGENT_ENVIRONMENT: &str = include_str!("systemd/unum-agent.env");
 
 #[derive(Debug, Args)]
 pub struct SetupArgs {
@@ -190,15 +151,31 @@ fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
         let (who, hosts) = (Who::Replica(ReplicaId::from(id)), vec![place.host.clone()]);
         cert::issue(who, &folder.join("certs"), hosts, &authority, args.days)?;
         let settings = settings(id, place, &members.join(",")) + if args.wan { WAN_PRESET } else { "" };
-        write(&folder, &[("unumd.toml", settings), ("unumd.service", UNIT.to_owned())])?;
+        write(&folder, &[("unumd.toml", settings), ("unumd.service", SERVER_UNIT.to_owned())])?;
         told.push(format!(
-            "{}: copy {} to {FOLDER} on this host, and run `useradd --system unum && chown -R unum {FOLDER} && \
+            "{}: copy {} to {FOLDER} on this host, and run `(id unum || useradd --system unum) && \
+             chown -R unum {FOLDER} && \
              chown root:unum {FOLDER} {FOLDER}/unumd.service && chmod 750 {FOLDER} && systemctl enable --now {FOLDER}/unumd.service`",
             place.host,
             folder.display()
         ));
     }
+    told.push(agent_files(&args.out.join("agent"), places)?);
     Ok(told)
+}
+
+/// Writes the agent's unit and an environment file for this cluster, and returns the instruction for installing them.
+fn agent_files(dir: &Path, places: &[Place]) -> Result<String, String> {
+    let endpoints: Vec<_> = places.iter().map(|place| place.reached_at(0)).collect();
+    let environment = AGENT_ENVIRONMENT
+        .replace("#UNUM_ENDPOINTS=127.0.0.1:7400", &format!("UNUM_ENDPOINTS={}", endpoints.join(",")))
+        .replace("#UNUM_CERTS=", "UNUM_CERTS=");
+    make_dir(dir)?;
+    write(dir, &[("unum-agent.service", AGENT_UNIT.to_owned()), ("unum-agent.env", environment)])?;
+    Ok(format!(
+        "agents: {} has a systemd unit and its environment file; see docs/INSTALL.md#run-an-agent-with-systemd",
+        dir.display()
+    ))
 }
 
 /// The profile of whoever may do everything.
