@@ -7,6 +7,7 @@
 //! - `epochs`: a push from an agent's newer epoch fences its older epochs.
 //! - `removed`: a removed node's rows do not reappear.
 //! - `changes`: at most one of two changes conditional on the same revision succeeds.
+//! - `watches`: after each batch, a watcher holds the result at that batch's revision.
 //! - `quorum`: no write or linearizable read succeeds without a quorum.
 //! - `refused`: valid requests are not rejected.
 //! - `well_formed`: every response is well formed.
@@ -24,6 +25,7 @@ pub mod registers;
 pub mod removed;
 pub mod revisions;
 mod verdict;
+pub mod watches;
 pub mod well_formed;
 
 pub use self::verdict::{INVALID, Verdict};
@@ -39,6 +41,7 @@ pub fn check(history: &[Operation]) -> Verdict {
         epochs::check,
         removed::check,
         changes::check,
+        watches::check,
         quorum::check,
         refused::check,
         well_formed::check,

@@ -75,7 +75,9 @@ impl<'a> Past<'a> {
                 let later = self.values.get(node).into_iter().flat_map(|values| values.range(value + 1..));
                 later.into_iter().any(|(_, since)| *since < end_us)
             }
-            Action::Read { .. } => self.tables_since.is_none_or(|since| since > operation.begin_us),
+            Action::Read { .. } | Action::Watch { .. } => {
+                self.tables_since.is_none_or(|since| since > operation.begin_us)
+            }
             Action::Remove { node } => {
                 let pushes = self.pushes.get(node);
                 let last = pushes.and_then(|pushes| pushes.range(..operation.begin_us).next_back());

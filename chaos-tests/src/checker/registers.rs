@@ -87,7 +87,7 @@ fn graph(history: &[Operation], writes: &Writes) -> Graph {
         Action::Write { node, value, .. } => writes.get(node).is_some_and(|of_node| of_node.contains_key(value)),
         // Nothing of these is in a register.
         Action::Copy { .. } | Action::Remove { .. } | Action::Change { .. } | Action::Look { .. } => false,
-        Action::Fault { .. } => false,
+        Action::Watch { .. } | Action::Fault { .. } => false,
     };
     let mut ends: Vec<(u64, usize)> = (0..history.len())
         .filter(|place| takes_part(*place))

@@ -52,6 +52,12 @@ pub enum Action {
         /// What each node that was asked for had. Empty if there was no answer.
         seen: Vec<Seen>,
     },
+    /// A batch of a watch over both register tables. It begins when the watch was opened, so the client and that time
+    /// identify the watch. Its batches are recorded in order.
+    Watch {
+        /// The changes since the previous batch. Empty if the watch failed.
+        changes: Vec<RowChange>,
+    },
     /// A node's rows are taken out of the catalog.
     Remove {
         /// The node.
@@ -77,6 +83,17 @@ pub enum Action {
         /// Replicas that were so cut off that they may answer nothing, whatever the others do.
         cut_off: Vec<u64>,
     },
+}
+
+/// Copies of a row that a watch added or removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowChange {
+    /// The node that the row names.
+    pub node: u32,
+    /// Its value.
+    pub value: u64,
+    /// Negative for a removal.
+    pub count: i64,
 }
 
 /// One node in one answer.

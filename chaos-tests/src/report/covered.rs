@@ -18,6 +18,9 @@ pub struct Covered {
     pub reads: u64,
     /// … of which a fault was there.
     pub reads_during_faults: u64,
+    /// Watch batches with changes.
+    #[serde(default)]
+    pub watch_batches: u64,
     /// Operations without an effect.
     pub failed: u64,
     /// Removals that were acknowledged.
@@ -69,6 +72,7 @@ impl Covered {
     fn count(&mut self, operation: &Operation, faults: &[(u64, u64)]) {
         match (&operation.action, &operation.outcome) {
             (Action::Fault { .. } | Action::Look { .. }, _) => {}
+            (Action::Watch { changes }, _) => self.watch_batches += u64::from(!changes.is_empty()),
             (Action::Copy { .. }, Outcome::Done { .. }) => self.copies += 1,
             (Action::Copy { .. }, Outcome::Refused { .. }) => self.copies_refused += 1,
             (Action::Copy { .. }, _) => {}

@@ -15,7 +15,7 @@ const SMALL_DISK: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_
                           [storage]\ndisk_reserve_bytes = 16777216\ndisk_spare_bytes = 0\n";
 
 const WORKLOAD: Workload =
-    Workload { writers: 7, duplicating: 1, readers: 8, removed: 2, changers: 2, agents_die: true };
+    Workload { writers: 7, duplicating: 1, readers: 8, watchers: 3, removed: 2, changers: 2, agents_die: true };
 
 const PLAIN: Rig = Rig {
     voters: 3,

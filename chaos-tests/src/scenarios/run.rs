@@ -137,6 +137,7 @@ impl Scenario {
         let mut want = |there: bool, without: &str| missing.extend((!there).then(|| without.to_owned()));
         want(covered.writes > 0, "no write was acknowledged");
         want(covered.reads > 0, "no read was answered");
+        want(covered.watch_batches > 0, "no watch reported a change");
         want(self.steps.is_empty() || !found.faults.is_empty(), "no fault happened");
         missing.extend(self.must.iter().filter_map(|must| must.missing(covered, &found.kinds)));
         if missing.is_empty() { verdict } else { verdict.and(Verdict::Unknown(missing.join(", "))) }

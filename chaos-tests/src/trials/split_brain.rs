@@ -29,7 +29,7 @@ pub(super) const TRIAL: Trial = Trial {
 const TIMING: &str = "[raft]\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1000\n";
 
 const WORKLOAD: Workload =
-    Workload { writers: 2, duplicating: 0, readers: 8, removed: 0, changers: 0, agents_die: false };
+    Workload { writers: 2, duplicating: 0, readers: 8, watchers: 0, removed: 0, changers: 0, agents_die: false };
 
 const LOST_WRITES: i64 = 30;
 

@@ -36,7 +36,7 @@ const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
 
 const WORKLOAD: Workload =
-    Workload { writers: 4, duplicating: 1, readers: 3, removed: 1, changers: 1, agents_die: true };
+    Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
 
 fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;

@@ -5,6 +5,7 @@
 //! - `ledger`: a third table of each push, whose rows and schema change and exercise deltas.
 //! - `duplicate_pushes`: nodes whose pushes arrive repeatedly, at several replicas and late.
 //! - `readers`: queries to random replicas for one, some or all nodes.
+//! - `watchers`: watches of all registers, which fail over between replicas.
 //! - `removed_nodes`: nodes that are removed and register again.
 //! - `changes`: compare-and-set configuration changes.
 //!
@@ -16,6 +17,7 @@ mod duplicate_pushes;
 mod ledger;
 mod readers;
 mod removed_nodes;
+mod watchers;
 mod writers;
 
 use std::sync::Arc;
@@ -39,6 +41,8 @@ pub struct Workload {
     pub duplicating: u32,
     /// Readers.
     pub readers: u32,
+    /// Clients that watch all registers. Each starts at another replica.
+    pub watchers: u32,
     /// Nodes that are removed and come back.
     pub removed: u32,
     /// Clients that change the configuration.
@@ -113,6 +117,9 @@ impl Traffic {
                 Arc::clone(&removable),
                 context(),
             ));
+        }
+        for number in 0..workload.watchers {
+            tasks.spawn(watchers::run(Endpoints::new(replicas, user, number as usize), context()));
         }
         Ok(Self { recorder, stop, clusters, tasks })
     }

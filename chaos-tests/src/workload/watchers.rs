@@ -1,0 +1,56 @@
+//! Watch workload: records every batch of a watch over both register tables.
+
+use std::time::Duration;
+
+use unum_client::{Error, WatchBatch};
+
+use super::context::{Context, Endpoints, FIRST_REMOVABLE, failed};
+use crate::history::{Action, Operation, Outcome, RowChange};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The longest pause of a watcher that falls behind, so that the SDK merges batches.
+const LAG_MAX: Duration = Duration::from_millis(300);
+
+/// The longest wait for a batch before checking whether to stop. It also cancels calls during failovers.
+const WAIT_MAX: Duration = Duration::from_millis(250);
+
+/// Watches until it is told to stop. After an error it resumes the same watch, unless the cluster was recreated.
+pub async fn run(endpoints: Endpoints, mut context: Context) {
+    // A push writes the same row to both tables, so every row of the result has two copies.
+    let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
+    let sql = format!("{} UNION ALL {}", select("a"), select("b"));
+    while context.goes_on().await {
+        let begin_us = context.recorder.now_us();
+        let mut watch = match endpoints.client().watch_with(&sql, [], INTERVAL).await {
+            Ok(watch) => watch,
+            Err(error) => {
+                record(&context, begin_us, Err(error.into()));
+                continue;
+            }
+        };
+        while context.goes_on().await && !context.is_new_cluster() {
+            context.rest_now_and_then(LAG_MAX).await;
+            if let Ok(batch) = tokio::time::timeout(WAIT_MAX, watch.next()).await {
+                record(&context, begin_us, batch.map_err(Error::from));
+            }
+        }
+    }
+}
+
+fn record(context: &Context, begin_us: u64, batch: Result<WatchBatch, Error>) {
+    let (changes, outcome) = match batch.and_then(|batch| Ok((changes(&batch)?, batch.revision))) {
+        Ok((changes, revision)) => (changes, Outcome::Done { end_us: context.recorder.now_us(), revision }),
+        Err(error) => (Vec::new(), failed(&context.recorder, &error)),
+    };
+    context.recorder.add(Operation { client: context.client, begin_us, action: Action::Watch { changes }, outcome });
+}
+
+fn changes(batch: &WatchBatch) -> Result<Vec<RowChange>, Error> {
+    let mut changes = Vec::new();
+    for (count, row) in batch.changes() {
+        let node = u32::try_from(row.get::<u64>("owner")?).unwrap_or(u32::MAX);
+        changes.push(RowChange { node, value: row.get("value")?, count });
+    }
+    Ok(changes)
+}
