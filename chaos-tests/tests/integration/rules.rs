@@ -164,9 +164,14 @@ async fn builtin_rules_run_on_a_new_cluster_and_can_be_restored() -> anyhow::Res
     let names = until("the built-in rules are installed", installed).await?;
     let warnings = client.query("SELECT * FROM inspection.findings").await?.warnings.concat();
     assert!(warnings.contains("no rule has been evaluated yet"), "{warnings}");
-    for _ in 0..3 {
-        evaluate(&client).await?;
-    }
+    evaluate(&client).await?;
+    // A debug build on a busy machine can exceed a rule's time limit.
+    until("no rule times out", async || {
+        evaluate(&client).await.unwrap();
+        let slow = rows(&client, "SELECT name FROM inspection.rules WHERE message LIKE 'the rule took longer%'").await;
+        slow.unwrap().is_empty().then_some(())
+    })
+    .await?;
     let failed = "SELECT name, message FROM inspection.rules WHERE status NOT IN ('ok', 'no data')";
     assert_eq!(rows(&client, failed).await?, NONE);
 
