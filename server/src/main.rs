@@ -1,4 +1,4 @@
-//! The `unumd` entry point: command-line arguments and exit codes.
+//! The `unumd` entry point: command dispatch and exit codes.
 //!
 //! Exit codes follow `sysexits.h`, so that a service manager can tell whether a restart will help. The cause of a
 //! failure is printed to standard error.
@@ -9,208 +9,31 @@
 //! - 75: temporary failure; retry later.
 //! - 78: configuration error; fix it before restarting.
 
+mod cli;
+
 use std::io::{self, Write};
-use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::ErrorKind;
-use clap::parser::ValueSource;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use ipnet::IpNet;
 use rustix::fs::Mode;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, terminal};
 use unum_proto::model::ReplicaId;
 use unum_raft::{Failure, StopReason};
-use unum_repl::Format;
 use unum_sdk::Invalid;
+use unum_server::bootstrap::auto_id::{AutoFlags, Retired};
 use unum_server::bootstrap::restore;
 use unum_server::bootstrap::restore::NewReplica;
-use unum_server::config::{File, Flags, Served};
+use unum_server::config::{File, Flags};
 use unum_server::service::cluster::init;
-use unum_server::telemetry::{LogFormat, Telemetry};
+use unum_server::telemetry::Telemetry;
 use unum_server::{check, demo, serve, telemetry};
+
+use self::cli::{Cli, Command, Id, RecoverArgs, RestoreArgs};
 
 /// Many small and short-lived values on several threads: the system's allocator takes a third of a small query for them.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-/// The Unum server: query many nodes as one SQL table.
-#[derive(Debug, Parser)]
-#[command(name = "unumd", version)]
-struct Cli {
-    /// Log filter, in RUST_LOG syntax. Default: "info,openraft=error" for serve, "off" for demo, otherwise "error".
-    #[arg(long, global = true, env = "UNUM_LOG")]
-    log: Option<String>,
-    /// Log format.
-    #[arg(long, global = true, value_enum, default_value_t)]
-    log_format: LogFormat,
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    /// Run one replica.
-    Serve(Box<ServeArgs>),
-    /// Verify the integrity of a stopped replica's data directory without modifying it.
-    Check(CheckArgs),
-    /// Restore a backup as the first replica of a new cluster.
-    Restore(RestoreArgs),
-    /// Inspect data directories after a permanent loss of quorum, and optionally create a new cluster from them.
-    Recover(RecoverArgs),
-    /// Run a temporary three-replica cluster on loopback and open the SQL prompt.
-    Demo(DemoArgs),
-}
-
-/// An address is a network of one.
-fn network(text: &str) -> Result<IpNet, String> {
-    let address = || text.parse::<IpAddr>().map(IpNet::from);
-    text.parse().or_else(|_| address()).map_err(|_| {
-        format!("{text:?} is not a valid IP address or network; use a form such as 10.0.0.7 or 10.0.0.0/8")
-    })
-}
-
-#[derive(Debug, Args)]
-struct ServeArgs {
-    /// Replica ID. Must be listed in --initial-cluster or, with --join, never have been used. Defaults to 1 with
-    /// --single.
-    #[arg(long, required_unless_present_any = ["single", "config"])]
-    id: Option<ReplicaId>,
-    /// Data directory. Created if it does not exist.
-    #[arg(long, required_unless_present = "config")]
-    data_dir: Option<PathBuf>,
-    /// Key file for encryption at rest, with one key per line (`openssl rand -base64 32`). The first key is the active
-    /// one. Encryption can only be enabled on a new data directory.
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-    /// Listen address for clients and agents (gRPC and Flight SQL).
-    #[arg(long, default_value = "127.0.0.1:7400")]
-    listen: SocketAddr,
-    /// Listen address for traffic between replicas. Default: the --listen address with its port plus 2 (7402).
-    #[arg(long)]
-    peer_listen: Option<SocketAddr>,
-    /// Listen address for MySQL and MariaDB clients, or "none" to disable. Default: the --listen address with its port
-    /// plus 6 (7406).
-    #[arg(long, value_name = "HOST:PORT|none")]
-    mysql_listen: Option<Served>,
-    /// Listen address for HTTP: SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The default does not
-    /// depend on --listen. SQL from other hosts requires --certs or --insecure.
-    #[arg(long, default_value = "127.0.0.1:7401")]
-    http_listen: SocketAddr,
-    /// IDs and peer addresses of a new cluster's initial members: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. Pass the same
-    /// value to each member, then run `unum init` to bootstrap the cluster.
-    #[arg(long, conflicts_with_all = ["join", "single"])]
-    initial_cluster: Option<String>,
-    /// Join a running cluster as a learner, through the client address of one of its replicas.
-    #[arg(long, value_name = "HOST:PORT", conflicts_with = "single")]
-    join: Option<String>,
-    /// Bootstrap a single-replica cluster. Other replicas can join later.
-    #[arg(long)]
-    single: bool,
-    /// Ignored, because cluster IDs are random. Accepted so that existing service files keep working.
-    #[arg(long = "cluster-name", hide = true)]
-    _cluster_name: Option<String>,
-    /// Peer address at which the other replicas reach this one. A changed address is announced to the cluster. Default
-    /// for a new replica: its --initial-cluster entry, or --peer-listen.
-    #[arg(long, value_name = "HOST:PORT")]
-    advertise: Option<String>,
-    /// Ignore SET CONFIG overrides for this run, to recover from a bad setting.
-    #[arg(long)]
-    safe: bool,
-    /// Also write the audit log to a file (JSON Lines) or to syslog.
-    #[arg(long, value_name = "FILE|syslog")]
-    audit_log: Option<String>,
-    /// Certificate directory created by `unum cert issue`. Enables TLS and authentication: replicas and agents need a
-    /// certificate, and users need a certificate or a password. See docs/SECURITY.md.
-    #[arg(long, value_name = "DIR")]
-    certs: Option<PathBuf>,
-    /// Enrollment token from `unum token create --replica ID`. With --join, the replica uses it to obtain certificates
-    /// and stores them in --certs. Not needed after enrollment.
-    #[arg(long, env = "UNUM_TOKEN", hide_env_values = true)]
-    token: Option<String>,
-    /// With --certs, the remote hosts allowed to read /metrics: comma-separated IP addresses or networks, such as
-    /// 10.0.0.0/8. The local host is always allowed.
-    #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
-    metrics_from: Vec<IpNet>,
-    /// Allow non-loopback listen addresses without TLS or authentication. Every client has full access.
-    #[arg(long, conflicts_with = "certs")]
-    insecure: bool,
-    /// TOML file with server settings and default values for these flags. See docs/SETTINGS.md.
-    #[arg(long)]
-    config: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-struct CheckArgs {
-    /// Data directory of a stopped replica.
-    #[arg(long)]
-    data_dir: PathBuf,
-    /// Key file, if the data directory is encrypted.
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-struct RestoreArgs {
-    /// Backup file created by `unum backup save`.
-    file: PathBuf,
-    /// Replica ID in the new cluster.
-    #[arg(long)]
-    id: ReplicaId,
-    /// Data directory to create.
-    #[arg(long)]
-    data_dir: PathBuf,
-    /// Key file for encryption at rest, with one key per line (`openssl rand -base64 32`). The first key is the active
-    /// one. Encryption can only be enabled on a new data directory.
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-    /// ID and peer address of the new replica, such as 1=HOST:PORT.
-    #[arg(long)]
-    initial_cluster: String,
-    /// Allow data from a secured cluster to be served without authentication, giving every client full access.
-    /// Otherwise the new replica requires --certs.
-    #[arg(long)]
-    insecure: bool,
-}
-
-#[derive(Debug, Args)]
-struct RecoverArgs {
-    /// Data directory of a stopped replica. Repeat for each surviving directory. The directories are not modified.
-    #[arg(long = "data-dir", value_name = "DIR", required = true)]
-    data_dirs: Vec<PathBuf>,
-    /// Key file for encrypted data directories. Also encrypts the new directory.
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-    /// Create a new cluster from the most up-to-date directory.
-    #[arg(long, requires = "to", requires = "id", requires = "initial_cluster")]
-    new_cluster: bool,
-    /// Data directory to create for the new cluster's first replica.
-    #[arg(long, value_name = "DIR", requires = "new_cluster")]
-    to: Option<PathBuf>,
-    /// ID of the new replica.
-    #[arg(long, requires = "new_cluster")]
-    id: Option<ReplicaId>,
-    /// ID and peer address of the new replica, such as 1=HOST:PORT.
-    #[arg(long, requires = "new_cluster")]
-    initial_cluster: Option<String>,
-    /// Allow data from a secured cluster to be served without authentication, giving every client full access.
-    /// Otherwise the new replica requires --certs.
-    #[arg(long, requires = "new_cluster")]
-    insecure: bool,
-}
-
-#[derive(Debug, Args)]
-struct DemoArgs {
-    /// Run this SQL and exit. Can be repeated.
-    #[arg(short = 'e', long = "execute", value_name = "SQL")]
-    execute: Vec<String>,
-    /// Output format.
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
-}
 
 /// What a restart does not mend: arguments …
 const USAGE: u8 = 64;
@@ -222,55 +45,11 @@ const TRY_AGAIN: u8 = 75;
 /// How long the process waits at its end for whoever reads its log.
 const LOG_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The arguments. Flags of `serve` that are not named are as `[replica]` in the file of `--config` has them.
-fn arguments() -> Result<Cli, clap::Error> {
-    let mut command = Cli::command();
-    let matches = command.clone().try_get_matches()?;
-    let cli = Cli::from_arg_matches(&matches)?;
-    let (Command::Serve(args), Some(named)) = (&cli.command, matches.subcommand_matches("serve")) else {
-        return Ok(cli);
-    };
-    // Whoever starts the replica reads all of it, and says what is wrong.
-    let Some(file) = args.config.as_deref().and_then(|path| File::read(path).ok()) else { return Ok(cli) };
-    for (key, value) in file.replica {
-        let Some(serve) = command.find_subcommand("serve") else { return Ok(cli) };
-        let is_it = |flag: &&clap::Arg| flag.get_id() == key.as_str() && key != "config";
-        let Some(flag) = serve.get_arguments().find(is_it) else {
-            let why = format!("unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag");
-            return Err(command.error(ErrorKind::UnknownArgument, why));
-        };
-        let excludes = |one: &clap::Arg, other: &clap::Arg| {
-            serve.get_arg_conflicts_with(one).iter().any(|excluded| excluded.get_id() == other.get_id())
-        };
-        let is_named = |flag: &clap::Arg| named.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine);
-        // What is named goes before the file, and before what it excludes.
-        if serve.get_arguments().any(|other| is_named(other) && (excludes(flag, other) || excludes(other, flag))) {
-            continue;
-        }
-        let text = |value| match value {
-            toml::Value::String(text) => text,
-            other => other.to_string(),
-        };
-        let text = match value {
-            toml::Value::Array(values) => values.into_iter().map(text).collect::<Vec<_>>().join(","),
-            one => text(one),
-        };
-        // It holds as long as the process does.
-        let text: &'static str = text.leak();
-        command = command.mut_subcommand("serve", |serve| serve.mut_arg(&key, |flag| flag.default_value(text)));
-    }
-    Cli::from_arg_matches(&command.try_get_matches()?)
-}
-
 pub(crate) fn main() -> ExitCode {
     let program = unum_host::this_program();
-    let cli = match arguments() {
+    let cli = match cli::parse() {
         Ok(cli) => cli,
-        Err(asked_or_wrong) => {
-            // Help goes to standard output, which may be gone.
-            let _ = asked_or_wrong.print();
-            return if asked_or_wrong.use_stderr() { ExitCode::from(USAGE) } else { ExitCode::SUCCESS };
-        }
+        Err(error) => return if error.use_stderr() { ExitCode::from(USAGE) } else { ExitCode::SUCCESS },
     };
     // A page of 2 MB stays for a few bytes in it: an empty replica had half as much memory again, and one that was emptied never gave it back.
     // A system that has no such pages refuses, and that is as good.
@@ -308,6 +87,9 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
     let of = |cause: &(dyn std::error::Error + 'static)| {
         if cause.is::<Invalid>() {
             return Some(CONFIGURATION);
+        }
+        if cause.is::<Retired>() {
+            return Some(TRY_AGAIN);
         }
         if let Some(Failure::Stopped(stop)) = cause.downcast_ref() {
             // It would hear the same again.
@@ -367,7 +149,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
     tokio::spawn(telemetry::keep_up(metrics.clone()));
     let telemetry = Telemetry { metrics, log };
     match cli.command {
-        Command::Demo(args) => demo::run(&args.execute, args.format, telemetry, program).await,
+        Command::Demo(args) => demo::run_scenario(args.scenario, &args.execute, args.format, telemetry, program).await,
         Command::Check(args) => {
             let report = check::run(&args.data_dir, args.key_file.as_deref()).await?;
             writeln!(std::io::stdout(), "{report}")?;
@@ -380,15 +162,26 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
         }
         Command::Recover(args) => recover(args).await,
         Command::Serve(args) => {
-            let id = args.id.or_else(|| args.single.then(|| ReplicaId::from(1)));
+            let id = args.id.or_else(|| args.single.then(|| Id::Fixed(ReplicaId::from(1))));
             let (Some(id), Some(data_dir)) = (id, args.data_dir) else {
                 // They may be missing for something that is wrong with the file.
                 args.config.as_deref().map(File::read).transpose()?;
                 let remedy = "pass them as flags or set them in [replica] of the config file";
                 return Err(Invalid::new("--id and --data-dir are required", remedy).into());
             };
+            let mut auto = AutoFlags::default();
+            (auto.authority, auto.cert_hosts) = (args.authority, args.cert_hosts);
+            if auto.authority.is_none() && !auto.cert_hosts.is_empty() {
+                return Err(Invalid::new("--cert-hosts requires --authority", "pass --authority DIR or omit it").into());
+            }
+            if auto.authority.is_some() && id != Id::Auto {
+                return Err(Invalid::new("--authority requires --id auto", "with a fixed ID, use --certs DIR").into());
+            }
             let flags = Flags {
-                id,
+                id: match id {
+                    Id::Fixed(id) => id,
+                    Id::Auto => ReplicaId::default(),
+                },
                 data_dir,
                 listen: args.listen,
                 peer_listen: args.peer_listen,
@@ -407,7 +200,10 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
                 // Whatever is wrong with it does not repeat it.
                 token: args.token.map(|token| token.parse()).transpose()?,
             };
-            serve::run(flags, args.config, telemetry, program).await
+            match id {
+                Id::Fixed(_) => serve::run(flags, args.config, telemetry, program).await,
+                Id::Auto => serve::run_with_auto_id(flags, auto, args.config, telemetry, program).await,
+            }
         }
     }
 }

@@ -15,6 +15,7 @@ use unum_host::log_writer::LogLines;
 use unum_host::{Program, signal};
 use unum_sdk::Invalid;
 
+use crate::bootstrap::auto_id::{AutoFlags, AutoId};
 use crate::bootstrap::join;
 use crate::config::{self, File, Flags, Options};
 use crate::replica::{Listeners, Replica};
@@ -35,19 +36,56 @@ const END_TIMEOUT: Duration = Duration::from_millis(200);
 /// Why it did not start, or did not go on.
 pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
     crate::bootstrap::restore::reject_format_1(&flags)?;
-    let (enrolment, file) = (config::enrolment(&flags)?, read(config.as_deref())?);
+    serve(flags, None, config, telemetry, program).await
+}
+
+/// Like [`run`], for `--id auto`. `flags.id` is ignored.
+///
+/// # Errors
+/// Those of [`run`], and [`Retired`](crate::bootstrap::auto_id::Retired) if a restart will obtain a new ID.
+pub async fn run_with_auto_id(
+    flags: Flags,
+    auto: AutoFlags,
+    config: Option<PathBuf>,
+    telemetry: Telemetry,
+    program: &Program,
+) -> anyhow::Result<()> {
+    let auto = AutoId::new(flags.clone(), auto, &read(config.as_deref())?)?;
+    serve(flags, Some(&auto), config, telemetry, program).await.map_err(|error| auto.retire_if_rejected(error))
+}
+
+/// Obtains the ID, certificates and `--join` endpoint that the flags leave open.
+async fn resolve(flags: Flags, auto: Option<&AutoId>, file: File) -> anyhow::Result<Options> {
+    let flags = match auto {
+        Some(auto) => auto.prepare().await?,
+        None => flags,
+    };
+    let endpoints = flags.join.as_deref().map(config::join_endpoints).transpose()?.unwrap_or_default();
+    if let Some(enrolment) = config::enrolment(&flags)? {
+        join::enroll(enrolment, &endpoints).await?;
+    }
+    let mut options = config::build(flags, file)?;
+    join::select_endpoint(&mut options, &endpoints).await?;
+    Ok(options)
+}
+
+async fn serve(
+    flags: Flags,
+    auto: Option<&AutoId>,
+    config: Option<PathBuf>,
+    telemetry: Telemetry,
+    program: &Program,
+) -> anyhow::Result<()> {
+    let file = read(config.as_deref())?;
     // From here on: before, a signal ends the process by itself.
     let (mut end, mut hangups, mut questions) = (pin!(signal::end()), signal::hangups(), signal::questions());
-    if let Some(enrolment) = enrolment {
-        tokio::select! {
-            signal = &mut end => {
-                tracing::info!(signal, "stopped before enrollment completed");
-                return Ok(());
-            }
-            enrolled = join::enroll(enrolment) => enrolled?,
+    let options = tokio::select! {
+        signal = &mut end => {
+            tracing::info!(signal, "stopped before enrollment completed");
+            return Ok(());
         }
-    }
-    let options = config::build(flags, file)?;
+        options = resolve(flags, auto, file) => options?,
+    };
     let files = process::raise_open_files();
     tracing::info!(files, "open file limit");
     let log = telemetry.log.clone();
@@ -78,6 +116,12 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
         }
     };
     manager.tell(Word::Ready(replica.role()));
+    let mut membership = Box::pin(async {
+        match auto {
+            Some(auto) => auto.maintain(replica.group()).await,
+            None => std::future::pending().await,
+        }
+    });
     let failed = loop {
         tokio::select! {
             signal = &mut end => {
@@ -88,11 +132,13 @@ pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, pr
                 tracing::error!(%why, "replica failed");
                 break Some(why);
             }
+            why = &mut membership => break Some(why),
             () = hangups.next() => reload(&replica, config.as_deref()),
             () = questions.next() => describe(&replica, &log),
             () = manager.next() => manager.tell_of(&replica).await,
         }
     };
+    drop(membership);
     manager.tell_of_end();
     match failed {
         None => replica.stop().await,

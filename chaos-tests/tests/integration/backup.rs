@@ -196,3 +196,21 @@ async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow:
     let _second = serve(&cluster, 2, "2", &second, ["--join", &cluster.member(1).addr])?;
     until_both_have(&cluster.client(1)?, "300", header.revision).await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let file = cluster.dir().join("backup").display().to_string();
+    let saved = unum(&cluster, &["backup", "save", &file])?;
+    let volume = cluster.dir().join("volume");
+    // The second is left by an interrupted restore.
+    for name in ["lost+found", ".unfinished/sled"] {
+        std::fs::create_dir_all(volume.join(name))?;
+    }
+    let to = volume.display().to_string();
+    let restored = unumd(&["restore", &file, "--id", "1", "--data-dir", &to, "--initial-cluster", "1=a:1"])?;
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    assert_eq!(hash(&unumd(&["check", "--data-dir", &to])?.stdout), hash(&saved.stdout));
+    assert!(volume.join("lost+found").exists() && !volume.join(".unfinished").exists());
+    Ok(())
+}

@@ -10,7 +10,7 @@ use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, KnownMember, Role};
 use unum_sdk::{Change, Client, Error, MemberStatus, Newcomer};
 
-use crate::config::{Enrolment, Options};
+use crate::config::{Enrolment, Entry, Options};
 
 /// How long the group may take to answer.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,12 +37,27 @@ impl<'a> Door<'a> {
 }
 
 /// Has the certificates of a replica made that has none, or none that count any more.
-pub async fn enroll(enrolment: Enrolment) -> anyhow::Result<()> {
-    let Enrolment { replica, token, endpoint, dir, hosts } = enrolment;
-    let endpoints = vec![endpoint.to_string()];
+pub async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyhow::Result<()> {
+    let Enrolment { replica, token, dir, hosts, .. } = enrolment;
+    let endpoints: Vec<_> = endpoints.iter().map(Address::to_string).collect();
+    let listed = endpoints.join(", ");
     let newcomer = Newcomer { who: Who::Replica(replica), hosts, dir, endpoints, timeout: JOIN_TIMEOUT };
     let enrolled = newcomer.enroll(&token).await;
-    enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {endpoint}"))
+    enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {listed}"))
+}
+
+/// Makes a joining replica use the first of several `--join` addresses that has a cluster, preferring one that knows a
+/// leader. If none responds, the first stays: a replica that has joined before must start without them.
+pub async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> anyhow::Result<()> {
+    let (Entry::Joiner { endpoint, .. }, [_, _, ..]) = (&mut options.entry, endpoints) else { return Ok(()) };
+    let client = Client::builder(endpoints.iter().map(Address::to_string)).timeout(ASK_AGAIN_TIMEOUT);
+    let statuses = client.certificates(options.certificates.clone()).build()?.statuses().await;
+    let members = statuses.into_iter().filter_map(|(address, status)| Some((address, status.ok()?)));
+    let members = members.filter(|(_, status)| status.cluster_id.is_some());
+    if let Some((address, _)) = members.min_by_key(|(_, status)| status.leader.is_none()) {
+        *endpoint = Address::parse(&address)?;
+    }
+    Ok(())
 }
 
 /// How long that may take at a start that can do without.

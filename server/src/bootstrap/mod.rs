@@ -2,9 +2,11 @@
 //!
 //! The protocol by which the initial members create a cluster is in `service::cluster::init`.
 
+pub mod auto_id;
 pub(crate) mod join;
 pub mod restore;
 mod restore_history;
+mod restore_target;
 
 use std::collections::BTreeMap;
 

@@ -21,6 +21,7 @@ use unum_sdk::backup::Reader;
 use unum_storage::{DataDir, Identity, Tree, keys};
 
 use super::restore_history::HistorySource;
+use super::restore_target::Target;
 use crate::config::{Flags, PEER_PORT, parse_members};
 use crate::service::history::archive;
 
@@ -238,18 +239,8 @@ impl NewReplica {
             format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
         // Without a slash at its end.
         let path: PathBuf = self.data_dir.components().collect();
-        let is_new = !path.exists() || path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
-        if !is_new {
-            let why = format!("{} is not empty; specify a new data directory", path.display());
-            return Err(unum_storage::Error::Refused(why).into());
-        }
-        // Under its name it is whole, or not there.
-        let mut unfinished = path.clone().into_os_string();
-        unfinished.push(".unfinished");
-        let unfinished = PathBuf::from(unfinished);
-        if unfinished.exists() {
-            std::fs::remove_dir_all(&unfinished)?;
-        }
+        let target = Target::new(&path)?;
+        let unfinished = target.staging().to_owned();
         let mut dir = DataDir::open(&unfinished, self.key_file.as_deref()).await?;
         // Whoever has users knows who asks.
         let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
@@ -263,11 +254,7 @@ impl NewReplica {
         }
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
-        std::fs::rename(&unfinished, &path).with_context(|| {
-            format!("cannot create {}; if it is a mount point, specify a subdirectory", path.display())
-        })?;
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(parent)?.sync_all()?;
+        target.commit().with_context(|| format!("cannot create {}", path.display()))?;
         Ok(format!(
             "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}\
              start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",

@@ -9,4 +9,4 @@ pub mod settings;
 
 pub use file::File;
 pub use options::{Enrolment, Entry, Flags, Options, Served, Tunables, build, enrolment};
-pub(crate) use options::{PEER_PORT, parse_members};
+pub(crate) use options::{PEER_PORT, join_endpoints, parse_members};

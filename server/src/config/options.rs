@@ -374,8 +374,9 @@ fn entry(flags: &Flags) -> Result<Entry, Invalid> {
     }
     match (&flags.initial_cluster, &flags.join, flags.single) {
         (Some(initial_cluster), None, false) => Ok(Entry::Founder { founders: parse_members(initial_cluster)? }),
-        (None, Some(endpoint), false) => {
-            let endpoint = Address::parse(endpoint).map_err(|wrong| of_flag("--join", wrong))?;
+        (None, Some(endpoints), false) => {
+            // `serve` replaces it if another one responds.
+            let endpoint = join_endpoints(endpoints)?.swap_remove(0);
             Ok(Entry::Joiner { endpoint, advertise: own_address(flags)? })
         }
         (None, None, true) => Ok(Entry::Founds {
@@ -388,6 +389,11 @@ fn entry(flags: &Flags) -> Result<Entry, Invalid> {
             "specify only one of them",
         )),
     }
+}
+
+/// Parses the value of `--join`. The result is never empty.
+pub(crate) fn join_endpoints(text: &str) -> Result<Vec<Address>, Invalid> {
+    text.split(',').map(|address| Address::parse(address.trim()).map_err(|wrong| of_flag("--join", wrong))).collect()
 }
 
 /// What the replica shows. One that others reach has to show something, or to be told that it does not.

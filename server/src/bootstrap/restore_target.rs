@@ -1,0 +1,63 @@
+//! The data directory that `restore` and `recover` create. It is built elsewhere and moved into place, so that an
+//! interrupted restore cannot be started as a replica with partial data.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+const UNFINISHED: &str = ".unfinished";
+
+/// A directory that is missing or empty.
+#[derive(Debug)]
+pub(super) struct Target {
+    path: PathBuf,
+    /// Inside `path` if that exists, because it may be a mount point or have a read-only parent. Otherwise next to it.
+    staging: PathBuf,
+}
+
+impl Target {
+    /// Checks that `path` is new, and removes what an interrupted restore left in the staging directory.
+    pub(super) fn new(path: &Path) -> anyhow::Result<Self> {
+        let staging = if path.exists() {
+            let is_ignored = |name: std::ffi::OsString| name == "lost+found" || name == UNFINISHED;
+            let is_empty =
+                |mut entries: fs::ReadDir| entries.all(|entry| entry.is_ok_and(|e| is_ignored(e.file_name())));
+            if !path.read_dir().is_ok_and(is_empty) {
+                let why = format!("{} is not empty; specify a new data directory", path.display());
+                return Err(unum_storage::Error::Refused(why).into());
+            }
+            path.join(UNFINISHED)
+        } else {
+            let mut name = path.as_os_str().to_owned();
+            name.push(UNFINISHED);
+            name.into()
+        };
+        if staging.exists() {
+            fs::remove_dir_all(&staging)?;
+        }
+        Ok(Self { path: path.to_owned(), staging })
+    }
+
+    /// Where to build the data directory.
+    pub(super) fn staging(&self) -> &Path {
+        &self.staging
+    }
+
+    /// Moves the finished directory into place.
+    pub(super) fn commit(self) -> io::Result<()> {
+        let Self { path, staging } = self;
+        if !staging.starts_with(&path) {
+            fs::rename(&staging, &path)?;
+            let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            return File::open(parent)?.sync_all();
+        }
+        let mut names = staging.read_dir()?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+        // A directory with a high-water mark but no store is rejected as corrupt, so those two go first and last.
+        names.sort_by_key(|name| (name != "high-water", name == "sled"));
+        for name in names {
+            fs::rename(staging.join(&name), path.join(&name))?;
+            File::open(&path)?.sync_all()?;
+        }
+        fs::remove_dir(&staging)
+    }
+}

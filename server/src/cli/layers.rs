@@ -1,0 +1,117 @@
+//! The sources of the flags of `unumd serve`. In order of precedence: the command line, `UNUMD_*` environment variables,
+//! and the `[replica]` section of the configuration file.
+//!
+//! A source also overrides the flags that it conflicts with in the later ones. clap's own environment support would
+//! report a conflict instead, so variables are appended to the command line.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::Path;
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
+use unum_server::config::File;
+
+use super::{AUTO, Cli};
+
+const SERVE: &str = "serve";
+
+/// Parses the arguments of this process. Prints the help or the error if there is nothing to run.
+pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
+    let mut variables = Vec::new();
+    parse_layers(&mut variables).inspect_err(|error| {
+        // The output streams may be closed.
+        let _ = error.print();
+        if error.use_stderr() && !variables.is_empty() {
+            let _ = writeln!(std::io::stderr(), "Flags were also read from {}.", variables.join(", "));
+        }
+    })
+}
+
+/// Records the names of the environment variables that it uses in `variables`.
+fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
+    let (mut command, mut words) = (Cli::command(), std::env::args_os().collect::<Vec<_>>());
+    // Required flags may still come from the environment. The strict pass reports every other error again.
+    let lenient = command.clone().ignore_errors(true).try_get_matches_from(&words).ok();
+    let Some(named) = lenient.as_ref().and_then(|matches| matches.subcommand_matches(SERVE)) else {
+        return Cli::from_arg_matches(&command.try_get_matches_from(words)?);
+    };
+    let value = |id: &str| named.get_raw(id).and_then(|mut raw| raw.next()).map(OsString::from).or_else(|| env(id));
+    // `serve` reads the file again and reports its errors.
+    let file = value("config").and_then(|path| File::read(Path::new(&path)).ok()).unwrap_or_default().replica;
+    let id = value("id").or_else(|| file.get("id")?.as_str().map(OsString::from));
+    if id.is_none_or(|id| id != AUTO) {
+        command = command.mut_subcommand(SERVE, |serve| serve.mut_args(exclude_join));
+    }
+
+    // Building adds the global flags to the subcommand.
+    let mut built = command.clone();
+    built.build();
+    let serve = built.find_subcommand(SERVE).ok_or_else(|| clap::Error::new(ErrorKind::InvalidSubcommand))?;
+    for flag in serve.get_arguments().filter(|flag| flag.get_id() != "help" && !is_overridden(serve, flag, named)) {
+        let id = flag.get_id().as_str();
+        let (Some(long), Some(value)) = (flag.get_long(), env(id)) else { continue };
+        variables.push(variable(id));
+        let mut word = OsString::from(format!("--{long}"));
+        match (flag.get_action(), value.to_str()) {
+            (ArgAction::SetTrue, Some("true")) => {}
+            (ArgAction::SetTrue, Some("false")) => continue,
+            (ArgAction::SetTrue, _) => {
+                let why = format!("invalid value {value:?} for {}: use true or false", variable(id));
+                return Err(command.error(ErrorKind::InvalidValue, why));
+            }
+            _ => word.extend([OsString::from("="), value]),
+        }
+        words.push(word);
+    }
+
+    let matches = command.clone().try_get_matches_from(&words)?;
+    let named = matches.subcommand_matches(SERVE).unwrap_or(named);
+    for (key, value) in file {
+        let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
+        let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
+            let why = format!("unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag");
+            return Err(command.error(ErrorKind::UnknownArgument, why));
+        };
+        // A switch that its variable turned off is not on the command line.
+        if is_overridden(serve, flag, named) || env(&key).is_some() {
+            continue;
+        }
+        let text: &'static str = text_of(value).leak();
+        command = command.mut_subcommand(SERVE, |serve| serve.mut_arg(&key, |flag| flag.default_value(text)));
+    }
+    Cli::from_arg_matches(&command.try_get_matches_from(words)?)
+}
+
+/// A replica with a fixed ID either bootstraps or joins.
+fn exclude_join(flag: Arg) -> Arg {
+    if flag.get_id() == "initial_cluster" { flag.conflicts_with("join") } else { flag }
+}
+
+/// The prefix is not `UNUM_`, which the client uses for a user's own credentials and Kubernetes for a Service named unum.
+fn variable(id: &str) -> String {
+    format!("UNUMD_{}", id.to_uppercase())
+}
+
+fn env(id: &str) -> Option<OsString> {
+    std::env::var_os(variable(id)).filter(|value| !value.is_empty())
+}
+
+/// Whether the command line has `flag`, or a flag that conflicts with it.
+fn is_overridden(serve: &Command, flag: &Arg, named: &ArgMatches) -> bool {
+    let excludes = |one: &Arg, other: &Arg| serve.get_arg_conflicts_with(one).contains(&other);
+    let is_named = |other: &&Arg| {
+        let id = other.get_id();
+        named.ids().any(|present| present == id) && named.value_source(id.as_str()) == Some(ValueSource::CommandLine)
+    };
+    serve.get_arguments().filter(is_named).any(|other| other == flag || excludes(flag, other) || excludes(other, flag))
+}
+
+fn text_of(value: toml::Value) -> String {
+    match value {
+        toml::Value::String(text) => text,
+        toml::Value::Array(values) => values.into_iter().map(text_of).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
