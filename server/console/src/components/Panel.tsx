@@ -1,13 +1,18 @@
 // A card that shows the result of a query, or its loading, empty, denied, stale or error state.
 
-import type { ComponentChildren } from 'preact';
+import { createContext, type ComponentChildren } from 'preact';
+import { useContext } from 'preact/hooks';
 import { isDenied, isMissingData } from '../api/query';
 import { formatNumber, formatTime } from '../lib/format';
+import { warningsOfNode } from '../lib/warnings';
 import { useConnection } from '../state/connection';
 import type { QueryState } from '../state/useQuery';
 import { Badge } from './Badge';
 import { Card, type CardProps } from './Card';
 import { Empty, Loading, Notice, Warnings } from './messages';
+
+/** The node, as `type/id`, if all panels are about that one. */
+export const NodeContext = createContext<string | undefined>(undefined);
 
 interface ResultProps<Row> {
   query: QueryState<Row>;
@@ -32,7 +37,9 @@ export function Panel<Row>(props: PanelProps<Row>) {
   const connection = useConnection();
   const queries = [query, ...extras];
   const staleSinceMs = (query.error ?? connection.error) && query.receivedAtMs;
-  const warnings = queries.flatMap((each) => each.answer?.warnings ?? []);
+  const node = useContext(NodeContext);
+  const received = queries.flatMap((each) => each.answer?.warnings ?? []);
+  const warnings = node ? warningsOfNode(received, node) : received;
   const extraErrors = extras.flatMap(({ error }) =>
     error && !isMissingData(error) ? `Incomplete: ${error.message}` : [],
   );

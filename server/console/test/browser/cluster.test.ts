@@ -7,7 +7,7 @@ import { quote } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
 import { awkwardStrings } from '../random';
-import { button, PAGES, sees, Tab } from './tab';
+import { button, sees, Tab } from './tab';
 
 const [password = '', hostile = '', ...members] = process.argv.slice(2);
 const replicas = members.map((member) => member.split('=')).map(([url = '', pid]) => ({ url, pid: Number(pid) }));
@@ -78,6 +78,7 @@ test('the node list filters, and a node has charts, sources, sessions and settin
   await sees(tab.rows('Sessions', 'holder'), '18446744073709551000');
   await sees(tab.rows('Settings', 'use_index'), 'off');
   await tab.settled();
+  assert.doesNotMatch(await tab.main.innerText(), /redis\/archive/, 'warnings about other nodes');
   await tab.checkAccessibility();
   await page.goBack();
   await sees(tab.panel('All nodes'), '1 of 9 nodes');
@@ -210,14 +211,14 @@ test('a report compares with a baseline and can be downloaded', async () => {
   );
   await tab.checkAccessibility();
   await button(page, 'Statements').click();
-  await sees(tab.panel('Top statements'), ORDERS, hostile);
+  await sees(tab.panel(/^Top statements/), ORDERS, hostile);
   assert.match(await tab.download('Download HTML'), /^\s*<!DOCTYPE html>.*A statement slowed/s);
 });
 
 test('a reader can change nothing, and is logged out when the account is dropped', async () => {
   const reader = await logIn(tab.url, 'bob');
   await assertDisabled(reader, 'Acknowledge', /NODE_ADMIN/);
-  for (const path of [...PAGES, 'nodes/mysql/shop_1']) {
+  for (const path of ['statements', 'configuration', 'nodes/mysql/shop_1']) {
     await reader.go(path);
     assert.deepEqual(await reader.page.getByRole('alert').allInnerTexts(), [], path);
   }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { launchChromium } from '../chromium';
-import { button, PAGES, sees, Tab } from './tab';
+import { button, sees, Tab } from './tab';
 
 const browser = await launchChromium();
 after(() => browser.close());
@@ -14,7 +14,17 @@ test('tables that no node has pushed are empty states, not errors', async () => 
   await tab.query('CREATE SAMPLE');
   await tab.query('CREATE SAMPLE');
   await tab.page.reload();
-  for (const path of [...PAGES, 'nodes/unum/unum_1', 'nodes/no/such']) {
+  const paths = [
+    'overview',
+    'nodes',
+    'nodes/unum/unum_1',
+    'nodes/no/such',
+    'statements',
+    'configuration',
+    'sql',
+    'reports',
+  ];
+  for (const path of paths) {
     for (const search of ['', '?at=2001-01-01T00:00:00Z']) {
       await tab.go(path + search);
       assert.deepEqual(await tab.page.getByRole('alert').allInnerTexts(), [], path + search);

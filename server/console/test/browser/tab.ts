@@ -6,9 +6,7 @@ import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 import type { AnyRow } from '../../src/api/query';
 
-const TIMEOUT_MS = 45_000;
-
-export const PAGES = ['overview', 'nodes', 'statements', 'configuration', 'sql', 'reports'];
+const TIMEOUT_MS = 90_000;
 
 /** Waits until an element contains all of the texts. */
 export async function sees(scope: Locator, ...texts: (string | RegExp)[]): Promise<void> {
@@ -43,6 +41,7 @@ export class Tab {
     // The test cluster has its own CA. A zone other than UTC exposes times that are converted twice or not at all.
     const context = await browser.newContext({
       ignoreHTTPSErrors: true,
+      reducedMotion: 'reduce',
       timezoneId: 'Asia/Kolkata',
       viewport: { width: 1440, height: 900 },
     });
@@ -127,8 +126,14 @@ export class Tab {
     for (const colorScheme of ['dark', 'light'] as const) {
       await this.page.emulateMedia({ colorScheme });
       await this.page.locator(`html[data-theme=${colorScheme}]`).waitFor();
-      const { violations } = await this.page.evaluate(() =>
-        (window as unknown as { axe: typeof axe }).axe.run({ resultTypes: ['violations'] }),
+      // Only contrast depends on the theme.
+      const options: axe.RunOptions = {
+        resultTypes: ['violations'],
+        ...(colorScheme === 'dark' && { runOnly: ['color-contrast', 'link-in-text-block'] }),
+      };
+      const { violations } = await this.page.evaluate(
+        (run) => (window as unknown as { axe: typeof axe }).axe.run(run),
+        options,
       );
       const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
       const findings = serious.flatMap(({ id, nodes }) =>

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatBytes, formatNumber, formatSeconds, formatTime, utcOffset } from '../../src/lib/format';
 import { alignPoints } from '../../src/lib/series';
+import { warningsOfNode } from '../../src/lib/warnings';
 import { atParam, parseSelection } from '../../src/state/selection';
 
 process.env.TZ = 'America/St_Johns';
@@ -33,4 +34,10 @@ test('a line breaks at a gap, but not at the times of other lines', () => {
   const { timesMs, series } = alignPoints([point('a', 0), point('b', 1), point('a', 2), point('a', 20)], 5);
   assert.deepEqual(timesMs, [0, 1, 2, 7, 20]);
   assert.deepEqual(series[0]?.values, [1, undefined, 1, null, 1]);
+});
+
+test("a node's page keeps its own warnings and general ones", () => {
+  const kept = ['node a/b is down; its rows may be out of date', 'history has a gap'];
+  const others = ['node a/bc is stale; its rows may be out of date', 'the source of node c/d cannot be read'];
+  assert.deepEqual(warningsOfNode([...kept, ...others], 'a/b'), kept);
 });

@@ -1,5 +1,6 @@
 // The Nodes page: the list at `#/nodes`, and one node at `#/nodes/TYPE/ID`.
 
+import { NodeContext } from '../../components/Panel';
 import { BlockingTree } from '../../panels/BlockingTree';
 import { Findings } from '../../panels/Findings';
 import { LoadChart } from '../../panels/HistoryChart';
@@ -17,7 +18,7 @@ export function NodesPage({ route }: { route: Route }) {
   if (!type || !id) return <NodeList params={route.params} />;
   const node = `${type}/${id}`;
   return (
-    <>
+    <NodeContext.Provider value={node}>
       <NodeFacts type={type} id={id} />
       <Findings node={node} />
       <HostCharts node={node} />
@@ -27,6 +28,6 @@ export function NodesPage({ route }: { route: Route }) {
       <Sessions node={node} />
       <RecentChanges node={node} />
       <Settings node={node} />
-    </>
+    </NodeContext.Provider>
   );
 }

@@ -1,0 +1,72 @@
+//! Browser tests of the web console. This module starts the clusters; the tests are in `server/console/test/browser`.
+
+mod fleet;
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, run, until_in};
+use unum_chaos_tests::harness::host::{missing, skip};
+use unum_chaos_tests::harness::third_party;
+
+const CONSOLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/console");
+
+const PASSWORD: &str = "correct horse";
+
+/// How long one file of browser tests may take.
+const TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_page_works_in_chromium_on_three_replicas() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _) = Cluster::start_secured(3).await?;
+    let root = cluster.client_of_all()?;
+    for (user, role) in [("ann", "admin"), ("bob", "reader")] {
+        root.query(&format!("CREATE USER {user} IDENTIFIED BY '{PASSWORD}'")).await?;
+        root.query(&format!("GRANT {role} TO {user}")).await?;
+    }
+    let _fleet = fleet::start(&root).await?;
+
+    let mut args = vec![PASSWORD.to_owned(), fleet::HOSTILE.to_owned()];
+    for member in &cluster.members {
+        args.push(format!("https://{}={}", member.http_addr, cluster.process(member.id)?.id()));
+    }
+    run_browser_tests(&cluster, "cluster", args).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_shows_empty_states() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let cluster = third_party::cluster_with_a_node().await?;
+    run_browser_tests(&cluster, "empty", vec![format!("http://{}", cluster.member(1).http_addr)]).await
+}
+
+/// Reports a skip if a prerequisite is missing.
+fn skips() -> bool {
+    let has_packages = Path::new(CONSOLE).join("node_modules/playwright-core").exists();
+    let packages = (!has_packages).then(|| "the console's packages are not installed; run .ci/console".to_owned());
+    missing(false, &["node", "chromium"]).or(packages).inspect(|why| skip(why)).is_some()
+}
+
+/// Compiles and runs `test/browser/{name}.test.ts`.
+async fn run_browser_tests(cluster: &Cluster, name: &str, args: Vec<String>) -> Result<()> {
+    let node = Path::new("node");
+    // Node.js finds the packages only from inside the console's directory.
+    let out = format!("{CONSOLE}/.out/{name}");
+    let built = run(node, &[&format!("{CONSOLE}/scripts/build-tests.js"), &out], "")?;
+    ensure!(built.code == Some(0), "{}", built.stderr);
+
+    let mut words = vec!["--enable-source-maps".to_owned(), "--test-reporter=spec".to_owned()];
+    words.push(format!("{out}/browser/{name}.test.js"));
+    words.extend(args);
+    let mut tests = Process::spawn(node, &words, &cluster.dir().join("browser.log"))?;
+    let ended = until_in(TIMEOUT, "the browser tests end", async || tests.ended().unwrap()).await;
+    eprintln!("{}", tests.log());
+    ensure!(ended?.0 == Some(0), "the browser tests failed");
+    Ok(())
+}
