@@ -148,16 +148,21 @@ FROM cluster_status
 WHERE status = 'up' AND name = 'Innodb_history_list_length' AND number >= 1000000;
 
 -- The archiver retries every minute. An older failure is from before archiving was switched off.
+-- The times end with the server's offset, which CAST would ignore.
 CREATE RULE wal_archiving_failing SEVERITY WARNING FOR '5m'
 HINT 'WAL piles up, and point-in-time recovery ends at the last archived file. See the PostgreSQL log for the error of archive_command.'
 AS SELECT node_type, node_id, 'archiver' AS item, CONCAT('cannot archive ', wal) AS value, 'archiving' AS reference
 FROM (
   SELECT node_type, node_id, MAX(IF(name = 'archiver.last_failed_wal', value, NULL)) AS wal,
-    MAX(CAST(IF(name = 'archiver.last_failed_time', value, NULL) AS DATETIME(6))) AS failed_at,
-    MAX(CAST(IF(name = 'archiver.last_archived_time', value, NULL) AS DATETIME(6))) AS archived_at
-  FROM cluster_status
-  WHERE status = 'up' AND value <> ''
-    AND name IN ('archiver.last_failed_wal', 'archiver.last_failed_time', 'archiver.last_archived_time')
+    MAX(IF(name = 'archiver.last_failed_time', utc, NULL)) AS failed_at,
+    MAX(IF(name = 'archiver.last_archived_time', utc, NULL)) AS archived_at
+  FROM (
+    SELECT node_type, node_id, name, value,
+      CONVERT_TZ(IF(name = 'archiver.last_failed_wal', NULL, LEFT(value, LENGTH(value) - 6)), RIGHT(value, 6), '+00:00') AS utc
+    FROM cluster_status
+    WHERE status = 'up' AND value <> ''
+      AND name IN ('archiver.last_failed_wal', 'archiver.last_failed_time', 'archiver.last_archived_time')
+  ) s
   GROUP BY node_type, node_id
 ) a
 WHERE failed_at > NOW() - INTERVAL 5 MINUTE AND (archived_at IS NULL OR archived_at < failed_at);
