@@ -12,6 +12,7 @@ pub mod model;
 mod nodes;
 mod range;
 mod render;
+mod rules;
 mod sections;
 mod sql;
 mod time;
@@ -85,13 +86,15 @@ pub async fn collect(
     }
     start("Findings");
     let summary = findings::collect(&context, &sections).await?;
+    let (rules, unread) = rules::collect(&context, &summary.findings).await?;
+    sections.insert(0, rules);
     Ok(Report {
         range: context.range,
         reference: context.reference,
         reference_origin: context.reference_origin,
         node_filter: request.nodes.names(),
         gaps: context.gaps,
-        caveats: [context.caveats, summary.caveats].concat(),
+        caveats: [context.caveats, summary.caveats, Vec::from_iter(unread)].concat(),
         findings: summary.findings,
         omitted_findings: summary.omitted,
         changes: summary.changes,

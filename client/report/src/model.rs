@@ -27,7 +27,7 @@ pub struct Report {
     pub omitted_findings: usize,
     /// The latest changes in the range.
     pub changes: Vec<Change>,
-    /// The details.
+    /// The findings of the cluster's rules, then the details.
     pub sections: Vec<Section>,
 }
 

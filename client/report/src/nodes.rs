@@ -40,6 +40,15 @@ impl Nodes {
         if self.names().is_empty() { "node_type <> 'unum'".into() } else { self.condition() }
     }
 
+    /// Also selects rows about a whole type that has a selected node (no `node_id`) or about the cluster (no `node_type`).
+    pub(crate) fn condition_with_groups(&self) -> String {
+        if self.names().is_empty() {
+            return self.condition();
+        }
+        let types = quote_all(self.types.iter().chain(self.ids_by_type.keys()).map(String::as_str));
+        format!("({} OR node_type IS NULL OR node_id IS NULL AND node_type IN ({types}))", self.condition())
+    }
+
     /// The condition on `node_type` and the given column of node IDs.
     pub(crate) fn condition_on(&self, id_column: &str) -> String {
         let types = self.types.iter().map(|of| format!("node_type = {}", quote(of)));

@@ -122,7 +122,9 @@ impl Sql for Client {
                 Error::NotPermitted(message) => message,
                 error => error.to_string(),
             }),
-            ErrorCode::UnknownTable | ErrorCode::UnknownColumn => Failure::Missing(failure.to_string()),
+            ErrorCode::UnknownDatabase | ErrorCode::UnknownTable | ErrorCode::UnknownColumn => {
+                Failure::Missing(failure.to_string())
+            }
             ErrorCode::Unreachable => Failure::Fatal(failure.error),
             _ => Failure::Failed(failure.to_string()),
         })?;

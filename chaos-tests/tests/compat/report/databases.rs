@@ -249,8 +249,16 @@ fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<serde_json::
     }
     assert_eq!(only(statements, "mysql/shop", "statement", "INSERT")["errors"], 3);
 
+    // The test's PostgreSQL runs without fsync. Findings about the host depend on the machine.
+    let fired = list(&table(&report, "rule_findings")["rows"]).iter();
+    let fired = fired.filter(|row| has(&row["node"], "/shop") && row["severity"] != "info");
+    let items: Vec<_> = fired.filter_map(|row| row["item"].as_str()).collect();
+    assert_eq!(Vec::from_iter(items.into_iter().filter(|item| !["disk", "memory", "cpu"].contains(item))), ["fsync"]);
+
     let html = reporter.text("html")?;
-    assert!(html.contains("No findings</b>.") && html.contains("<svg") && html.contains("&lt;script&gt;alert(1)"));
+    assert!(
+        html.contains("found nothing, but rules") && html.contains("<svg") && html.contains("&lt;script&gt;alert(1)")
+    );
     assert!(!html.contains("<script"));
     Ok(report)
 }

@@ -99,8 +99,12 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
             let seconds = of([1, 2, if node == "mysql/s0" { 202 } else { 102 }]);
             let setting = ConfigEntry::new("optimizer", if step < 2 { "old" } else { "new" }, ConfigType::Text);
             let position = ConfigEntry::new("gtid_executed", step.to_string(), ConfigType::Text);
+            // The session samples show the same time, which must not become a second finding.
+            let cpu =
+                vec![("wait_class", "cpu".into()), ("samples", seconds.into()), ("db_time_s", (seconds as f64).into())];
             vec![
                 statements(vec![statement("hot", of([100, 200, 300]), seconds)]),
+                built_in("session_samples", (node == "mysql/s1").then(|| with(cpu, "first_seen", Value::Timestamp(1)))),
                 config_table([setting, position]).unwrap(),
             ]
         }

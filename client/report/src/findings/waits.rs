@@ -6,7 +6,8 @@ use super::{Candidate, Checks};
 use crate::context::{Context, NODE, ROWS_MAX, STATEMENT_CHARS_MAX};
 use crate::model::{Finding, Source};
 use crate::sections::locks::holders_sql;
-use crate::sections::regressions::{EXTRA_SESSIONS_MIN, GROWTH_MIN};
+use crate::sections::regressions::{EXTRA_SESSIONS_MIN, GROWTH_MIN, per_node};
+use crate::sql::quote_all;
 use crate::units::{counted, number, seconds};
 use crate::{Nodes, Record};
 
@@ -45,9 +46,26 @@ pub(super) async fn add(checks: &mut Checks<'_>, candidates: &mut Vec<Candidate>
         statements.map(|statement| statement.node_cost_s).sum::<f64>() < EXPLAINED_MIN * class.node_cost_s
     };
     let classes = rows.iter().filter_map(|row| class_candidate(context, row, &source));
-    let classes: Vec<_> = classes.filter(is_unexplained).collect();
+    let mut classes: Vec<_> = classes.filter(is_unexplained).collect();
+    // A statement finding for several nodes has the cost of only the node that it names.
+    if !classes.is_empty() && candidates.iter().any(|statement| statement.finding.other_nodes > 0) {
+        let (_, costs) = checks.run("Other waits", statement_costs_sql(context, candidates, &classes)).await?;
+        classes.retain(|class| {
+            let cost_s = costs.iter().find(|row| row.node() == class.finding.node).and_then(|row| row.number("cost_s"));
+            cost_s.unwrap_or_default() < EXPLAINED_MIN * class.node_cost_s
+        });
+    }
     candidates.extend(locks.into_iter().chain(classes));
     Ok(())
+}
+
+/// A query for what the statements cost on each node that has a finding in `classes`.
+fn statement_costs_sql(context: &Context<'_>, statements: &[Candidate], classes: &[Candidate]) -> String {
+    format!(
+        "{}\nSELECT node, SUM(extra_s) AS cost_s FROM per_node WHERE digest IN ({}) GROUP BY node",
+        per_node(context, &Nodes::named(classes.iter().map(|class| &class.finding.node)).condition()),
+        quote_all(statements.iter().filter_map(|statement| statement.finding.digest.as_deref()))
+    )
 }
 
 /// A query for the time of each node, wait class and interval.

@@ -55,12 +55,24 @@ async fn missing_results_never_look_healthy() {
             let text = rendered(&report, format).replace("**", "").replace("<b>", "").replace("</b>", "");
             assert!(text.contains("No findings in what could be checked."), "{text}");
             assert!(text.contains(&format!("{label} (Regressed statements): why")), "{text}");
+            assert!(text.contains(&format!("{label} (Rule findings): ")) && !text.contains("No rule fired"), "{text}");
             assert!(text.contains("2026-03-01 03:00:00 +01:00 to 2026-03-01 04:00:00 +01:00"), "{text}");
             // Only the table of gaps has a result.
             assert_eq!(text.matches("None.").count(), 1, "{text}");
         }
     }
     assert!(report(Failure::Fatal(Error::Refused("gone".into()))).await.is_err());
+}
+
+#[tokio::test]
+async fn a_report_without_findings_or_caveats_says_so() {
+    let mut report = report(Failure::Failed(String::new())).await.unwrap();
+    report.caveats.clear();
+    report.sections[0].tables[0].source.status = Status::Ok;
+    for (format, clear) in [(Format::Html, "No findings</b>."), (Format::Markdown, "No findings**.")] {
+        let text = rendered(&report, format);
+        assert!(text.contains(clear) && text.contains("No rule fired in the range."), "{text}");
+    }
 }
 
 #[tokio::test]
@@ -80,6 +92,11 @@ async fn text_from_nodes_stays_text() {
             chart.series = vec![Series { name: text(), values, peak: f64::MAX, peak_at: START }; 2];
         }
     }
+    let rules = &mut report.sections[0].tables[0];
+    rules.source.status = Status::Ok;
+    rules.rows[0].0.insert("acknowledged_at".into(), Cell::Time(START));
+    rules.rows.push(rules.rows[0].clone());
+    rules.rows[1].0.insert("same_as".into(), Cell::Null);
     let (kind, time, statement) = ("setting", START, Some(text()));
     let change =
         Change { kind, node: text(), other_nodes: 1, time, is_time_exact: true, text: text(), statement, sql: text() };
@@ -122,7 +139,7 @@ async fn text_from_nodes_stays_text() {
 #[tokio::test]
 async fn lower_bounds_are_marked_on_sums_only() {
     let mut report = report(Failure::Failed(String::new())).await.unwrap();
-    let table = &mut report.sections[0].tables[0];
+    let table = &mut report.sections[1].tables[0];
     let cells = table.columns.iter().map(|column| (column.name.into(), Cell::Integer(40)));
     table.rows = vec![Record(cells.chain([("is_lower_bound".into(), Cell::Integer(1))]).collect())];
     assert!(rendered(&report, Format::Markdown).contains("| ≥ 40 s | ≥ 40 | 40 | ≥ 40 | 40 | 40 s |"));

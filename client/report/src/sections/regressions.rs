@@ -37,9 +37,23 @@ pub(crate) const REGRESSIONS: Layout = Layout {
 };
 
 pub(super) fn sql(context: &Context<'_>) -> String {
-    let (range, reference, nodes) = (&context.range, &context.reference, context.nodes.databases());
+    format!(
+        "{}, ranked AS (
+  SELECT *, SUM(extra_s) OVER (PARTITION BY kind, db, digest) AS total_extra_s,
+    COUNT(*) OVER (PARTITION BY kind, db, digest) AS nodes,
+    ROW_NUMBER() OVER (PARTITION BY kind, db, digest ORDER BY extra_s DESC) AS place
+  FROM per_node
+)
+SELECT * FROM ranked WHERE place = 1 ORDER BY total_extra_s DESC",
+        per_node(context, &context.nodes.databases())
+    )
+}
+
+/// A `WITH` clause that defines `per_node`: the regressed statements of each node that meets the condition `nodes`.
+pub(crate) fn per_node(context: &Context<'_>, nodes: &str) -> String {
+    let (range, reference) = (&context.range, &context.reference);
     let [current, earlier] = [range, reference].map(|range| range.call("deltas", "statements_summary"));
-    let (covered, range_s) = (reference.covered("statements_summary", &nodes), range.seconds);
+    let (covered, range_s) = (reference.covered("statements_summary", nodes), range.seconds);
     format!(
         "WITH busy AS (
   SELECT node_type, node_id, COALESCE(schema_name, '') AS db, digest, LEFT(digest_text, {STATEMENT_CHARS_MAX}) AS statement,
@@ -82,12 +96,6 @@ pub(super) fn sql(context: &Context<'_>) -> String {
   FROM costed WHERE cost_s >= {EXTRA_SESSIONS_MIN} * interval_s
   GROUP BY kind, node_type, node_id, db, digest
   HAVING SUM(cost_s) >= {EXTRA_MIN_S} AND (kind = 'slower' OR SUM(cost_s) >= MAX(usual_sessions) * {range_s})
-), ranked AS (
-  SELECT *, SUM(extra_s) OVER (PARTITION BY kind, db, digest) AS total_extra_s,
-    COUNT(*) OVER (PARTITION BY kind, db, digest) AS nodes,
-    ROW_NUMBER() OVER (PARTITION BY kind, db, digest ORDER BY extra_s DESC) AS place
-  FROM per_node
-)
-SELECT * FROM ranked WHERE place = 1 ORDER BY total_extra_s DESC"
+)"
     )
 }
