@@ -70,7 +70,8 @@ async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<(
     ];
     expect(&[], &flags, 0, &healthy).await;
 
-    cluster.client(1)?.query("SET CONFIG 'unum_1' storage.disk_reserve_bytes = 1099511627776").await?;
+    let (client, reserve) = (cluster.client(1)?, "SET CONFIG 'unum_1' storage.disk_reserve_bytes = 1099511627776");
+    until("replica 1 has published its settings", async || client.query(reserve).await.ok()).await?;
     let full = ("FAILED", "disk", "replica 1 reports disk_full");
     let space = rustix::fs::statvfs(cluster.dir())?;
     let can_fill = space.f_bavail * space.f_frsize < 1 << 40;
@@ -81,7 +82,11 @@ async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<(
     }
 
     cluster.kill(3)?;
-    let one_down = [("FAILED", "quorum", "replica 3 does not respond"), ("UNKNOWN", "clocks", "replica 3")];
+    let one_down = [
+        ("FAILED", "quorum", "replica 3 does not respond"),
+        ("FAILED", "quorum", "reports silent: replica 3"),
+        ("UNKNOWN", "clocks", "replica 3"),
+    ];
     assert_nothing_passed(&expect(&[], &flags, 1, &one_down).await);
 
     // A stopped process accepts connections but never replies.

@@ -84,6 +84,7 @@ fn quorum(survey: &Survey) -> Check {
     let verdict = if survey.replicas.is_empty() { Failed } else { Warning };
     for (endpoint, why) in &survey.dead_endpoints {
         let remedy = "check the address, the credentials and that the replica is running; see docs/TROUBLESHOOTING.md";
+        let why = why.strip_prefix(&format!("{endpoint}: ")).unwrap_or(why);
         check.add(verdict, format!("endpoint {endpoint} does not respond: {why}"), remedy);
     }
     if survey.replicas.is_empty() {

@@ -131,7 +131,7 @@ async fn examine(client: &Client) -> Result<Replica, String> {
         return Ok(Replica { status, clock: Err(why.into()), alarms: Err(why.into()) });
     }
     let clock = read_clock(client).await.map_err(|e| e.to_string());
-    let alarms = read_alarms(client, status.replica).await.map_err(|e| e.to_string());
+    let alarms = read_alarms(client, &status).await.map_err(|e| e.to_string());
     Ok(Replica { status, clock, alarms })
 }
 
@@ -149,8 +149,12 @@ async fn read_clock(client: &Client) -> Result<Clock, Error> {
     Ok(best)
 }
 
-async fn read_alarms(client: &Client, id: ReplicaId) -> Result<Vec<Alarm>, Error> {
-    let result = client.query(&format!("SELECT alarm, value, message FROM unum.alarms WHERE replica = {id}")).await?;
+async fn read_alarms(client: &Client, status: &ReplicaStatus) -> Result<Vec<Alarm>, Error> {
+    let id = status.replica;
+    // The leader raises `silent`, but the table lists it under the unreachable member.
+    let silent = if status.leader == Some(id) { "OR alarm = 'silent'" } else { "AND alarm <> 'silent'" };
+    let sql = format!("SELECT alarm, value, message FROM unum.alarms WHERE replica = {id} {silent}");
+    let result = client.query(&sql).await?;
     let alarms = result
         .rows()
         .map(|row| Ok(Alarm { name: row.get("alarm")?, value: row.get("value")?, message: row.get("message")? }));
