@@ -20,16 +20,25 @@ pub async fn run(endpoints: Endpoints, mut context: Context) {
     // A push writes the same row to both tables, so every row of the result has two copies.
     let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
     let sql = format!("{} UNION ALL {}", select("a"), select("b"));
+    let mut client = endpoints.client();
     while context.goes_on().await {
+        if context.is_new_cluster() {
+            client = endpoints.client();
+        }
         let begin_us = context.recorder.now_us();
-        let mut watch = match endpoints.client().watch_with(&sql, [], INTERVAL).await {
+        let mut watch = match client.watch_with(&sql, [], INTERVAL).await {
             Ok(watch) => watch,
             Err(error) => {
                 record(&context, begin_us, Err(error.into()));
+                tokio::time::sleep(INTERVAL).await;
                 continue;
             }
         };
-        while context.goes_on().await && !context.is_new_cluster() {
+        while context.goes_on().await {
+            if context.is_new_cluster() {
+                client = endpoints.client();
+                break;
+            }
             context.rest_now_and_then(LAG_MAX).await;
             if let Ok(batch) = tokio::time::timeout(WAIT_MAX, watch.next()).await {
                 record(&context, begin_us, batch.map_err(Error::from));
