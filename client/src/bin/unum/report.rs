@@ -126,7 +126,10 @@ pub async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
             std::fs::write(path, text).map_err(|e| Error::Refused(format!("cannot write {}: {e}", path.display())))?;
             let count = report.findings.len();
             let path = terminal::shown(&path.display().to_string());
-            say(&format!("wrote {path}: {count} finding{}\n", if count == 1 { "" } else { "s" }));
+            let mut tables = report.sections.iter().flat_map(|section| &section.tables);
+            let has_rules = tables.any(|table| table.id == "rule_findings" && !table.rows.is_empty());
+            let more = if has_rules { ", and findings of rules" } else { "" };
+            say(&format!("wrote {path}: {count} finding{}{more}\n", if count == 1 { "" } else { "s" }));
         }
         None => std::io::stdout()
             .write_all(text.as_bytes())
