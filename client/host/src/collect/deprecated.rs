@@ -8,7 +8,7 @@ use unum_proto::model::{Invalid, NodeDescription, TableSnapshot};
 use unum_sdk::Table;
 
 use super::disk_space::MountSpace;
-use super::{HostTables, disk_space, host, host_ip, linux};
+use super::{HostTables, disk_space, host, host_ip, platform};
 
 /// Reads `node_info` for the whole host. Rates cover the time since the previous call, so reuse one collector.
 #[deprecated(note = "use `HostTables::collect_info`, which an unresponsive mount cannot block")]
@@ -35,7 +35,7 @@ impl HostCollector {
     /// # Errors
     /// If the table is invalid.
     pub fn collect(&mut self, node: &NodeDescription) -> Result<TableSnapshot, Invalid> {
-        let disks = linux::mounts().into_iter().filter(|mount| mount.is_disk);
+        let disks = platform::mounts().into_iter().filter(|mount| mount.is_disk);
         let disks: Vec<_> = disks
             .map(|mount| MountSpace { space: disk_space::look(&mount.path, mount.device).ok().flatten(), mount })
             .collect();

@@ -10,9 +10,9 @@ use unum_sdk::Table;
 
 use super::cgroup::{self, CpuBound};
 use super::disk_space::MountSpace;
-use super::linux::IoWait;
 use super::mounts::{self, Space};
 use super::network::{self, Bytes, Traffic};
+use super::platform::IoWait;
 use crate::process::ProcessFacts;
 
 pub(super) const TABLE: PublishedTable = PublishedTable {
@@ -60,7 +60,7 @@ typed_rows! {
     "booted_at": Timestamp, "Host boot time" => boot.map(|boot| boot as i64 * 1_000_000);
     "uptime_s": UInt64, "Host uptime in seconds" => system.and_then(|_| System::uptime().ok()).and_then(known);
     "started_at": Timestamp, "Start time of the publisher or the monitored database" => now.started_at_us;
-    "processes": UInt64, "Number of processes (Linux only)" => system.and_then(|_| super::linux::processes());
+    "processes": UInt64, "Number of processes (Linux only)" => system.and_then(|_| super::platform::processes());
     "cpu_limit": Float64, "Cgroup CPU limit in cores; NULL if unlimited" => bounds.cpus.map(|cpus| round(cpus.limit));
     "memory_limit": UInt64, "Cgroup memory limit in bytes; NULL if unlimited" => bounds.memory.map(|memory| memory.limit);
     "pids_limit": UInt64, "Cgroup limit on processes and threads; NULL if unlimited" => bounds.pids;
@@ -160,7 +160,7 @@ impl HostCollector {
         let bytes = self.traffic.as_ref().zip(traffic_before).map(|(now, before)| now.since(&before));
         let iowait = self.io_wait.percent();
         let system = self.system.as_ref();
-        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::linux::tells_cpu());
+        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::platform::tells_cpu());
         let host_cpu = host_cpu.map(|system| f64::from(system.global_cpu_usage()));
         // sysinfo says 0 for a total that it cannot read.
         let known = system.filter(|system| system.total_memory() > 0);
@@ -246,7 +246,7 @@ fn busy(now: CpuBound, before: CpuBound, seconds: f64) -> Option<f64> {
 
 /// sysinfo says zeros on Windows, where there is no such thing.
 pub(super) fn load_average() -> Option<sysinfo::LoadAvg> {
-    System::load_average().ok().filter(|_| cfg!(unix) && super::linux::tells_load())
+    System::load_average().ok().filter(|_| cfg!(unix) && super::platform::tells_load())
 }
 
 fn percent(part: u64, whole: u64) -> Option<f64> {

@@ -5,8 +5,9 @@
 //! Accessing a hung mount can block forever, so reads run in helper subprocesses (`reader`, `disk_space`), and the
 //! caller is told which did not respond.
 //!
-//! Data comes from the portable `sysinfo` crate, supplemented by `linux` and by kernel files that `files` reads and
-//! `proc`, `mounts`, `network` and `cgroup` parse. Unavailable data yields NULL or an omitted row, never an error or 0.
+//! Data comes from the portable `sysinfo` crate, supplemented on Linux by kernel files that `files` reads and `proc`,
+//! `mounts`, `network` and `cgroup` parse. Where both have the data, `platform` chooses between those and `portable`.
+//! Unavailable data yields NULL or an omitted row, never an error or 0.
 //! This module needs no privileges and does not push.
 
 mod address;
@@ -16,12 +17,12 @@ pub(crate) mod disk_space;
 mod files;
 mod host;
 mod host_tables;
-#[cfg(target_os = "linux")]
-mod linux;
 mod mounts;
 mod network;
-#[cfg(not(target_os = "linux"))]
-mod other;
+mod platform;
+mod portable;
+#[cfg(all(test, target_os = "linux"))]
+mod portable_tests;
 mod proc;
 pub(crate) mod reader;
 mod tables;
@@ -30,8 +31,6 @@ pub use address::host_ip;
 pub use deprecated::HostCollector;
 pub use host::info_of_program;
 pub use host_tables::{Collected, HostTables, PROCESSES_DEFAULT, PROCESSES_MAX};
-#[cfg(not(target_os = "linux"))]
-use other as linux;
 pub use unum_proto::schemas::PublishedTable;
 
 /// The memory that this process may use, bytes: the machine's, or less where its control group allows less.

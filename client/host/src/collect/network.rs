@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::files;
 use super::proc::{self, NetDevice};
+use super::{files, platform};
 
 /// Where each network device has a directory.
 const DEVICES: &str = "/sys/class/net";
@@ -51,7 +51,8 @@ struct Nature {
 
 /// What the devices that count have counted; none where it cannot be read.
 pub(super) fn read() -> Option<Traffic> {
-    let devices = proc::parse_net_dev(&files::text("/proc/net/dev")?);
+    let devices = platform::net_devices();
+    let nature = if files::has_procfs() { nature } else { nature_by_name };
     (!devices.is_empty()).then(|| Traffic(counted(devices, nature)))
 }
 
@@ -97,6 +98,16 @@ fn nature(name: &str) -> Nature {
     }
 }
 
+/// Classifies an interface where there is no `/sys`. macOS names its wired and wireless cards `en0`, `en1` and so on.
+fn nature_by_name(name: &str) -> Nature {
+    let kind = name.trim_end_matches(|c: char| c.is_ascii_digit());
+    Nature {
+        is_loopback: kind == "lo",
+        is_hardware: ["en", "eth"].contains(&kind),
+        is_carried: ["bond", "bridge", "gif", "stf", "utun", "vlan"].contains(&kind),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -127,6 +138,18 @@ mod tests {
         assert_eq!(sum(&counted(devices(), nature(&["eth0"]))), (10, 20));
         assert_eq!(sum(&counted(devices(), nature(&["eth0", "eth1"]))), (10_010, 20_020));
         assert_eq!(sum(&counted(devices(), nature(&[]))), (10_010, 20_020));
+    }
+
+    #[test]
+    fn without_sysfs_cards_are_recognized_by_name() {
+        for (names, expected) in [
+            (&["lo0", "en0", "en10", "utun3", "bridge100", "awdl0", "vmenet0"][..], &["en0", "en10"][..]),
+            (&["lo0", "ppp0", "utun3"], &["ppp0"]),
+        ] {
+            let device = |name: &&str| NetDevice { name: (*name).to_owned(), ..devices().remove(0) };
+            let counted = counted(names.iter().map(device).collect(), nature_by_name);
+            assert_eq!(counted.into_keys().collect::<Vec<_>>(), expected);
+        }
     }
 
     #[test]

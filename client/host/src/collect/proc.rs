@@ -38,8 +38,8 @@ pub(super) fn parse_stat(text: &str) -> Option<CpuTimes> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct NetDevice {
     pub name: String,
-    /// Each counter by its name in TiDB.
-    pub counters: [(&'static str, u64); 10],
+    /// Each counter by its name in TiDB, starting with bytes sent and bytes received.
+    pub counters: Vec<(&'static str, u64)>,
 }
 
 impl NetDevice {
@@ -79,7 +79,7 @@ pub(super) fn parse_net_dev(text: &str) -> Vec<NetDevice> {
         else {
             return None;
         };
-        let counters = [
+        let counters = vec![
             ("bytes-sent", bytes_out),
             ("bytes-recv", bytes_in),
             ("packets-sent", packets_out),
@@ -194,7 +194,7 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
         );
         let names: Vec<_> = devices.iter().map(|device| device.name.as_str()).collect();
         assert_eq!(names, ["lo", "eth0:1"]);
-        let counts = devices[1].counters.map(|(_, count)| count);
+        let counts: Vec<_> = devices[1].counters.iter().map(|(_, count)| *count).collect();
         assert_eq!(counts, [701_038, 186_560_278, 6017, 9922, 1, 4, 2, 5, 3, 6]);
     }
 

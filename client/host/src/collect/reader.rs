@@ -7,8 +7,8 @@ use unum_proto::model::{NodeDescription, Row};
 
 use super::disk_space::MountSpace;
 use super::host::HostCollector;
-use super::linux;
 use super::mounts::Mount;
+use super::platform;
 use super::tables::{Bounds, hardware, load, processes, systeminfo};
 use crate::subprocess::Kind;
 
@@ -82,7 +82,7 @@ impl Kind for HostReader {
 
     fn answer(&mut self, question: HostQuestion) -> HostAnswer {
         match question {
-            HostQuestion::Mounts => HostAnswer::Mounts(linux::mounts()),
+            HostQuestion::Mounts => HostAnswer::Mounts(platform::mounts()),
             HostQuestion::Tables { node, started_at_us, whole, spaces, wanted } => {
                 let info = self.host.read(&node, started_at_us, whole, &spaces);
                 let moving = wanted != Wanted::Info;

@@ -13,9 +13,9 @@ use unum_proto::schemas::PublishedTable;
 use super::hardware::space_items;
 use super::{Bounds, DEVICES_MAX, Items, share};
 use crate::collect::disk_space::MountSpace;
-use crate::collect::files;
 use crate::collect::host::{HostCollector, load_average};
 use crate::collect::proc::{self, CPU_STATES, CpuTimes, DISK_RATES, DiskCounters, DiskDevice};
+use crate::collect::{files, platform};
 
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "load",
@@ -50,7 +50,7 @@ impl Reader {
     /// The rows as of the host's last reading.
     pub(in crate::collect) fn read(&mut self, host: &HostCollector, spaces: &[MountSpace]) -> Vec<Row> {
         let mut items = Items(Vec::new());
-        self.cpu(&mut items);
+        self.cpu(host, &mut items);
         memory(host, &mut items);
         self.net(&mut items);
         self.io(&mut items);
@@ -64,11 +64,18 @@ impl Reader {
         items.0
     }
 
-    fn cpu(&mut self, items: &mut Items) {
+    fn cpu(&mut self, host: &HostCollector, items: &mut Items) {
         if let Some(load) = load_average() {
             for (name, load) in [("load1", load.one), ("load5", load.five), ("load15", load.fifteen)] {
                 items.add("cpu", "cpu", name, format!("{load:.2}"));
             }
+        }
+        if !files::has_procfs() {
+            // sysinfo only distinguishes busy from idle.
+            if let Some(system) = host.system().filter(|system| !system.cpus().is_empty()) {
+                items.add("cpu", "usage", "idle", format!("{:.2}", 1.0 - system.global_cpu_usage() / 100.0));
+            }
+            return;
         }
         let now = cpu();
         let before = std::mem::replace(&mut self.cpu, now);
@@ -79,7 +86,7 @@ impl Reader {
     }
 
     fn net(&mut self, items: &mut Items) {
-        let mut devices = proc::parse_net_dev(&files::text("/proc/net/dev").unwrap_or_default());
+        let mut devices = platform::net_devices();
         self.bounds.hold("network devices in table load", &mut devices, DEVICES_MAX);
         for device in devices {
             for (name, count) in device.counters {

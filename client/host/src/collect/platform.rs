@@ -1,9 +1,8 @@
-//! Linux host information from `/proc` that `sysinfo` does not provide.
-
-use procfs::{CurrentSI, KernelStats};
+//! Host information whose source depends on the platform: `/proc` on Linux, and `portable` or nothing elsewhere.
 
 use super::mounts::{self, Mount};
-use super::{files, proc};
+use super::proc::{self, NetDevice};
+use super::{files, portable};
 
 /// The part of CPU time spent waiting for disks, between two calls.
 #[derive(Debug)]
@@ -35,29 +34,41 @@ impl IoWait {
 }
 
 fn times() -> Option<Times> {
-    let cpu = KernelStats::current().ok()?.total;
-    let iowait = cpu.iowait?;
-    let rest = [cpu.irq, cpu.softirq, cpu.steal].into_iter().flatten().sum::<u64>();
-    Some(Times { iowait, total: cpu.user + cpu.nice + cpu.system + cpu.idle + iowait + rest })
+    let [user, nice, system, idle, iowait, irq, softirq, steal, ..] = proc::parse_stat(&files::text("/proc/stat")?)?.0;
+    Some(Times { iowait, total: user + nice + system + idle + iowait + irq + softirq + steal })
 }
 
 /// Processes on the host, as far as `/proc` shows them.
 pub(super) fn processes() -> Option<u64> {
     let is_process = |entry: &std::fs::DirEntry| entry.file_name().to_string_lossy().parse::<u32>().is_ok();
+    if !files::has_procfs() {
+        return None;
+    }
     Some(std::fs::read_dir("/proc").ok()?.flatten().filter(is_process).count() as u64)
 }
 
 /// Whether the CPU times can be read: sysinfo says 0 where they cannot.
 pub(super) fn tells_cpu() -> bool {
-    files::text("/proc/stat").is_some_and(|text| proc::parse_stat(&text).is_some())
+    !files::has_procfs() || times().is_some()
 }
 
 /// Whether there is a load average: sysinfo says 0 where the file is empty.
 pub(super) fn tells_load() -> bool {
-    files::trimmed("/proc/loadavg").is_some()
+    !files::has_procfs() || files::trimmed("/proc/loadavg").is_some()
 }
 
 /// The mounts that have space, as far as this process sees them.
 pub(super) fn mounts() -> Vec<Mount> {
+    if !files::has_procfs() {
+        return portable::mounts();
+    }
     mounts::parse(&files::bytes("/proc/self/mountinfo").unwrap_or_default())
+}
+
+/// The counters of every network interface.
+pub(super) fn net_devices() -> Vec<NetDevice> {
+    if !files::has_procfs() {
+        return portable::net_devices();
+    }
+    proc::parse_net_dev(&files::text("/proc/net/dev").unwrap_or_default())
 }
