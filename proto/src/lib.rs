@@ -11,6 +11,8 @@
 
 pub mod model;
 pub mod net;
+#[doc(hidden)]
+pub mod owner_only;
 pub mod pki;
 pub mod schemas;
 #[doc(hidden)]

@@ -5,9 +5,8 @@
 //! log level.
 
 use std::fmt;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use base64::Engine;
@@ -21,6 +20,7 @@ use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Invalid, NodeKey};
+use crate::owner_only;
 
 /// Where a node's key is, among its certificates: PKCS #8, as `openssl genpkey -algorithm x25519` writes it.
 pub const OPENING_KEY_FILE: &str = "secrets.key";
@@ -172,7 +172,7 @@ fn make(dir: &Path, path: &Path) -> io::Result<()> {
     // No two have the same key, and so the same name.
     let new = dir.join(format!("{OPENING_KEY_FILE}.{}.new", URL_SAFE_NO_PAD.encode(&made.sealing.0[..9])));
     let key = [&PKCS8_HEAD[..], made.private.to_bytes().as_slice()].concat();
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    let mut file = owner_only::open_options()?.write(true).create(true).truncate(true).open(&new)?;
     writeln!(file, "-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----", STANDARD.encode(key))?;
     file.sync_all()?;
     let linked = fs::hard_link(&new, path);

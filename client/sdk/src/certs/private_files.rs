@@ -1,9 +1,12 @@
 //! Owner-only files and directories for keys, certificates and related data.
+//!
+//! Both functions fail on Windows, which has no file modes.
 
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
+
+use unum_proto::owner_only;
 
 fn told(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {error}", path.display())
@@ -20,7 +23,8 @@ pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
     let new = |name: &str| dir.join(format!("{name}.new"));
     for (name, text) in files {
         let path = new(name);
-        let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path);
+        let file = owner_only::open_options()
+            .and_then(|mut options| options.write(true).create(true).truncate(true).open(&path));
         let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
         written.map_err(told(&path))?;
     }
@@ -32,5 +36,5 @@ pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
 /// # Errors
 /// If the directory cannot be created. The message includes its path.
 pub fn make_dir(path: &Path) -> Result<(), String> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(told(path))
+    owner_only::create_dir_all(path).map_err(told(path))
 }

@@ -11,6 +11,7 @@ use std::sync::OnceLock;
 use rand::Rng;
 use unum_proto::model::limits::{DESCRIPTION_CHARS_MAX, INSTANCE_ID_CHARS_MAX};
 use unum_proto::model::{Evidence, Instance};
+use unum_proto::owner_only;
 
 use crate::Error;
 
@@ -42,17 +43,15 @@ impl OwnInstance {
     ///
     /// # Errors
     /// [`Error::Refused`] if the file is already locked, cannot be read or written, or contains an invalid ID.
+    /// Always on Windows, where the file cannot be made private; use [`OwnInstance::of_id`] there.
     pub fn kept_in(path: &Path) -> Result<Self, Error> {
         let refused = |why: String| Error::Refused(format!("instance ID file {}: {why}", path.display()));
         let open = || {
             if let Some(directory) = path.parent() {
-                private_directory(directory)?;
+                owner_only::create_dir_all(directory)?;
             }
             // Who has the id has the name.
-            let mut options = File::options();
-            #[cfg(unix)]
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-            options.read(true).write(true).create(true).truncate(false).open(path)
+            owner_only::open_options()?.read(true).write(true).create(true).truncate(false).open(path)
         };
         let mut file = open().map_err(|e| refused(e.to_string()))?;
         match file.try_lock() {
@@ -80,14 +79,6 @@ impl OwnInstance {
         let instance = Instance::new(id, evidence()).map_err(|e| refused(format!("{e}; remove the file")))?;
         Ok(Self { instance, _file: Some(file) })
     }
-}
-
-/// Makes a directory that nobody else reads, if it is not there.
-fn private_directory(path: &Path) -> std::io::Result<()> {
-    let mut builder = std::fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(path)
 }
 
 fn write(file: &mut File, text: &str) -> std::io::Result<()> {
