@@ -53,6 +53,7 @@ pub(crate) fn main() -> ExitCode {
     };
     // A page of 2 MB stays for a few bytes in it: an empty replica had half as much memory again, and one that was emptied never gave it back.
     // A system that has no such pages refuses, and that is as good.
+    #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     // What a replica keeps is its user's alone.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);

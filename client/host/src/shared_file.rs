@@ -269,11 +269,18 @@ fn dress(new: &tempfile::NamedTempFile, _old: &Path, metadata: &Metadata) -> std
     new.as_file().set_permissions(metadata.permissions())
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos"))]
 fn attributes(new: &tempfile::NamedTempFile, old: &Path) -> std::io::Result<()> {
     use rustix::fs::{XattrFlags, fsetxattr, getxattr, listxattr};
     use rustix::io::Errno;
 
+    const SYSTEM_ATTRIBUTES: &[u8] = if cfg!(target_os = "macos") { b"com.apple." } else { b"security." };
+
+    // On macOS, the access control list is not among the extended attributes.
+    #[cfg(target_os = "macos")]
+    if access_list(old)? != access_list(new.path())? {
+        return Err(std::io::Error::other(ACL_NOT_PRESERVED));
+    }
     let mut names = vec![0; ATTRIBUTES_BYTES_MAX];
     let length = match listxattr(old, &mut names[..]) {
         Ok(length) => length,
@@ -289,7 +296,7 @@ fn attributes(new: &tempfile::NamedTempFile, old: &Path) -> std::io::Result<()> 
         match rustix::fs::fremovexattr(new, name) {
             Ok(()) => {}
             // A label of the system's, which is not ours to take.
-            Err(_) if name.starts_with(b"security.") => {}
+            Err(_) if name.starts_with(SYSTEM_ATTRIBUTES) => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -307,8 +314,22 @@ fn attributes(new: &tempfile::NamedTempFile, old: &Path) -> std::io::Result<()> 
 }
 
 #[cfg(all(unix, not(target_os = "linux")))]
+const ACL_NOT_PRESERVED: &str = "its access control list cannot be preserved on this platform; edit the file manually";
+
+/// The entries of a file's access control list, which `ls -e` prints after the line for the file.
+#[cfg(target_os = "macos")]
+fn access_list(path: &Path) -> std::io::Result<Vec<String>> {
+    let output = std::process::Command::new("/bin/ls").args(["-ldeq", "--"]).arg(path).output()?;
+    if !output.status.success() {
+        let error = String::from_utf8_lossy(&output.stderr);
+        return Err(std::io::Error::other(format!("cannot read its access control list: {}", error.trim())));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).lines().skip(1).map(str::to_owned).collect())
+}
+
+#[cfg(all(unix, not(any(target_os = "linux", target_os = "macos"))))]
 fn attributes(_new: &tempfile::NamedTempFile, _old: &Path) -> std::io::Result<()> {
-    Ok(())
+    Err(std::io::Error::other(ACL_NOT_PRESERVED))
 }
 
 #[cfg(test)]

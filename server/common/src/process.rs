@@ -32,13 +32,18 @@ pub fn record() {}
 /// The most files that a process is to have open: more than connections that it could serve.
 const FILES_MAX: u64 = 1 << 20;
 
+/// The soft limit that macOS always accepts. It may reject a higher one even if the hard limit is infinite.
+const MACOS_OPEN_MAX: u64 = 10_240;
+
 /// Lets the process have as many files open as the system allows; says how many that are.
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(FILES_MAX).min(FILES_MAX);
     let raised = Rlimit { current: Some(most.max(limit.current.unwrap_or(most))), maximum: limit.maximum };
     // Where that is refused, the limit is what it was.
-    let _ = setrlimit(Resource::Nofile, raised);
+    if setrlimit(Resource::Nofile, raised).is_err() && cfg!(target_os = "macos") && open_files_max() < MACOS_OPEN_MAX {
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(MACOS_OPEN_MAX.min(most)), ..raised });
+    }
     open_files_max()
 }
 

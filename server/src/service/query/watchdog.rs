@@ -105,7 +105,7 @@ impl Overseer {
 
     /// Ends the largest query when all together took more than they may, whoever counted it.
     fn look_at_memory(&mut self) {
-        let Some(bytes) = process::resident_bytes() else { return };
+        let Some(bytes) = process::resident_bytes().or_else(unum_host::memory::resident_bytes) else { return };
         let taken = bytes.saturating_sub(self.least.with(bytes));
         let max = self.log.memory().max() as u64;
         // What is counted is bounded already; a quarter is for what nobody counts.

@@ -87,10 +87,7 @@ async fn fan_out(connections: &[Client]) -> u32 {
 
 fn check_descriptors(nodes: u32) -> Result<(), Error> {
     let needed = 3 * u64::from(nodes) + DESCRIPTORS_BESIDE;
-    let limit = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    let open_files: Option<u64> =
-        limit.lines().find_map(|line| line.strip_prefix("Max open files")?.split_whitespace().next()?.parse().ok());
-    match open_files {
+    match rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
         Some(limit) if limit < needed => Err(Error::Refused(format!(
             "{nodes} endpoints need {needed} open files and the limit is {limit}; raise it (ulimit -n) or reduce --nodes"
         ))),
