@@ -145,6 +145,7 @@ async fn rules_run_at_the_sample_time_within_limits() -> anyhow::Result<()> {
         (format!("CREATE RULE r SEVERITY INFO FOR 'soon' AS {cluster_wide}"), "not a valid duration"),
         (format!("CREATE RULE r SEVERITY FATAL AS {cluster_wide}"), "SEVERITY CRITICAL"),
         ("CREATE RULE r SEVERITY INFO AS DROP TABLE cluster_many".to_owned(), "a SELECT"),
+        (format!("CREATE RULE r SEVERITY INFO AS {cluster_wide} FROM inspection.findings"), "its own findings"),
         ("ALTER RULE r DISABLE".to_owned(), "unknown rule r"),
         ("ACKNOWLEDGE FINDING 99999".to_owned(), "unknown finding"),
     ] {
@@ -174,6 +175,12 @@ async fn builtin_rules_run_on_a_new_cluster_and_can_be_restored() -> anyhow::Res
     .await?;
     let failed = "SELECT name, message FROM inspection.rules WHERE status NOT IN ('ok', 'no data')";
     assert_eq!(rows(&client, failed).await?, NONE);
+
+    let definition = "SELECT severity, for_s, hint, definition FROM inspection.rules WHERE name = 'lock_wait'";
+    let before = rows(&client, definition).await?;
+    let create = rows(&client, "SELECT create_statement FROM inspection.rules WHERE name = 'lock_wait'").await?;
+    client.query(&create[0]).await?;
+    assert_eq!(rows(&client, &format!("{definition} AND NOT builtin")).await?, before);
 
     client.query(&format!("DROP RULE {}", names[0])).await?;
     client.query("RESTORE DEFAULT RULES").await?;

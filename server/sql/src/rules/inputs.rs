@@ -14,6 +14,7 @@ use crate::Error;
 use crate::plan::named_tables;
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
+use crate::tables::inspection;
 use crate::tables::unum::nodes;
 use crate::tables::view::{Reads, View};
 
@@ -53,6 +54,10 @@ impl Inputs {
                 view.may_see_view(definition)?;
                 open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
             } else if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
+                if inspection::has_findings(table) {
+                    let why = format!("a rule cannot read {schema}.{name}, because it would find its own findings");
+                    return Err(Error::Invalid(why));
+                }
                 if let Reads::Pushed(pushed) = table.reads {
                     inputs.indirect.insert(pushed.to_owned());
                 }

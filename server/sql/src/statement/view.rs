@@ -183,7 +183,8 @@ pub(crate) fn quoted_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-fn quoted_text(value: &str) -> String {
+/// A string literal.
+pub(crate) fn quoted_text(value: &str) -> String {
     format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''"))
 }
 

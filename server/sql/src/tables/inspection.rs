@@ -9,6 +9,7 @@ use unum_proto::typed_rows;
 
 use super::information_schema::pushed::instance;
 use super::view::{Reads, SystemTable, View};
+use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
 /// Sample intervals without an evaluation after which findings are reported as out of date.
@@ -19,6 +20,17 @@ const STALE_AFTER_S_MIN: u64 = 60;
 
 /// All of them.
 pub(super) const TABLES: &[&SystemTable] = &[&RULES, &FINDINGS, &INSPECTION_RESULT, &INSPECTION_RULES];
+
+/// Whether a system table shows findings.
+pub(crate) fn has_findings(table: &SystemTable) -> bool {
+    [&FINDINGS, &INSPECTION_RESULT].into_iter().any(|own| std::ptr::eq(own, table))
+}
+
+fn create_statement(definition: &RuleDefinition) -> String {
+    let RuleDefinition { name, for_s, hint, select, .. } = definition;
+    let (name, severity) = (quoted_name(name), severity_name(definition.severity()).to_uppercase());
+    format!("CREATE OR REPLACE RULE {name} SEVERITY {severity} FOR '{for_s}s'\nHINT {}\nAS {select}", quoted_text(hint))
+}
 
 fn nullable(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
@@ -70,6 +82,7 @@ typed_rows! {
     "message": Text, "Why the status is not ok" => message;
     "last_sample_id": UInt64, "Sample of the last evaluation" => was_evaluated.then_some(rule.sample_id);
     "evaluated_at": Timestamp, "Time of that sample (leader clock)" => was_evaluated.then_some(rule.sampled_at_us);
+    "create_statement": Text, "Statement that recreates it" => create_statement(definition);
 }
 
 static RULES: SystemTable = SystemTable {

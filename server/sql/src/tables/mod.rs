@@ -12,7 +12,7 @@
 //! lowercase; each table defines the case in which its columns are displayed.
 
 pub mod information_schema;
-mod inspection;
+pub(crate) mod inspection;
 pub mod lookup;
 pub mod mysql_user;
 pub mod parameter;
