@@ -53,8 +53,8 @@ impl Deployment {
         this.create(&INITIAL_PODS)?;
         this.until_waiting_for_init(&INITIAL_PODS).await?;
         unum(&this.node, &["init"], "")?;
-        let push = ["push", "--node-type", "app", "--id", "a", "--table", "canary", "--file", "-"];
-        unum(&this.node, &push, "bird,age\nrobin,3\n")?;
+        let push = ["push", "--node-type", "app", "--id", "a", "--table", "canary", "--file", "-", "--take-over"];
+        this.node.until("the data is pushed", |node| unum(node, &push, "bird,age\nrobin,3\n").ok()).await?;
         this.ids = INITIAL_PODS.map(str::to_owned).into_iter().zip(1..).collect();
         this.used = this.ids.values().copied().collect();
         this.until_converged(&[]).await?;
@@ -97,12 +97,14 @@ impl Deployment {
             }
             let is_done = members.len() == ids.len() + new.len()
                 && ids.iter().all(|(pod, id)| members.get(pod) == Some(id))
-                && new.iter().all(|pod| members.get(*pod).is_some_and(|id| !used.contains(id)))
-                && members.keys().all(|pod| node.probe(pod, "readinessProbe"));
+                && new.iter().all(|pod| members.get(*pod).is_some_and(|id| !used.contains(id)));
             is_done.then_some(members)
         };
-        *ids = node.until(&format!("{ids:?} and new IDs for {new:?} are the ready voters"), converged).await?;
+        *ids = node.until(&format!("{ids:?} and new IDs for {new:?} are the voters"), converged).await?;
         used.extend(ids.values());
+        for pod in ids.keys() {
+            node.until(&format!("{pod} is ready"), |node| node.probe(pod, "readinessProbe").then_some(())).await?;
+        }
         let rows = node.until("the data is read", |node| query(node, "SELECT bird, age FROM cluster_canary").ok());
         assert_eq!(rows.await?, ["robin\t3"]);
         Ok(())

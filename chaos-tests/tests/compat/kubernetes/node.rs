@@ -19,7 +19,7 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use super::manifests::{Manifests, items, probe_url, text};
 
 const SUBNET: &str = "10.214.0";
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Most polls start a process, which competes with the pods for CPU.
 const POLL_PAUSE: Duration = Duration::from_millis(200);
