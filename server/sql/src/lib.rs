@@ -18,7 +18,6 @@
 //! crate's tests therefore need no cluster.
 
 mod analyzer;
-pub mod dependencies;
 mod engine;
 mod error;
 mod error_messages;
@@ -37,6 +36,7 @@ mod syntax;
 pub mod tables;
 pub mod values;
 mod variables;
+pub mod watch;
 
 pub use engine::{Asked, Engine, KeptLookup, LookedUp, Request};
 pub use error::{Error, Mistake, Named};

@@ -22,7 +22,7 @@ use unum_sql::configure::{Configure, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{
     Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, ViewChange,
-    dependencies, transaction,
+    transaction,
 };
 
 use super::lifecycle::{Wants, fail};
@@ -170,7 +170,7 @@ impl QueryTask {
         })?;
         handle.set_statement(&prepared);
         if self.wants == Wants::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
-            return Err(dependencies::not_a_select().into());
+            return Err(unum_sql::watch::not_a_select().into());
         }
         if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
             let why =
@@ -451,7 +451,7 @@ impl QueryTask {
         let Self { replica, query, asker, handle, .. } = self;
         handle.set_stage("planning");
         let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
-        if self.wants == Wants::WatchedRows && dependencies::reads_history(read, &view) {
+        if self.wants == Wants::WatchedRows && unum_sql::watch::reads_history(read, &view) {
             return Err(Error::refused(
                 "a watch cannot read the history (AS OF, schema history or a history function); watch the current tables",
             ));

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::{Consistency, Invalid, Query, ResultFooter, ResultHeader};
 use unum_sdk::multiset::Multiset;
-use unum_sql::dependencies::{self, HeldMemory};
+use unum_sql::watch::{HeldMemory, select_digest};
 
 pub use self::error::Error;
 pub use self::pacing::Interval;
@@ -101,7 +101,7 @@ impl Watch {
 
         let listed = queries.open_watch(query, &asker)?;
         let sql = query.sql.clone();
-        let digest = off_runtime(move || Ok(dependencies::select_digest(&sql)?)).await?;
+        let digest = off_runtime(move || Ok(select_digest(&sql)?)).await?;
         listed.handle().set_text(&query.sql, digest);
         asker.connection = Some(listed.handle().id);
         let memory = HeldMemory::new(&listed.handle().memory);
