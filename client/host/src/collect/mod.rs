@@ -21,7 +21,8 @@ mod mounts;
 mod network;
 mod platform;
 mod portable;
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod portable_tests;
 mod proc;
 pub(crate) mod reader;
