@@ -7,13 +7,15 @@
 
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use unum_proto::model::{Address, ReplicaId};
 
 use super::eviction::{Stop, StopReason};
 use crate::error::ProposeError;
 use crate::group::Group;
 
-/// How long a replica may take to identify itself. Startup waits this long if the recorded address is unresponsive.
+/// How long a replica may take to identify itself. Startup waits this long if a member's address is unresponsive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Between probes of a recorded address that has not led to this process yet.
@@ -29,10 +31,29 @@ impl Group {
         if let Some(successor) = self.peers.successor() {
             return Err(Stop { replica: self.replica(), reason: StopReason::Superseded(successor.to_owned()) });
         }
-        match self.recorded_address() {
-            Some(addr) => self.is_reachable_at(addr).await.map(drop),
-            None => Ok(()),
+        let original = async {
+            match self.recorded_address() {
+                Some(addr) => self.is_reachable_at(addr).await.map(drop),
+                None => Ok(()),
+            }
+        };
+        tokio::try_join!(original, self.check_for_successor()).map(drop)
+    }
+
+    /// Probes the other members' addresses. Progress reports also find a successor, but an old quorum can elect a leader
+    /// and serve clients before that.
+    async fn check_for_successor(&self) -> Result<(), Stop> {
+        let members = self.roster.fellows();
+        let probes = members.iter().map(|member| self.peer_client.successor_at(&member.addr, PROBE_TIMEOUT));
+        let mut probes: FuturesUnordered<_> = probes.collect();
+        while let Some(found) = probes.next().await {
+            if let Some(stop) = found {
+                self.peers.stop(Stop { replica: self.replica(), ..stop });
+                // This also records the successor.
+                return Err(self.peers.stopped().await);
+            }
         }
+        Ok(())
     }
 
     /// Repeats the check for a clone, whose original may have been unreachable at startup. Runs as long as the replica.

@@ -17,7 +17,7 @@ use unum_proto::pki::tls::Certificates;
 use unum_proto::wire::replica_client::ReplicaClient;
 
 use super::REPLICA_MESSAGE_BYTES_MAX;
-use super::dialer::Dialer;
+use super::dialer::{CONNECT_TIMEOUT, Dialer};
 
 /// Addresses of one replica that are remembered.
 const ADDRESSES_MAX: usize = 4;
@@ -157,7 +157,8 @@ impl Channels {
         let (known, replica) = (self.clone(), to.replica);
         let elsewhere =
             move |addr: &str| known.shared().places.get(&replica).map_or_else(Vec::new, |places| places.others(addr));
-        let channel = self.dialer.channel((Some(replica), addr), purpose.keepalive_timeout(), elsewhere)?;
+        let timeouts = (CONNECT_TIMEOUT, purpose.keepalive_timeout());
+        let channel = self.dialer.channel((Some(replica), addr), timeouts, elsewhere)?;
         let addr = addr.to_owned();
         channels.insert((to.replica, purpose), (addr.clone(), channel.clone()));
         Ok((channel, addr))
@@ -165,8 +166,13 @@ impl Channels {
 
     /// A new connection to whichever replica is at that address.
     pub fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
+        self.probe(addr, CONNECT_TIMEOUT)
+    }
+
+    /// Like [`Channels::whoever_is_at`], with a timeout for connecting and for the TLS handshake.
+    pub(super) fn probe(&self, addr: &str, timeout: Duration) -> Result<Channel, tonic::transport::Error> {
         let _on_our_runtime = self.runtime.enter();
-        self.dialer.channel((None, addr), Purpose::Leader.keepalive_timeout(), |_| Vec::new())
+        self.dialer.channel((None, addr), (timeout, Purpose::Leader.keepalive_timeout()), |_| Vec::new())
     }
 
     /// The group has a replica at that address.

@@ -11,7 +11,7 @@ use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
 /// A dead address must not hold up an election.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -24,12 +24,12 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// A connection to that replica, or to whichever there is, at `host:port` that is made when it is first used, and made again when it breaks. It runs on the
-    /// runtime that this is called on. It ends when a ping is not answered for `keepalive_timeout`. Where nobody is reached, `elsewhere` says where to try next.
+    /// A lazy, self-reconnecting channel to that replica, or to any replica, at `host:port`. It runs on the current
+    /// runtime, and closes when a ping is unanswered for `keepalive_timeout`. `elsewhere` lists fallback addresses.
     pub fn channel(
         &self,
         (to, addr): (Option<ReplicaId>, &str),
-        keepalive_timeout: Duration,
+        (connect_timeout, keepalive_timeout): (Duration, Duration),
         elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
     ) -> Result<Channel, tonic::transport::Error> {
         let endpoint = Endpoint::from_shared(format!("http://{addr}"))?
@@ -37,6 +37,6 @@ impl Dialer {
             .keep_alive_timeout(keepalive_timeout)
             .keep_alive_while_idle(true);
         let secured = self.certificates.clone().map(|certificates| Secured { certificates, to });
-        Ok(connector::connect_lazy_or(&endpoint, CONNECT_TIMEOUT, secured, elsewhere))
+        Ok(connector::connect_lazy_or(&endpoint, connect_timeout, secured, elsewhere))
     }
 }

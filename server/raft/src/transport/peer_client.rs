@@ -143,7 +143,7 @@ impl PeerClient {
     pub async fn process_at(&self, addr: &str, store: StoreId, own: Option<u64>, timeout: Duration) -> Option<u64> {
         let request =
             wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: own.unwrap_or(0) };
-        let mut client = ReplicaClient::new(self.channels.whoever_is_at(addr).ok()?);
+        let mut client = ReplicaClient::new(self.channels.probe(addr, timeout).ok()?);
         let reply = in_time(addr, timeout, client.owns(request)).await.ok()?;
         reply.owns.then_some(reply.process)
     }
@@ -151,7 +151,7 @@ impl PeerClient {
     /// The fencing notice of the replica at this address, whatever its ID, if its cluster superseded this one.
     pub(crate) async fn successor_at(&self, addr: &str, timeout: Duration) -> Option<Stop> {
         let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), ..Default::default() };
-        let mut client = ReplicaClient::new(self.channels.whoever_is_at(addr).ok()?);
+        let mut client = ReplicaClient::new(self.channels.probe(addr, timeout).ok()?);
         let status = tokio::time::timeout(timeout, client.owns(request)).await.ok()?.err()?;
         super::stop::from_status(&status).filter(|stop| matches!(stop.reason, crate::StopReason::Superseded(_)))
     }
