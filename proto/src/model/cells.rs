@@ -27,6 +27,7 @@ pub enum ValueRef<'a> {
 }
 
 impl<'a> From<&'a Value> for ValueRef<'a> {
+    #[inline]
     fn from(value: &'a Value) -> Self {
         match value {
             Value::Null => Self::Null,
@@ -58,6 +59,7 @@ impl From<ValueRef<'_>> for Value {
 
 impl ValueRef<'_> {
     /// See [`Value::data_type`].
+    #[inline]
     pub fn data_type(self) -> Option<DataType> {
         Some(match self {
             Self::Null => return None,
@@ -72,6 +74,7 @@ impl ValueRef<'_> {
     }
 
     /// See [`Value::bytes`].
+    #[inline]
     pub fn bytes(self) -> usize {
         match self {
             Self::Null | Self::Bool(_) => 1,

@@ -5,7 +5,7 @@
 //! over bytes. In exchange, reading a value skips the ones before it.
 
 use std::fmt;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::OnceLock;
 
 use serde::de::{SeqAccess, Visitor};
@@ -60,14 +60,12 @@ impl PackedRows {
     /// Packs rows without their trailing NULLs, as the catalog stores them.
     pub fn trimmed(rows: &[Row]) -> Self {
         let mut builder = PackedRowsBuilder::default();
-        for row in rows {
-            let end = row.iter().rposition(|value| !matches!(value, Value::Null)).map_or(0, |last| last + 1);
-            builder.push(row[..end].iter().map(ValueRef::from));
-        }
+        rows.iter().for_each(|row| builder.push_trimmed(row));
         builder.finish()
     }
 
     /// The number of rows.
+    #[inline]
     pub fn len(&self) -> usize {
         self.ends.len()
     }
@@ -86,6 +84,7 @@ impl PackedRows {
     ///
     /// # Panics
     /// If there is no such row.
+    #[inline]
     pub fn row(&self, index: usize) -> RowRef<'_> {
         let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
         RowRef(&self.bytes[start as usize..self.ends[index] as usize])
@@ -112,6 +111,7 @@ impl<'a> RowRef<'a> {
     pub(super) const EMPTY: Self = Self(&[0]);
 
     /// The values, in column order.
+    #[inline]
     pub fn values(self) -> Values<'a> {
         let mut rest = self.0;
         let left = read_varint(&mut rest).expect(WELL_FORMED) as usize;
@@ -119,8 +119,23 @@ impl<'a> RowRef<'a> {
     }
 
     /// The value of a column. A row may end before its table's last column; the rest is NULL.
+    #[inline]
     pub fn value(self, position: usize) -> ValueRef<'a> {
         self.values().nth(position).unwrap_or(ValueRef::Null)
+    }
+
+    /// The position and the value of each column that is not NULL.
+    #[inline]
+    pub fn non_null(self) -> impl Iterator<Item = (usize, ValueRef<'a>)> {
+        let mut values = self.values();
+        let count = values.left;
+        std::iter::from_fn(move || {
+            while values.rest.first() == Some(&NULL) {
+                let nulls = null_run(values.rest);
+                (values.rest, values.left) = (&values.rest[nulls..], values.left - nulls);
+            }
+            Some((count - values.left, values.next()?))
+        })
     }
 
     /// Decodes the row.
@@ -136,55 +151,98 @@ impl<'a> RowRef<'a> {
 
 impl<'a> Values<'a> {
     /// Consumes up to `count` values and returns their encoding.
+    #[inline]
     pub(super) fn take_encoded(&mut self, count: usize) -> &'a [u8] {
         let bytes = self.rest;
-        let mut todo = count.min(self.left);
-        self.left -= todo;
-        let mut at = if self.left == 0 { bytes.len() } else { 0 };
-        while todo > 0 && self.left > 0 {
-            // Built-in tables have long runs of columns that only one kind of database fills.
-            if todo >= 8 && bytes[at..at + 8] == [NULL; 8] {
-                (at, todo) = (at + 8, todo - 8);
-                continue;
-            }
-            at += 1;
-            match bytes[at - 1] {
-                NULL => {}
-                BOOL => at += 1,
-                FLOAT64 => at += 8,
-                TEXT | BYTES => {
-                    let mut payload = &bytes[at..];
-                    let length = read_varint(&mut payload).expect(WELL_FORMED) as usize;
-                    at = bytes.len() - payload.len() + length;
-                }
-                _ => {
-                    while bytes[at] >= 0x80 {
-                        at += 1;
-                    }
-                    at += 1;
-                }
-            }
-            todo -= 1;
+        if count >= self.left {
+            (self.rest, self.left) = (&[], 0);
+            return bytes;
         }
-        let (taken, rest) = bytes.split_at(at);
-        self.rest = rest;
-        taken
+        let (mut rest, mut todo) = (bytes, count);
+        while todo > 0 {
+            let (values, length) = match rest[0] {
+                NULL => (null_run(rest).min(todo), null_run(rest).min(todo)),
+                _ => (1, value_length(rest)),
+            };
+            (rest, todo) = (&rest[length..], todo - values);
+        }
+        (self.rest, self.left) = (rest, self.left - count);
+        &bytes[..bytes.len() - rest.len()]
     }
+
+    /// Consumes the leading values that both rows have in common, and returns their number.
+    pub(super) fn skip_equal(&mut self, other: &mut Self) -> usize {
+        let common = common_prefix(self.rest, other.rest);
+        let (mut at, mut count) = (0, 0);
+        while at < common {
+            let (values, length) = match self.rest[at] {
+                NULL => (null_run(&self.rest[at..common]), null_run(&self.rest[at..common])),
+                _ => (1, value_length(&self.rest[at..])),
+            };
+            if at + length > common {
+                break;
+            }
+            (at, count) = (at + length, count + values);
+        }
+        for row in [self, other] {
+            (row.rest, row.left) = (&row.rest[at..], row.left - count);
+        }
+        count
+    }
+
+    /// Whether the remaining values of both rows are equal.
+    pub(super) fn has_same_rest(&self, other: &Self) -> bool {
+        self.rest == other.rest
+    }
+}
+
+/// The number of leading NULLs, up to eight. Built-in tables have long runs of columns that only one kind of database
+/// fills.
+#[inline]
+fn null_run(bytes: &[u8]) -> usize {
+    match bytes.first_chunk() {
+        Some(word) => u64::from_le_bytes(*word).trailing_zeros() as usize / 8,
+        None => bytes.iter().take_while(|byte| **byte == NULL).count(),
+    }
+}
+
+/// The size in bytes of the first value, which is well formed.
+#[inline]
+fn value_length(bytes: &[u8]) -> usize {
+    match bytes[0] {
+        NULL => 1,
+        FLOAT64 => 9,
+        TEXT | BYTES => {
+            let mut payload = &bytes[1..];
+            let length = read_varint(&mut payload).expect(WELL_FORMED) as usize;
+            bytes.len() - payload.len() + length
+        }
+        _ => 2 + bytes[1..].iter().take_while(|byte| **byte >= 0x80).count(),
+    }
+}
+
+fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    let words = one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0);
+    let at = 8 * words.take_while(|(one, other)| one == other).count();
+    at + one[at..].iter().zip(&other[at..]).take_while(|(one, other)| one == other).count()
 }
 
 impl<'a> Iterator for Values<'a> {
     type Item = ValueRef<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<ValueRef<'a>> {
         self.left = self.left.checked_sub(1)?;
         Some(read_value(&mut self.rest).expect(WELL_FORMED))
     }
 
+    #[inline]
     fn nth(&mut self, skipped: usize) -> Option<ValueRef<'a>> {
         self.take_encoded(skipped);
         self.next()
     }
 
+    #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
         (self.left, Some(self.left))
     }
@@ -206,7 +264,22 @@ impl PackedRowsBuilder {
         self.end_row();
     }
 
+    /// Appends a row without its trailing NULLs.
+    pub fn push_trimmed(&mut self, row: &[Value]) {
+        let end = row.iter().rposition(|value| !matches!(value, Value::Null)).map_or(0, |last| last + 1);
+        self.push(row[..end].iter().map(ValueRef::from));
+    }
+
+    /// Appends copies of consecutive rows.
+    pub(super) fn push_rows(&mut self, rows: &PackedRows, range: Range<usize>) {
+        let start = range.start.checked_sub(1).map_or(0, |before| rows.ends[before]);
+        let (ends, offset) = (&rows.ends[range], self.end());
+        self.bytes.extend_from_slice(&rows.bytes[start as usize..*ends.last().unwrap_or(&start) as usize]);
+        self.ends.extend(ends.iter().map(|end| end - start + offset));
+    }
+
     /// Appends a copy of a packed row.
+    #[inline]
     pub fn push_row(&mut self, row: RowRef<'_>) {
         self.bytes.extend_from_slice(row.0);
         self.end_row();
@@ -219,8 +292,14 @@ impl PackedRowsBuilder {
         self.end_row();
     }
 
+    #[inline]
     fn end_row(&mut self) {
-        self.ends.push(u32::try_from(self.bytes.len()).expect("tables are limited to 1 GiB"));
+        self.ends.push(self.end());
+    }
+
+    #[inline]
+    fn end(&self) -> u32 {
+        u32::try_from(self.bytes.len()).expect("tables are limited to 1 GiB")
     }
 
     /// The number of rows and their size in bytes.
@@ -234,6 +313,7 @@ impl PackedRowsBuilder {
     }
 }
 
+#[inline]
 pub(super) fn write_varint(to: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         to.push(number as u8 | 0x80);
@@ -243,6 +323,7 @@ pub(super) fn write_varint(to: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Returns `None` if the number is truncated or has more than 64 bits.
+#[inline]
 pub(super) fn read_varint(from: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
@@ -263,6 +344,7 @@ pub(super) fn unzigzag(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
 }
 
+#[inline]
 pub(super) fn write_value(to: &mut Vec<u8>, value: ValueRef<'_>) {
     let (tag, number, bytes) = match value {
         ValueRef::Null => return to.push(NULL),
@@ -283,6 +365,7 @@ pub(super) fn write_value(to: &mut Vec<u8>, value: ValueRef<'_>) {
 }
 
 /// Returns `None` if the bytes do not start with a value.
+#[inline]
 pub(super) fn read_value<'a>(from: &mut &'a [u8]) -> Option<ValueRef<'a>> {
     let bytes = |from: &mut &'a [u8]| {
         let length = usize::try_from(read_varint(from)?).ok()?;
@@ -429,6 +512,8 @@ pub(super) mod tests {
             prop_assert_eq!(&postcard::from_bytes::<PackedRows>(&expected).unwrap(), &packed);
             prop_assert_eq!(&packed.to_rows(), &rows);
             for (row, packed) in rows.iter().zip(packed.refs()) {
+                let non_null = row.iter().map(ValueRef::from).enumerate().filter(|(_, value)| *value != ValueRef::Null);
+                prop_assert_eq!(packed.non_null().collect::<Vec<_>>(), non_null.collect::<Vec<_>>());
                 for position in 0..row.len() + 2 {
                     prop_assert_eq!(packed.value(position), row.get(position).map_or(ValueRef::Null, ValueRef::from));
                 }

@@ -30,11 +30,13 @@ pub type Row = Vec<Value>;
 
 impl Value {
     /// Returns the value's type, or `None` for NULL.
+    #[inline]
     pub fn data_type(&self) -> Option<DataType> {
         ValueRef::from(self).data_type()
     }
 
     /// Returns the approximate stored size in bytes, which counts toward the row size limit.
+    #[inline]
     pub fn bytes(&self) -> usize {
         ValueRef::from(self).bytes()
     }

@@ -67,6 +67,7 @@ impl Value {
 
 impl ValueRef<'_> {
     /// See [`Value::fits`].
+    #[inline]
     pub fn fits(self, column: DataType) -> bool {
         use DataType::{Bool, Bytes, Float64, Int64, Text, Timestamp, UInt64};
         match (self, column) {

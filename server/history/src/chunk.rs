@@ -44,7 +44,7 @@ pub(crate) fn properties(fields: &Fields) -> Result<WriterPropertiesBuilder> {
 /// Encodes one array per field.
 pub(crate) fn encode(fields: &Fields, columns: Vec<ArrayRef>) -> Result<Vec<u8>> {
     let (fields, columns): (Vec<_>, Vec<_>) =
-        fields.iter().cloned().zip(columns).filter(|(_, column)| column.null_count() < column.len()).unzip();
+        fields.iter().cloned().zip(columns).filter(|(_, column)| column.logical_null_count() < column.len()).unzip();
     if fields.is_empty() {
         return Ok(Vec::new());
     }

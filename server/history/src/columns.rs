@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, TimestampMicrosecondArray, UInt64Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, TimestampMicrosecondArray, UInt64Array};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
 use unum_catalog::{Came, NodeStatus, columnar};
@@ -46,7 +46,7 @@ fn fields<'a>(definitions: impl IntoIterator<Item = (&'a str, DataType)>) -> Fie
 
 /// An item that is buffered until its chunk is written.
 pub(crate) trait Encode: Sized {
-    /// Builds one array per field of the series.
+    /// Builds one array per field of the series. A column without values may have the null type.
     fn columns(items: &[Self], schema: &TableSchema) -> Result<Vec<ArrayRef>>;
 }
 
@@ -131,9 +131,19 @@ impl Encode for StateRow<'_> {
         let no_lifetime = unsigned(items.iter().map(|_| None));
         let mut columns = vec![no_lifetime; LIFETIME.len()];
         columns.extend(provenance_columns(items.iter().map(|row| row.came)));
-        let mut rows: Vec<_> = items.iter().map(|row| row.values.values()).collect();
-        columns.extend(schema.columns.iter().map(|column| {
-            columnar::build(column.data_type, rows.iter_mut().map(|values| values.next().unwrap_or(ValueRef::Null)))
+        let mut cells = vec![Vec::new(); schema.columns.len()];
+        for (index, row) in items.iter().enumerate() {
+            for (position, value) in row.values.non_null() {
+                cells[position].resize(index, ValueRef::Null);
+                cells[position].push(value);
+            }
+        }
+        columns.extend(schema.columns.iter().zip(cells).map(|(column, mut cells)| {
+            if cells.is_empty() {
+                return Arc::new(NullArray::new(items.len())) as ArrayRef;
+            }
+            cells.resize(items.len(), ValueRef::Null);
+            columnar::build(column.data_type, cells.into_iter())
         }));
         Ok(columns)
     }

@@ -22,7 +22,7 @@ pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec
         buffer.extend(came.received_at_us.to_le_bytes());
         buffer.extend(came.revision.to_le_bytes());
     }
-    for (position, value) in row.values.values().enumerate().filter(|(_, value)| !matches!(value, ValueRef::Null)) {
+    for (position, value) in row.values.non_null() {
         let Some(column) = schema.columns.get(position).filter(|column| value.fits(column.data_type)) else {
             return Err(Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)));
         };

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use unum_proto::model::limits::{PUSH_BYTES_MAX, ROW_BYTES_MAX};
 use unum_proto::model::{
-    DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, FeatureLevel, PackedRows, Placement, Row, TableDelta, TableName,
-    TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
+    DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, FeatureLevel, PackedRows, PackedRowsBuilder, Placement, TableDelta,
+    TableName, TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
 };
 
 /// The size of all deltas of a push. The rest of the push remains for tables that are sent in full.
@@ -36,7 +36,7 @@ pub(super) struct Bases {
 #[derive(Debug)]
 struct Base {
     schema: Arc<TableSchema>,
-    rows: PackedRows,
+    rows: Arc<PackedRows>,
     revision: u64,
     /// A table that was uploaded in parts cannot be declared unchanged.
     is_multipart: bool,
@@ -48,7 +48,32 @@ pub(super) struct Plan {
     pub(super) unchanged: Vec<UnchangedTable>,
     pub(super) deltas: Vec<TableDelta>,
     /// The tables that will be bases once the push is acknowledged, and the others that it replaces or appends to.
-    written: Vec<(Arc<TableSchema>, Option<PackedRows>)>,
+    written: Vec<(Arc<TableSchema>, Option<Arc<PackedRows>>)>,
+}
+
+/// A table of a push, kept in case the catalog asks for all rows.
+#[derive(Debug, Clone)]
+pub(super) enum Fallback {
+    /// Shares its rows with the base, so that the caller's much larger rows are freed before the push is sent.
+    Packed {
+        schema: Arc<TableSchema>,
+        rows: Arc<PackedRows>,
+        collected_at_us: i64,
+    },
+    Full(TableSnapshot),
+}
+
+impl From<Fallback> for TableSnapshot {
+    fn from(fallback: Fallback) -> Self {
+        match fallback {
+            Fallback::Full(table) => table,
+            Fallback::Packed { schema, rows, collected_at_us } => {
+                let mut rows = rows.to_rows();
+                rows.iter_mut().for_each(|row| row.resize(schema.columns.len(), Value::Null));
+                Self::new(schema, rows, collected_at_us)
+            }
+        }
+    }
 }
 
 impl Plan {
@@ -77,8 +102,9 @@ impl Plan {
 }
 
 impl Bases {
-    /// Compares tables with their bases. The push counts as unanswered until [`Bases::acknowledged`].
-    pub(super) fn plan(&mut self, tables: &[TableSnapshot], level: FeatureLevel) -> Plan {
+    /// Compares tables with their bases. Returns the plan and all tables; those that are [`Fallback::Full`] must be sent
+    /// in full. The push counts as unanswered until [`Bases::acknowledged`].
+    pub(super) fn plan(&mut self, tables: Vec<TableSnapshot>, level: FeatureLevel) -> (Plan, Vec<Fallback>) {
         let follows_unanswered = std::mem::replace(&mut self.has_unanswered, true);
         let sends_deltas = level >= FeatureLevel::V2 && self.pause == 0;
         self.pause = self.pause.saturating_sub(1);
@@ -86,26 +112,31 @@ impl Bases {
         let names: HashSet<_> = tables.iter().map(|table| &table.schema.name).collect();
         let has_duplicate = names.len() < tables.len();
         let mut plan = Plan::default();
-        for table in tables {
-            let TableSnapshot { schema, collected_at_us, .. } = table;
-            let rows = if has_duplicate { None } else { packed(table) };
-            let base = self.tables.get(&schema.name).filter(|base| base.schema == *schema);
+        let plan_table = |table: TableSnapshot| {
+            let (schema, collected_at_us) = (Arc::clone(&table.schema), table.collected_at_us);
+            let base = self.tables.get(&schema.name).filter(|base| base.schema == schema);
+            let rows = if has_duplicate { None } else { packed(&table, base).map(Arc::new) };
+            let mut fallback = Fallback::Full(table);
             if let (Some(base), Some(rows)) = (base, &rows) {
+                let packed = |rows| Fallback::Packed { schema: Arc::clone(&schema), rows, collected_at_us };
                 if *rows == base.rows && !base.is_multipart && !follows_unanswered {
                     let (table, revision) = (schema.name.clone(), base.revision);
-                    plan.unchanged.push(UnchangedTable { table, revision, collected_at_us: *collected_at_us });
-                    continue;
+                    plan.unchanged.push(UnchangedTable { table, revision, collected_at_us });
+                    return packed(Arc::clone(&base.rows));
                 }
                 if sends_deltas {
-                    let delta = TableDelta::between(schema, (&base.rows, base.revision), rows, *collected_at_us);
+                    let delta = TableDelta::between(&schema, (&base.rows, base.revision), rows, collected_at_us);
                     if plan.delta_bytes() + delta.bytes_at_most() <= DELTAS_BYTES_MAX {
                         plan.deltas.push(delta);
+                        fallback = packed(Arc::clone(rows));
                     }
                 }
             }
-            plan.written.push((Arc::clone(schema), rows));
-        }
-        plan
+            plan.written.push((schema, rows));
+            fallback
+        };
+        let tables = tables.into_iter().map(plan_table).collect();
+        (plan, tables)
     }
 
     /// Records an accepted push. `last` are the tables that its last message had in full or in part.
@@ -140,17 +171,21 @@ impl Bases {
 }
 
 /// The rows of a valid snapshot that can be a base.
-fn packed(table: &TableSnapshot) -> Option<PackedRows> {
+fn packed(table: &TableSnapshot, base: Option<&Base>) -> Option<PackedRows> {
     if table.placement != Placement::WHOLE || table.rows.len() > DELTA_ROWS_MAX {
         return None;
     }
+    let mut rows = base.map_or_else(PackedRowsBuilder::default, |base| PackedRowsBuilder::sized_like(&base.rows));
     let mut total = 0;
-    let is_valid = |row: &Row| {
+    for row in &table.rows {
         let bytes: usize = row.iter().map(Value::bytes).sum();
         total += bytes;
-        bytes <= ROW_BYTES_MAX && total <= BASE_BYTES_MAX && table.schema.check_row(row).is_ok()
-    };
-    table.rows.iter().all(is_valid).then(|| PackedRows::trimmed(&table.rows))
+        if bytes > ROW_BYTES_MAX || total > BASE_BYTES_MAX || table.schema.check_row(row).is_err() {
+            return None;
+        }
+        rows.push_trimmed(row);
+    }
+    Some(rows.finish())
 }
 
 #[cfg(test)]
@@ -175,7 +210,7 @@ mod tests {
     }
 
     fn push(bases: &mut Bases, tables: &[TableSnapshot], level: FeatureLevel, revision: u64) -> String {
-        let plan = bases.plan(tables, level);
+        let (plan, _) = bases.plan(tables.to_vec(), level);
         let references = references(&plan);
         bases.acknowledged(plan, &[], revision, &[TableRefusal::new("refused", "")]);
         references
@@ -190,6 +225,16 @@ mod tests {
         assert_eq!(push(&mut bases, &tables(2), V1, 7), "a=5 b=6");
         assert_eq!(push(&mut bases, &tables(3), V2, 8), "a=5 b+6");
         assert_eq!(push(&mut bases, &tables(4), V2, 9), "a=5 b+8");
+    }
+
+    #[test]
+    fn the_fallback_restores_the_callers_tables() {
+        let mut bases = Bases::default();
+        push(&mut bases, &[table("a", Value::Null), table("b", 1)], V2, 5);
+        let tables = vec![table("a", Value::Null), table("new", 1), table("b", Value::Null)];
+        let (plan, fallback) = bases.plan(tables.clone(), V2);
+        assert_eq!(references(&plan), "a=5 b+5");
+        assert_eq!(fallback.into_iter().map(TableSnapshot::from).collect::<Vec<_>>(), tables);
     }
 
     #[test]
@@ -211,7 +256,7 @@ mod tests {
         for (level, expected) in [(V1, ""), (V2, "a+5")] {
             let mut bases = Bases::default();
             push(&mut bases, &[table("a", 1)], level, 5);
-            bases.plan(&[table("a", 2)], level);
+            bases.plan(vec![table("a", 2)], level);
             assert_eq!(push(&mut bases, &[table("a", 1)], level, 7), expected);
             assert_eq!(push(&mut bases, &[table("a", 1)], level, 8), "a=7");
         }
@@ -222,11 +267,11 @@ mod tests {
         let mut bases = Bases::default();
         let mut sends_delta = |value: &i64| {
             let tables = [table("a", *value)];
-            let mut plan = bases.plan(&tables, V2);
+            let (mut plan, _) = bases.plan(tables.to_vec(), V2);
             let is_delta = !plan.deltas.is_empty();
             if is_delta {
                 bases.rejected();
-                plan = bases.plan(&tables, V2);
+                (plan, _) = bases.plan(tables.to_vec(), V2);
             }
             bases.acknowledged(plan, &[], 1, &[]);
             is_delta

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use unum_proto::model::{DeltaPush, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
 
-use super::bases::Plan;
+use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
 use crate::retry::{Attempt, Repeat, Time};
 use crate::transport::{Endpoint, PublishStream};
@@ -18,7 +18,7 @@ pub(super) struct Prepared {
     message: DeltaPush,
     plan: Plan,
     /// The caller's tables, if the message refers to stored rows.
-    fallback: Vec<TableSnapshot>,
+    fallback: Vec<Fallback>,
     /// Tables that earlier messages made visible, with their revisions.
     sent_before: Vec<(TableName, u64)>,
 }
@@ -39,13 +39,9 @@ impl Publisher {
             Some(epoch) => epoch,
             None => self.register_until(deadline).await?,
         };
-        let plan = self.bases.plan(&tables, self.feature_level);
-        let (in_full, fallback) = match plan.has_references() {
-            true => {
-                (tables.iter().filter(|table| !plan.refers_to(table.schema.name.as_str())).cloned().collect(), tables)
-            }
-            false => (tables, Vec::new()),
-        };
+        let (plan, tables) = self.bases.plan(tables, self.feature_level);
+        let fallback = if plan.has_references() { tables.clone() } else { Vec::new() };
+        let in_full = tables.into_iter().filter(|table| matches!(table, Fallback::Full(_))).map(Into::into).collect();
         let parts::Pushes { before, last, mut refused } = parts::of(in_full, plan.delta_bytes());
         if let (true, Some(refusal)) = (whole, refused.first()) {
             return Err(Error::Refused(format!("table {}: {}", refusal.table, refusal.why)));
@@ -114,7 +110,8 @@ impl Publisher {
                 None if answered.plan.has_references() => self.bases.rejected(),
                 None => return Err(rows_requested_again()),
             }
-            (prepared, deadline) = self.prepare(answered.fallback, answered.message.push.whole).await?;
+            let tables = answered.fallback.into_iter().map(Into::into).collect();
+            (prepared, deadline) = self.prepare(tables, answered.message.push.whole).await?;
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::{ADD_INT64, ADD_TIMESTAMP, ADD_UINT64, COPY, INSERT, TableDelta, UPDATE};
-use crate::model::packed::{NULL, write_value, write_varint, zigzag};
+use crate::model::packed::{write_value, write_varint, zigzag};
 use crate::model::{PackedRows, RowRef, TableSchema, ValueRef};
 
 /// The leading strings of a row that are taken as its key, such as schema, table and index name.
@@ -84,7 +84,7 @@ impl<'a> Pairs<'a> {
     fn by<K: Hash + Eq>(&mut self, key: impl Fn(RowRef<'a>) -> K) {
         let unused = (0..self.base.len()).rev().filter(|source| !self.is_used[*source]);
         // A linked list per key: the map has the first base row, and `following` the others.
-        let mut first = HashMap::with_capacity(unused.clone().count());
+        let mut first = HashMap::with_capacity_and_hasher(unused.clone().count(), ahash::RandomState::new());
         let mut following = vec![None; self.base.len()];
         for source in unused {
             following[source] = first.insert(key(self.base.row(source)), Some(source)).flatten();
@@ -140,10 +140,13 @@ impl Encoder {
     fn update(&mut self, source: Option<usize>, before: RowRef<'_>, after: RowRef<'_>) {
         self.begin(if source.is_some() { UPDATE } else { INSERT }, source);
         let (mut before, mut after) = (before.values(), after.values());
-        for position in 0..before.len().max(after.len()) {
-            let (mut old, mut new) = (before.clone(), after.clone());
-            let encoded = [before.take_encoded(1), after.take_encoded(1)];
-            if encoded[0] == encoded[1] || matches!(encoded, [[] | [NULL], [] | [NULL]]) {
+        let mut next = 0;
+        while !before.has_same_rest(&after) {
+            let position = next + before.skip_equal(&mut after);
+            next = position + 1;
+            let (old, new) = (before.next(), after.next().unwrap_or(ValueRef::Null));
+            // One row has ended where the other has a NULL.
+            if matches!((old, new), (None | Some(ValueRef::Null), ValueRef::Null)) {
                 continue;
             }
             let index = *self.indexes[position].get_or_insert_with(|| {
@@ -151,7 +154,7 @@ impl Encoder {
                 self.columns.len() - 1
             });
             self.changed.push(index);
-            write_change(&mut self.columns[index].1, old.next(), new.next().unwrap_or(ValueRef::Null));
+            write_change(&mut self.columns[index].1, old, new);
         }
         write_varint(&mut self.operations, self.changed.len() as u64);
         self.changed.drain(..).for_each(|index| write_varint(&mut self.operations, index as u64));

@@ -63,10 +63,14 @@ impl TableDelta {
         };
         // Using each base row once keeps a small delta from yielding a large table.
         let mut is_used = vec![false; base.len()];
-        let mut take = |source: usize| match is_used.get_mut(source).map(|used| std::mem::replace(used, true)) {
-            Some(false) => Ok(base.row(source)),
-            Some(true) => Err(Malformed("a base row is used twice")),
-            None => Err(Malformed("a base row does not exist")),
+        let mut take = |first: usize, count: u64| {
+            let end = first.saturating_add(usize::try_from(count).unwrap_or(usize::MAX));
+            let used = is_used.get_mut(first..end).ok_or(Malformed("a base row does not exist"))?;
+            if used.contains(&true) {
+                return Err(Malformed("a base row is used twice"));
+            }
+            used.fill(true);
+            Ok(first..end)
         };
         let (mut cursor, mut is_in_place) = (0usize, true);
         while !patcher.operations.is_empty() {
@@ -76,13 +80,15 @@ impl TableDelta {
             is_in_place &= offset == Some(0) && head != INSERT;
             match head & 3 {
                 COPY => {
-                    for _ in 0..patcher.number()? {
-                        patcher.rows.push_row(take(cursor)?);
-                        cursor += 1;
+                    let count = patcher.number()?;
+                    if count > 0 {
+                        let copied = take(cursor, count)?;
+                        cursor = copied.end;
+                        patcher.rows.push_rows(base, copied);
                     }
                 }
                 UPDATE => {
-                    patcher.update(take(cursor)?, target)?;
+                    patcher.update(base.row(take(cursor, 1)?.start), target)?;
                     cursor += 1;
                 }
                 _ if head == INSERT => patcher.update(RowRef::EMPTY, target)?,
