@@ -189,8 +189,14 @@ fn json_string(out: &mut Vec<u8>, text: &str, escapes_controls: bool) {
     let bytes = text.as_bytes();
     let may_need_escape = |byte: &u8| matches!(byte, 0..0x20 | b'"' | b'\\') || (escapes_controls && *byte >= 0x7f);
     let mut written = 0;
+    // Whole blocks are checked without branches, which the compiler vectorizes.
+    let is_plain = |block: &&[u8; 16]| !block.iter().fold(false, |found, byte| found | may_need_escape(byte));
+    let find_escape = |bytes: &[u8]| {
+        let skipped = 16 * bytes.as_chunks().0.iter().take_while(is_plain).count();
+        Some(skipped + bytes[skipped..].iter().position(may_need_escape)?)
+    };
     out.push(b'"');
-    while let Some(plain) = bytes[written..].iter().position(may_need_escape) {
+    while let Some(plain) = find_escape(&bytes[written..]) {
         let at = written + plain;
         let c = text[at..].chars().next().expect("a byte was found at this offset");
         out.extend_from_slice(&bytes[written..at]);

@@ -255,6 +255,7 @@ fn put_binary<'a>(packet: &mut Vec<u8>, values: impl ExactSizeIterator<Item = Se
         let bit = at + UNUSED;
         match value {
             Sent::Value(Value::Null) => packet[nulls + bit / 8] |= 1 << (bit % 8),
+            Sent::Value(Value::Text(text)) => packet.put_lenenc_str(text.as_bytes()),
             Sent::Value(value) => binary(&value).serialize(packet),
             Sent::Byte(truth) => packet.put_u8(truth.into()),
         }

@@ -5,12 +5,21 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::SendRequest;
 use hyper::{Request, header};
 use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
 use tokio::net::TcpStream;
 use unum_sdk::{Consistency, Error};
 
 fn failed(error: impl std::fmt::Display) -> Error {
     Error::Refused(error.to_string())
+}
+
+/// Rows are parsed but not stored, because the gRPC client does not convert its values either.
+#[derive(Deserialize)]
+struct Answer {
+    rows: Option<Vec<IgnoredAny>>,
+    detail: Option<String>,
 }
 
 /// One connection.
@@ -44,10 +53,8 @@ impl Asking {
         self.sender.ready().await.map_err(failed)?;
         let answer = self.sender.send_request(request).await.map_err(failed)?;
         let body = answer.into_body().collect().await.map_err(failed)?.to_bytes();
-        let read: Value = serde_json::from_slice(&body).map_err(failed)?;
-        let rows = read["rows"].as_array().map(Vec::len);
-        rows.ok_or_else(|| {
-            Error::Refused(read["detail"].as_str().unwrap_or("the response has no rows field").to_owned())
-        })
+        let Answer { rows, detail } = serde_json::from_slice(&body).map_err(failed)?;
+        let missing = || Error::Refused(detail.unwrap_or_else(|| "the response has no rows field".to_owned()));
+        rows.map(|rows| rows.len()).ok_or_else(missing)
     }
 }
