@@ -15,7 +15,7 @@ const LAG_MAX: Duration = Duration::from_millis(300);
 /// The longest wait for a batch before checking whether to stop. It also cancels calls during failovers.
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
-/// Watches until it is told to stop. After an error it resumes the same watch, unless the cluster was recreated.
+/// Watches until the workload stops. After an error it resumes the same watch, unless the cluster was recreated.
 pub async fn run(endpoints: Endpoints, mut context: Context) {
     // A push writes the same row to both tables, so every row of the result has two copies.
     let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");

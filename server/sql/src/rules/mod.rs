@@ -7,7 +7,7 @@
 mod evaluation;
 mod inputs;
 
-use unum_proto::stored::{RuleDefinition, Severity};
+use unum_proto::stored::RuleDefinition;
 
 pub use self::evaluation::{failed, owner};
 use crate::Error;
@@ -33,34 +33,4 @@ pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
     };
     let statements = lines.split_inclusive(|line| line.ends_with(';'));
     statements.filter(|lines| lines.iter().any(|line| !line.is_empty())).map(parse).collect()
-}
-
-/// A built-in rule.
-#[derive(Debug, Clone)]
-pub struct Definition {
-    /// Its name.
-    pub name: String,
-    /// The severity of its findings.
-    pub severity: Severity,
-    /// How long a row must persist before its finding fires.
-    pub for_s: u64,
-    /// What to do about a finding.
-    pub hint: String,
-    /// Its query.
-    pub select: String,
-}
-
-/// The built-in rules, for tests and documentation.
-///
-/// # Panics
-/// If `builtin.sql` does not parse.
-pub fn builtin() -> Vec<Definition> {
-    let definition = |rule: RuleDefinition| Definition {
-        severity: rule.severity(),
-        name: rule.name,
-        for_s: rule.for_s,
-        hint: rule.hint,
-        select: rule.select,
-    };
-    builtin_definitions().expect("the built-in rules parse").into_iter().map(definition).collect()
 }

@@ -9,7 +9,7 @@ use arrow::datatypes::Schema;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{Privilege, Rights, Tables};
+use unum_catalog::rbac::{Denied, Privilege, Rights, Tables};
 use unum_catalog::{State, rules, views};
 use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
@@ -21,7 +21,7 @@ use unum_raft::transport::Kill;
 use unum_sql::configure::{Configure, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{
-    Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, ViewChange,
+    Action, Command, Coverage, Execution, KillSession, Origins, Prepared, Read, RowStream, Rows, View, ViewChange,
     transaction,
 };
 
@@ -327,32 +327,34 @@ impl QueryTask {
     }
 
     async fn change_views(&self, change: &ViewChange) -> Result<(), Error> {
-        let Self { replica, query, asker, handle, .. } = self;
-        handle.set_stage("changing the catalog");
-        let author = self.author();
-        let change_key = author.change_key(None);
-        let (state, warnings) = match catalog::start(&author, &change_key, views::FEATURE, views::permit).await? {
-            Start::Made(state) => (state, Vec::new()),
-            Start::New(state) => {
-                let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
-                let (change, warnings) = replica.engine.check_view_change(change, view, &handle.memory).await?;
-                (catalog::commit(&author, &change_key, &change).await?, warnings)
-            }
-        };
-        self.done_at(state.revision, warnings, None).await
+        let Self { replica, handle, .. } = self;
+        let check = |view| replica.engine.check_view_change(change, Arc::new(view), &handle.memory);
+        self.change_checked(views::FEATURE, views::permit, check).await
     }
 
     async fn change_rules(&self, change: rule_change::Kind) -> Result<(), Error> {
-        let Self { replica, query, asker, handle, .. } = self;
-        handle.set_stage("changing the catalog");
+        let check = |view| async move {
+            let (change, warnings) = self.replica.engine.check_rule_change(change, view, &self.handle.memory).await?;
+            Ok((change::Kind::Rules(RuleChange { kind: Some(change) }), warnings))
+        };
+        self.change_checked(rules::FEATURE, rules::permit, check).await
+    }
+
+    /// Commits the change that `check` derives from the current state, unless an earlier attempt has made it.
+    async fn change_checked<F: Future<Output = Result<(change::Kind, Vec<String>), unum_sql::Error>>>(
+        &self,
+        feature: &str,
+        permit: fn(&Rights) -> Result<(), Denied>,
+        check: impl FnOnce(View) -> F,
+    ) -> Result<(), Error> {
+        self.handle.set_stage("changing the catalog");
         let author = self.author();
         let change_key = author.change_key(None);
-        let (state, warnings) = match catalog::start(&author, &change_key, rules::FEATURE, rules::permit).await? {
+        let (state, warnings) = match catalog::start(&author, &change_key, feature, permit).await? {
             Start::Made(state) => (state, Vec::new()),
             Start::New(state) => {
-                let view = replica.view(state, (query, asker), handle.id)?;
-                let (change, warnings) = replica.engine.check_rule_change(change, view, &handle.memory).await?;
-                let change = change::Kind::Rules(RuleChange { kind: Some(change) });
+                let (change, warnings) =
+                    check(self.replica.view(state, (&self.query, &self.asker), self.handle.id)?).await?;
                 (catalog::commit(&author, &change_key, &change).await?, warnings)
             }
         };

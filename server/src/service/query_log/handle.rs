@@ -110,14 +110,14 @@ impl QueryHandle {
         let _ = self.statement.set((prepared.text.clone(), Arc::clone(&prepared.digest)));
     }
 
-    /// The same of a lookup: its text has no secret, and its values are masked as those of any other.
-    pub fn set_lookup(&self, sql: &str, lookup: &KeptLookup) {
-        let _ = self.statement.set((StatementText::Text(sql.to_owned()), Arc::clone(lookup.digest())));
+    /// Sets the text of a lookup or a watched SELECT. Its values are masked like those of any query.
+    pub fn set_text(&self, sql: &str, digest: Arc<Digest>) {
+        let _ = self.statement.set((StatementText::Text(sql.to_owned()), digest));
     }
 
-    /// Sets the text of a watched SELECT. Its values are masked like those of any query.
-    pub fn set_text(&self, sql: &str, digest: Digest) {
-        let _ = self.statement.set((StatementText::Text(sql.to_owned()), Arc::new(digest)));
+    /// [`Self::set_text`] with the digest of a cached lookup.
+    pub fn set_lookup(&self, sql: &str, lookup: &KeptLookup) {
+        self.set_text(sql, Arc::clone(lookup.digest()));
     }
 
     /// It asks Raft for a change: however it ends from here on, the change may have been made.

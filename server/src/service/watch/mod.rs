@@ -102,7 +102,7 @@ impl Watch {
         let listed = queries.open_watch(query, &asker)?;
         let sql = query.sql.clone();
         let digest = off_runtime(move || Ok(select_digest(&sql)?)).await?;
-        listed.handle().set_text(&query.sql, digest);
+        listed.handle().set_text(&query.sql, digest.into());
         asker.connection = Some(listed.handle().id);
         let memory = HeldMemory::new(&listed.handle().memory);
         let (due, idle_stage) = (Instant::now(), "starting");

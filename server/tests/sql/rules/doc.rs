@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use unum_sql::rules::{Definition, builtin};
+use unum_proto::stored::RuleDefinition;
+
+use super::builtin;
 
 /// The tables after `FROM` and `JOIN`, without subqueries and common table expressions.
 fn tables(select: &str) -> String {
@@ -15,14 +17,14 @@ fn tables(select: &str) -> String {
 }
 
 /// The cells of a rule's row, without its condition.
-fn cells(rule: &Definition) -> String {
+fn cells(rule: &RuleDefinition) -> String {
     let duration = match rule.for_s {
         0 => "None".to_owned(),
         seconds if seconds % 3600 == 0 => format!("{} h", seconds / 3600),
         seconds if seconds % 60 == 0 => format!("{} min", seconds / 60),
         seconds => format!("{seconds} s"),
     };
-    format!("`{}` | {:?} | {duration} | {}", rule.name, rule.severity, tables(&rule.select))
+    format!("`{}` | {:?} | {duration} | {}", rule.name, rule.severity(), tables(&rule.select))
 }
 
 #[test]

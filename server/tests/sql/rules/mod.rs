@@ -4,12 +4,16 @@ mod cases;
 mod doc;
 mod fleet;
 
-use unum_sql::rules::{Definition, builtin};
+use unum_proto::stored::RuleDefinition;
 
 use self::cases::Case;
 use self::fleet::Fleet;
 
-fn rule(name: &str) -> Definition {
+fn builtin() -> Vec<RuleDefinition> {
+    unum_sql::rules::builtin_definitions().unwrap()
+}
+
+fn rule(name: &str) -> RuleDefinition {
     builtin().into_iter().find(|rule| rule.name == name).unwrap_or_else(|| panic!("no built-in rule is named {name}"))
 }
 
@@ -33,7 +37,7 @@ async fn rules_return_the_expected_rows() {
 #[test]
 fn every_rule_has_a_firing_and_a_quiet_case() {
     let cases = cases::all();
-    for Definition { name, .. } in builtin() {
+    for RuleDefinition { name, .. } in builtin() {
         for (fires, kind) in [(true, "firing"), (false, "quiet")] {
             let is_one = |case: &Case| case.rule == name && case.expected.is_empty() != fires;
             assert!(cases.iter().any(is_one), "add a {kind} case for {name} to cases.txt");
@@ -54,7 +58,7 @@ async fn rules_do_not_fire_from_the_rows_of_nodes_that_are_down() {
 #[tokio::test]
 async fn rules_are_quiet_on_rows_of_nulls() {
     let fleet = Fleet::of_nulls();
-    for Definition { name, select, .. } in builtin() {
+    for RuleDefinition { name, select, .. } in builtin() {
         assert_eq!(fleet.evaluate(&select).await.unwrap_or_else(|error| panic!("{name}: {error}")), [""; 0], "{name}");
     }
 }
