@@ -70,7 +70,9 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     let restored = restore(&format!("{new}/"))?;
     assert_eq!(restored.code, Some(0), "{restored:?}");
     let checked = unumd(&["check", "--data-dir", &new])?;
-    assert_eq!([hash(&restored.stdout), hash(&checked.stdout)], [hash(&saved.stdout); 2]);
+    let pipeline = r#"cat "$1" | "$0" restore - --id 1 --data-dir "$2.piped" --initial-cluster "$3""#;
+    let piped = run("sh".as_ref(), &["-c", pipeline, &binary("unumd")?.to_string_lossy(), &file, &new, &members], "")?;
+    assert_eq!([&restored, &checked, &piped].map(|ended| hash(&ended.stdout)), [hash(&saved.stdout); 3]);
 
     let _first = serve(&cluster, 1, "1", &new, ["--initial-cluster", &members])?;
     until_counts(&cluster, 1, 7).await?;
@@ -212,5 +214,26 @@ async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
     assert_eq!(restored.code, Some(0), "{restored:?}");
     assert_eq!(hash(&unumd(&["check", "--data-dir", &to])?.stdout), hash(&saved.stdout));
     assert!(volume.join("lost+found").exists() && !volume.join(".unfinished").exists());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> anyhow::Result<()> {
+    let (mut cluster, _authority) = Cluster::start_secured(3).await?;
+    (1..=3).try_for_each(|id| cluster.kill(id))?;
+    let successor = cluster.begin_anew(&[1, 2, 3])?;
+    cluster.wait_until_answers(successor).await?;
+    let starts = |log: &str| log.matches("replica started").count();
+    let before = starts(&cluster.log(2));
+
+    cluster.signal(successor, "STOP")?;
+    cluster.spawn(2)?;
+    let peer_addr = cluster.member(2).peer_addr.clone();
+    until("replica 2 listens", async || tokio::net::TcpStream::connect(&peer_addr).await.ok()).await?;
+    tokio::time::sleep(Duration::from_millis(700)).await;
+    cluster.signal(successor, "CONT")?;
+
+    let (code, log) = cluster.wait_until_ended(2).await?;
+    assert_eq!((code, starts(&log)), (Some(78), before), "{log}");
     Ok(())
 }

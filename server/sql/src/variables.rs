@@ -62,7 +62,7 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// A session on a replica. `own` is the replica as a node, `user` who asks, as the client says, and `query_id` the
+    /// A session on a replica. `own` is the replica as a node, `user` the session's user, and `query_id` the
     /// statement in `processlist`.
     pub fn new(session: &'a SqlSession, limits: &'a Limits, own: &'a str, user: &'a str, query_id: QueryId) -> Self {
         Self { session, limits, own, user, query_id, asked: Cell::new(false) }
@@ -108,7 +108,7 @@ impl<'a> Context<'a> {
         self.asks(self.own)
     }
 
-    /// Who asks, as the client says.
+    /// The session's user.
     pub fn user(&self) -> &'a str {
         self.asks(self.user)
     }

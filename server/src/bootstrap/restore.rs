@@ -10,6 +10,7 @@ use std::fs::File;
 use std::io::{self, BufReader};
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -44,7 +45,7 @@ pub struct NewReplica {
     pub insecure: bool,
 }
 
-/// Makes a replica of a new group from a backup; says what it has.
+/// Creates the first replica of a new cluster from a backup, and returns a summary. The file `-` is standard input.
 ///
 /// # Errors
 /// When the backup is not whole, or the directory is not new.
@@ -52,7 +53,9 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
     let read = move || -> io::Result<(State, bool, Reader<BufReader<File>>)> {
-        let mut reader = Reader::begin(BufReader::new(File::open(path)?))?;
+        let file =
+            if path == Path::new("-") { io::stdin().as_fd().try_clone_to_owned()?.into() } else { File::open(path)? };
+        let mut reader = Reader::begin(BufReader::new(file))?;
         let (revision, was_secured) = (reader.header().revision, reader.header().is_secured);
         let state = Content::state_from(&mut archive::catalog_of(&mut reader)?, revision, &scratch)?;
         Ok((state, was_secured, reader))

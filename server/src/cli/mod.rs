@@ -90,8 +90,8 @@ pub(super) struct ServeArgs {
     /// plus 6 (7406).
     #[arg(long, value_name = "HOST:PORT|none")]
     pub(super) mysql_listen: Option<Served>,
-    /// Listen address for HTTP: SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The default does not
-    /// depend on --listen. SQL from other hosts requires --certs or --insecure.
+    /// Listen address for HTTP: the web console, SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The
+    /// default does not depend on --listen. SQL from other hosts requires --certs or --insecure.
     #[arg(long, default_value = "127.0.0.1:7401")]
     pub(super) http_listen: SocketAddr,
     /// IDs and peer addresses of a new cluster's initial members: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. Pass the same
@@ -157,7 +157,7 @@ pub(super) struct CheckArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
-    /// Backup file created by `unum backup save`.
+    /// Backup file created by `unum backup save`, or `-` for standard input.
     pub(super) file: PathBuf,
     /// Replica ID in the new cluster.
     #[arg(long)]

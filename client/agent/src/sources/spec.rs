@@ -9,15 +9,15 @@ use unum_proto::schemas;
 
 use crate::parsers::{Format, LinePattern, RowsPath};
 
-/// What kinds of sources there are.
+/// The kind of a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// MySQL 8, MariaDB from 10.6 on, and TiDB by SQL.
+    /// MySQL 8, MariaDB 10.6 or later, or TiDB's SQL port.
     Mysql,
-    /// PostgreSQL from 12 on.
+    /// PostgreSQL 12 or later.
     Postgres,
-    /// Redis from 6 on, and Valkey.
+    /// Redis 6 or later, or Valkey.
     Redis,
     /// TiDB's status port.
     Tidb,
@@ -25,16 +25,16 @@ pub enum Kind {
     Pd,
     /// TiKV's status port.
     Tikv,
-    /// Any page of metrics.
+    /// A Prometheus endpoint.
     Prometheus,
-    /// What a command prints.
+    /// The output of a command.
     Command,
-    /// What a file has.
+    /// The contents of a file.
     File,
 }
 
 impl Kind {
-    /// Its tables. A command's and a file's is named by whoever uses it.
+    /// The tables of this kind. The user names the table of a command or a file.
     pub fn tables(self) -> &'static [&'static str] {
         const PROCESSLIST: &str = schemas::processlist::TABLE.name;
         match self {
@@ -118,36 +118,36 @@ impl fmt::Display for Kind {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SourceSpec {
-    /// What it is.
+    /// The kind of source.
     pub kind: Kind,
-    /// Where it answers.
+    /// The source's address.
     pub url: Option<String>,
     /// The password of the url's user, if it is not in the url.
     pub password: Option<Secret>,
-    /// Whom it trusts, and as whom it comes, where the connection is encrypted.
+    /// The trusted CA and the client certificate for TLS.
     #[serde(default)]
     pub tls: Tls,
-    /// Between two readings.
+    /// The interval between readings.
     #[serde(default = "interval", deserialize_with = "duration")]
     pub interval: Duration,
-    /// How long one reading may take.
+    /// The timeout of one reading.
     #[serde(default = "timeout", deserialize_with = "duration")]
     pub timeout: Duration,
-    /// Which of its tables; none: all.
+    /// The tables to collect; by default all.
     pub tables: Option<Vec<String>>,
-    /// Whether `?` takes the place of texts and numbers in statements.
+    /// Whether literals in statements are replaced with `?`.
     #[serde(default = "yes")]
     pub redact: bool,
-    /// Rows of a table; what is most interesting stays.
+    /// The row limit per table. The most significant rows are kept.
     #[serde(default = "rows_max")]
     pub rows_max: usize,
     /// The file of the database's slow query log, if it is on this host.
     pub slow_log: Option<PathBuf>,
-    /// The file of its configuration: SET CONFIG writes to it what would be lost with a restart.
+    /// The database's configuration file, in which SET CONFIG persists changes.
     pub config_file: Option<PathBuf>,
-    /// Of metrics: names that are taken; `*` is any text. None: all.
+    /// The metric names to include, with `*` as a wildcard; by default all.
     pub allow: Option<Vec<String>>,
-    /// Of metrics: names that are not.
+    /// The metric names to exclude.
     #[serde(default)]
     pub deny: Vec<String>,
     /// Of a command or a file: the name of its table.

@@ -26,7 +26,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same where it is not wanted.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What is read, and thrown away, of a request that is refused: who still sends does not hear why.
+/// Limits how much of a rejected request is read and discarded. A client that is still sending would miss the error.
 const REFUSED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
 
 /// By which a change is made once, however often it is asked for.
@@ -65,7 +65,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// Reads a request of somebody.
+    /// Reads a client's request.
     ///
     /// # Errors
     /// When it is too large, or asks for what there is not.
