@@ -30,4 +30,4 @@ fuzz target:
 # Inject faults for ten minutes. Network and disk faults need root.
 chaos:
     cargo build --release --workspace --bins
-    cargo run --release --bin unum-chaos -- run --scenario all --minutes 10 --seed 7
+    "${CARGO_TARGET_DIR:-target}/release/unum-chaos" run --scenario all --minutes 10 --seed 7
