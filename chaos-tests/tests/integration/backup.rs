@@ -223,8 +223,6 @@ async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> 
     (1..=3).try_for_each(|id| cluster.kill(id))?;
     let successor = cluster.begin_anew(&[1, 2, 3])?;
     cluster.wait_until_answers(successor).await?;
-    let starts = |log: &str| log.matches("replica started").count();
-    let before = starts(&cluster.log(2));
 
     cluster.signal(successor, "STOP")?;
     cluster.spawn(2)?;
@@ -234,6 +232,7 @@ async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> 
     cluster.signal(successor, "CONT")?;
 
     let (code, log) = cluster.wait_until_ended(2).await?;
-    assert_eq!((code, starts(&log)), (Some(78), before), "{log}");
+    let (_, last_run) = log.rsplit_once("open file limit").expect("every start logs this");
+    assert_eq!((code, last_run.contains("replica started")), (Some(78), false), "{log}");
     Ok(())
 }
