@@ -28,8 +28,8 @@ impl Fixture {
     /// The same with another server program or environment.
     pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let cluster =
-            Cluster::prepare_with(Setup { certificates: kind == "users", encrypted: kind == "encrypted", ..setup })?;
+        let (certificates, encrypted) = (kind == "users", kind.ends_with("encrypted"));
+        let cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
         sh("tar", &["-xzf", &format!("{RELEASES}/{release}/{kind}.tar.gz"), "-C", &cluster.dir().to_string_lossy()])?;
         std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;
         Ok(Self { cluster, env })

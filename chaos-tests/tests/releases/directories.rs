@@ -73,3 +73,13 @@ async fn a_directory_with_users_opens() -> anyhow::Result<()> {
 async fn a_directory_with_a_raft_snapshot_opens() -> anyhow::Result<()> {
     verify("snapshot").await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sealed_and_open_history_blocks_are_readable() -> anyhow::Result<()> {
+    verify("history").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn encrypted_history_is_readable() -> anyhow::Result<()> {
+    verify("history-encrypted").await
+}

@@ -14,15 +14,15 @@ use crate::rbac::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Pri
 pub const WORKLOADS: &[Workload] = &[accounts, authorization, account_limits, tokens];
 
 /// Names that are separated by spaces.
-fn names<T: FromIterator<UserName>>(list: &str) -> T {
+pub fn names<T: FromIterator<UserName>>(list: &str) -> T {
     list.split_whitespace().map(|name| name.parse().unwrap()).collect()
 }
 
-fn create(kind: Kind, list: &str) -> CatalogChange {
+pub fn create(kind: Kind, list: &str) -> CatalogChange {
     CatalogChange::Account(AccountChange::Create { names: names(list), kind, if_not_exists: false, password: None })
 }
 
-fn grant(privileges: &[Privilege], roles: &str, to: &str) -> CatalogChange {
+pub fn grant(privileges: &[Privilege], roles: &str, to: &str) -> CatalogChange {
     let granted = Granted { privileges: privileges.iter().cloned().collect(), roles: names(roles) };
     CatalogChange::Account(AccountChange::Grant { granted, to: names(to) })
 }
@@ -32,7 +32,7 @@ fn set_password(name: &str) -> CatalogChange {
     CatalogChange::Account(AccountChange::SetPassword { name: name.parse().unwrap(), password })
 }
 
-fn select(table: &str) -> Privilege {
+pub fn select(table: &str) -> Privilege {
     Privilege::Select(Tables::Named(TableName::of_record(table).unwrap()))
 }
 
@@ -45,7 +45,7 @@ fn create_token(number: u16, whom: Newcomers, uses: u32, until_us: i64, by: &str
     CatalogChange::CreateToken { hash: token(number), grant }
 }
 
-fn by(user: &str, command: Command) -> Command {
+pub fn by(user: &str, command: Command) -> Command {
     Command::By { user: user.parse().unwrap(), roles: ActiveRoles::All, command: Box::new(command) }
 }
 

@@ -1,6 +1,7 @@
 //! Recorded workloads for fleet configuration.
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, MASK};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, MASK, NodeDescription, NodeKey, Push};
+use unum_proto::stored::ReportDetails;
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::Command;
@@ -8,6 +9,7 @@ use crate::change::{CatalogChange, Nodes};
 use crate::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
 
 pub const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
+pub const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings];
 
 /// Pushes settings as key, value and type.
 pub fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
@@ -28,12 +30,12 @@ pub fn proposal(log: &Recorder, wish: ConfigWish) -> Command {
     Command::ProposeConfig { at_us: 0, proposal }
 }
 
-fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> ChangeId {
+pub fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> ChangeId {
     log.apply(proposal(log, wish(log, ids, key, value, None)));
     log.state.revision.into()
 }
 
-fn roll_back(log: &mut Recorder, of: ChangeId) {
+pub fn roll_back(log: &mut Recorder, of: ChangeId) {
     log.apply(proposal(log, ConfigWish::Rollback { of }));
 }
 
@@ -144,4 +146,45 @@ fn change_limit(log: &mut Recorder) {
     let oldest = *log.state.config.changes.keys().next().unwrap();
     step(log, oldest, ConfigStep::Cancel);
     set(log, &["0"], "0", "3");
+}
+
+/// Which values each database may accept, and reports with the server's own spelling.
+fn database_settings(log: &mut Recorder) {
+    for kind in ["mysql", "postgres", "redis"] {
+        log.push(kind, table("sources", &["kind"], vec![vec![kind.into()]]));
+        for (data_type, current) in [("int", "1"), ("bool", "true"), ("duration", "1m"), ("enum(on,off)", "on")] {
+            publish(log, kind, &[["k", current, data_type]]);
+            for value in ["2", "+2x", "tr", "no", "debug", "soon", ""] {
+                let change = set(log, &[kind], "k", value);
+                step(log, change, ConfigStep::Cancel);
+            }
+        }
+    }
+    publish(log, "postgres", &[["k", "5s", "duration"]]);
+    for outcome in [ConfigOutcome::Applied, ConfigOutcome::NeedsRestart, ConfigOutcome::Rejected("range".into())] {
+        let change = set(log, &["postgres"], "k", "1000");
+        let reports = vec![ConfigReport::new(change, "k".into(), outcome, 1)];
+        let details = ReportDetails { canonical: Some("1s".into()), warning: Some("w".into()), added_override: true };
+        log.apply(Command::DetailedReports { at_us: 0, node: node("postgres"), reports, details: vec![details] });
+        publish(log, "postgres", &[["k", "1s", "duration"]]);
+        roll_back(log, change);
+        report(log, "postgres", log.state.revision.into(), ConfigOutcome::Applied, 1);
+        publish(log, "postgres", &[["k", "5s", "duration"]]);
+    }
+}
+
+/// A replica that joins later inherits a setting that all others have.
+fn inherited_settings(log: &mut Recorder) {
+    let replica = |id: u64| NodeKey::of_replica(id.into());
+    let join = |log: &mut Recorder, id| {
+        let config = table("config", &["key", "value", "type"], vec![vec!["k".into(), "1".into(), "int".into()]]);
+        log.send(Push::new(NodeDescription::new(replica(id)), 1, 1, vec![config]).unwrap());
+    };
+    [1, 2].into_iter().for_each(|id| join(log, id));
+    let assignments = vec![Assignment { key: "k".into(), value: "2".into(), nodes: vec![replica(1), replica(2)] }];
+    let seen = log.state.config.version;
+    log.apply(proposal(log, ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: false }));
+    let change = log.state.revision.into();
+    join(log, 3);
+    roll_back(log, change);
 }

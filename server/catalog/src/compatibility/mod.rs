@@ -5,17 +5,22 @@
 
 mod access;
 mod config;
+mod deltas;
+mod history;
 mod pushes;
 mod recorder;
+mod rules;
+mod statements;
 
 use std::path::Path;
 
+use prost::Message;
 use regex::Regex;
 use serde::de::DeserializeOwned;
 use unum_common::fixtures::{released, unhex};
-use unum_proto::model;
+use unum_proto::{model, stored};
 
-use self::recorder::record;
+use self::recorder::{Workload, record};
 use crate::{Command, Outcome, State, compression};
 
 /// A command's version and body. The compressed bytes depend on the zstd version and are not part of the format.
@@ -52,9 +57,42 @@ fn replay(path: &Path, log: &str) {
     }
 }
 
+/// The workloads for commands of feature level 2 and later.
+fn protobuf_workloads() -> Vec<Workload> {
+    [config::PROTOBUF_WORKLOADS, deltas::WORKLOADS, history::WORKLOADS, rules::WORKLOADS, statements::WORKLOADS]
+        .concat()
+}
+
+/// The next release's log can pin only the commands that a workload applies.
+#[test]
+fn every_protobuf_command_changes_the_state_in_a_workload() {
+    let (mut effective, mut previous_hash) = (String::new(), "");
+    let log = record(&protobuf_workloads());
+    for line in log.lines() {
+        let [_, entry, hash, _] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let entry = unhex(entry);
+        if hash != previous_hash && Command::level_of(&entry) > model::FeatureLevel::V1 {
+            effective += &format!("{:?}", stored::Command::decode(&uncompressed(&entry).1[..]).unwrap());
+        }
+        previous_hash = hash;
+    }
+    let (oneof, field) = (Regex::new(r"oneof kind \{[^}]*").unwrap(), Regex::new(r"(\w+) = \d+;").unwrap());
+    let effective = effective.to_lowercase();
+    let mut kinds = 0;
+    for file in Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/proto/unum/storage")).read_dir().unwrap() {
+        let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+        for kind in oneof.find_iter(&text).flat_map(|oneof| field.captures_iter(oneof.as_str())) {
+            let variant = format!("kind: some({}(", kind[1].replace('_', ""));
+            assert!(effective.contains(&variant), "add a workload for the command {}", &kind[1]);
+            kinds += 1;
+        }
+    }
+    assert!(kinds >= 29, "found only {kinds} kinds of commands");
+}
+
 #[test]
 fn released_logs_replay_to_the_same_hashes() {
-    let workloads = [pushes::WORKLOADS, config::WORKLOADS, access::WORKLOADS].concat();
+    let workloads = [pushes::WORKLOADS, config::WORKLOADS, access::WORKLOADS, &protobuf_workloads()].concat();
     for (path, log) in released("log", || record(&workloads)) {
         replay(&path, &log);
     }
@@ -62,7 +100,9 @@ fn released_logs_replay_to_the_same_hashes() {
 
 #[test]
 fn released_logs_reach_the_same_size_limits() {
-    for (path, log) in released("log-limits", || record(pushes::LARGE_WORKLOADS)) {
+    let workloads =
+        [pushes::LARGE_WORKLOADS, history::LARGE_WORKLOADS, rules::LARGE_WORKLOADS, statements::LARGE_WORKLOADS];
+    for (path, log) in released("log-limits", || record(&workloads.concat())) {
         replay(&path, &log);
     }
 }

@@ -13,11 +13,11 @@ pub const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
 pub const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
-fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
+pub fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
     table(name, &["v"], vec![vec![value.into()]])
 }
 
-fn part(mut table: TableSnapshot, number: u32, is_last: bool) -> TableSnapshot {
+pub fn part(mut table: TableSnapshot, number: u32, is_last: bool) -> TableSnapshot {
     table.placement.part = Some(Part { number, is_last });
     table
 }

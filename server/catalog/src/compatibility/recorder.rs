@@ -1,12 +1,13 @@
 //! Records a log when a release is frozen: one line per entry with revision, bytes, state hash and outcome.
 
 use unum_common::fixtures::hex;
-use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot};
+use unum_proto::model::{DataType, FeatureLevel, NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot};
+use unum_proto::stored::change::Kind;
 
 use crate::change::CatalogChange;
 use crate::{Command, StampedPush, State};
 
-/// Commands that are applied to an empty state.
+/// Commands that are applied to an empty catalog at the newest feature level.
 pub type Workload = fn(&mut Recorder);
 
 #[derive(Default)]
@@ -19,6 +20,7 @@ pub fn record(workloads: &[Workload]) -> String {
     let mut recorder = Recorder::default();
     for workload in workloads {
         recorder.state = State::default();
+        recorder.finalize();
         workload(&mut recorder);
     }
     recorder.lines
@@ -51,6 +53,18 @@ impl Recorder {
         self.entry(&command.stamped(self.now_us()).encode().unwrap());
     }
 
+    /// Raises the feature level to the newest.
+    pub fn finalize(&mut self) {
+        for level in self.state.level().get() + 1..=FeatureLevel::NEWEST.get() {
+            self.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::new(level) });
+        }
+    }
+
+    /// A command for a change of level 2 or later, with an unused change key.
+    pub fn stored(&self, change: Kind) -> Command {
+        Command::StoredChange { at_us: 0, change_key: self.state.revision.to_string(), change }
+    }
+
     /// A command for `change` with an unused change key.
     pub fn keyed(&self, change: CatalogChange) -> Command {
         Command::Change { at_us: 0, change_key: self.state.revision.to_string(), change }
@@ -58,6 +72,10 @@ impl Recorder {
 
     pub fn change(&mut self, change: CatalogChange) {
         self.apply(self.keyed(change));
+    }
+
+    pub fn statement(&mut self, change: Kind) {
+        self.apply(self.stored(change));
     }
 
     /// The node's next push. Its tables are not validated.

@@ -32,8 +32,8 @@ fn record() -> String {
         table("node_info", &[("id", DataType::Text, "")], vec![vec!["b".into()]]),
     ];
     let own = [("config", CONFIG_COLUMNS), ("raft_status", raft_status::COLUMNS), ("audit_log", audit::COLUMNS)];
-    let of_agents = PUBLISHED_TABLES.iter().chain(schemas::ALL).map(|table| (table.name, table.columns));
-    for (name, columns) in own.into_iter().chain(of_agents) {
+    let of_agents = PUBLISHED_TABLES.iter().chain(schemas::ALL).chain(schemas::current::ALL);
+    for (name, columns) in own.into_iter().chain(of_agents.map(|table| (table.name, table.columns))) {
         let uncommented: Vec<_> = columns.iter().map(|(name, data_type, _)| (*name, *data_type, "")).collect();
         let last = columns[columns.len() - 1].0;
         tables.push(table(name, &uncommented, Vec::new()));
