@@ -68,15 +68,15 @@ impl Fixture {
         Ok(())
     }
 
-    /// Runs the replica of a level-1 fixture with a write, and verifies that the release could still open the directory.
-    pub async fn verify_rollback_is_possible(&mut self) -> anyhow::Result<()> {
+    /// Runs the replica with a write, and verifies that a release of this level could still open the directory.
+    pub async fn verify_rollback_is_possible(&mut self, released: FeatureLevel) -> anyhow::Result<()> {
         self.cluster.start_all().await?;
         self.unum(&["sql", "-e", "CREATE ROLE written; DROP ROLE written"])?;
         let level = self.cluster.client(1)?.upgrade_status().await?.feature_level;
         self.cluster.stop(1)?;
         let report = self.check()?;
         ensure!(
-            level == FeatureLevel::V1 && report.contains("data format 4"),
+            level == released && report.contains(&format!("data format {}", released.get() + 3)),
             "upgraded without finalizing:\n{report}"
         );
         Ok(())

@@ -1,6 +1,6 @@
 //! A rolling upgrade from the previous release under load, and planted bugs that the release fixtures must expose.
 //!
-//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 99fde63.
+//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.2.0 (6fbfcfe).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,14 +23,15 @@ pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",
     about: "a rolling upgrade, rollback and finalization under load",
     cases: &[
-        case!(long 60 reworded_refusal_is_found),
-        case!(long 60 ungated_command_is_found),
+        case!(slice 60 reworded_refusal_is_found),
+        case!(slice 60 ungated_command_is_found),
         case!(long 600 rolling),
         case!(long 600 rolling_with_tls),
     ],
 };
 
 const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
+const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V2;
 
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
@@ -38,10 +39,10 @@ const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept 
 const WORKLOAD: Workload =
     Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
 
-fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
+fn fixture_with(release: &str, bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
     let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
-    Fixture::open_with("99fde63", "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
+    Fixture::open_with(release, "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
 }
 
 fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
@@ -52,13 +53,15 @@ fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()
 }
 
 async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
-    fixture_with(None)?.verify_hashes()?;
-    fails_with(fixture_with(Some("reword-refusal"))?.verify_hashes(), "state hashes")
+    // Only level 1 stores the text of a refusal.
+    fixture_with("99fde63", None)?.verify_hashes()?;
+    fails_with(fixture_with("99fde63", Some("reword-refusal"))?.verify_hashes(), "state hashes")
 }
 
 async fn ungated_command_is_found(_: u64) -> anyhow::Result<()> {
-    fixture_with(None)?.verify_rollback_is_possible().await?;
-    fails_with(fixture_with(Some("ungated-command"))?.verify_rollback_is_possible().await, "without finalizing")
+    fixture_with("6fbfcfe", None)?.verify_rollback_is_possible(PREVIOUS_LEVEL).await?;
+    let mut planted = fixture_with("6fbfcfe", Some("ungated-command"))?;
+    fails_with(planted.verify_rollback_is_possible(PREVIOUS_LEVEL).await, "without finalizing")
 }
 
 async fn rolling(seed: u64) -> anyhow::Result<()> {
@@ -129,7 +132,6 @@ impl Upgrade {
     }
 
     async fn run(mut self, seed: u64) -> anyhow::Result<()> {
-        fails_with(self.unum(Version::New, &["upgrade", "status"]), "version 0.2.0 or later")?;
         // In each pass, the first replica gets a snapshot from a leader of the other version.
         for version in [Version::New, Version::Old, Version::New] {
             for id in [3, 2, 1] {
@@ -217,7 +219,28 @@ impl Upgrade {
         self.unum(Version::Old, &["sql", "-e", &format!("SET CONFIG agent round = {} WAIT 30s", self.round)])?;
         self.until_both_agents("cluster_config", &format!("value = '{}'", self.round)).await?;
         self.until_both_agents("cluster_load", &format!("revision > {revision}")).await?;
-        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}")).await
+        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}"))
+            .await?;
+        self.verify_history().await
+    }
+
+    /// Every replica reads the same rows from all samples, whichever version wrote or sent its files.
+    async fn verify_history(&self) -> anyhow::Result<()> {
+        let sample = self.cluster.client_of_all()?.query("CREATE SAMPLE").await?;
+        let sample: u64 = sample.rows().next().context("no sample")?.get("sample_id")?;
+        let sql = format!(
+            "SELECT CONCAT(COUNT(DISTINCT sample_id), ' samples, ', COUNT(*), ' rows') AS found FROM history.load \
+             WHERE sample_id <= {sample}"
+        );
+        let mut results = Vec::new();
+        for member in &self.cluster.members {
+            let client = self.cluster.client(member.id)?;
+            let result = until("the samples are readable", async || client.query(&sql).await.ok()).await?;
+            results.push(result.rows().next().context("no row")?.get::<String>("found")?);
+        }
+        let is_complete = results[0].starts_with(&format!("{sample} samples"));
+        ensure!(is_complete && results.iter().all(|one| *one == results[0]), "{BROKEN}: sample {sample}: {results:?}");
+        Ok(())
     }
 
     /// Kills the leader while it finalizes. The seed selects the moment.
@@ -225,7 +248,7 @@ impl Upgrade {
         let leader = self.cluster.leader(1).await?;
         let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
         let started = std::time::Instant::now();
-        ensure!(client.upgrade_status().await?.feature_level == FeatureLevel::V1, "finalized too early");
+        ensure!(client.upgrade_status().await?.feature_level == PREVIOUS_LEVEL, "finalized too early");
         // Finalizing is the same probe, a read barrier and a commit. The longest delays end after the commit.
         let delay = started.elapsed() * (1 << (seed % 8)) / 4;
         let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
@@ -239,14 +262,14 @@ impl Upgrade {
         self.cluster.wait_until_answers(leader).await?;
         self.unum(Version::New, &["upgrade", "finalize"])?;
         let status = self.unum(Version::New, &["upgrade", "status"])?;
-        ensure!(status.contains("cluster feature level: 2"), "{status}");
+        ensure!(status.contains("cluster feature level: 3"), "{status}");
         Ok(())
     }
 
     /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
     async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
         self.cluster.wait_until_answers(2).await?;
-        fails_with(self.replace(2, Version::Old).await, "format version 5")?;
+        fails_with(self.replace(2, Version::Old).await, "format version 6")?;
         self.install(Version::New)?;
         self.cluster.spawn(2)?;
         self.cluster.wait_until_answers(2).await?;

@@ -7,10 +7,18 @@ use unum_client::FeatureLevel;
 use crate::directories::restore;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn released_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
-    let mut fixture = Fixture::open("99fde63", "plain")?;
+async fn level_1_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+    finalize(Fixture::open("99fde63", "plain")?, FeatureLevel::V1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn level_2_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+    finalize(Fixture::open("6fbfcfe", "history")?, FeatureLevel::V2).await
+}
+
+async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Result<()> {
     restore(&mut fixture, "backup")?;
-    fixture.verify_rollback_is_possible().await?;
+    fixture.verify_rollback_is_possible(released).await?;
 
     fixture.cluster.start_all().await?;
     fixture.cluster.join(2)?;
@@ -21,20 +29,20 @@ async fn released_data_keeps_its_format_until_finalized() -> anyhow::Result<()> 
     assert!(rejected.contains("start or remove replica 2"), "{rejected}");
     fixture.unum(&["member", "remove", "2"])?;
     for _ in 0..2 {
-        assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 2"));
+        assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 3"));
     }
     fixture.verify_results()?;
     let shown = fixture.unum(&["sql", "-e", "SELECT message FROM cluster_agents"])?;
     assert!(shown.contains("rename it to status_"), "{shown}");
-    fixture.unum(&["backup", "save", fixture.path("level-2").to_str().unwrap()])?;
+    fixture.unum(&["backup", "save", "--history", fixture.path("finalized").to_str().unwrap()])?;
     fixture.cluster.kill(1)?;
-    assert!(fixture.check()?.contains("data format 5"));
+    assert!(fixture.check()?.contains("data format 6"));
 
-    restore(&mut fixture, "level-2")?;
-    assert!(fixture.check()?.contains("data format 5"));
+    restore(&mut fixture, "finalized")?;
+    assert!(fixture.check()?.contains("data format 6"));
     fixture.cluster.forget(2);
     fixture.cluster.start_all().await?;
-    assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 2"));
+    assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 3"));
     fixture.verify_results()
 }
 

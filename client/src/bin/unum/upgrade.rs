@@ -1,7 +1,7 @@
 //! `unum upgrade`: the status of a rolling upgrade, and its final step.
 
 use clap::Subcommand;
-use unum_sdk::{Error, MemberVersion, UpgradeStatus};
+use unum_sdk::{Error, FeatureLevel, MemberVersion, UpgradeStatus};
 
 use crate::admin::user;
 use crate::{Connection, print};
@@ -18,25 +18,37 @@ pub async fn run(command: UpgradeCommand) -> Result<(), Error> {
     match command {
         UpgradeCommand::Status(connection) => show(&connection.open().await?.upgrade_status().await?),
         UpgradeCommand::Finalize(connection) => {
-            let level = connection.open().await?.with_user(user()).finalize_upgrade().await?;
+            let client = connection.open().await?.with_user(user());
+            let level = client.finalize_upgrade().await?;
+            // A replica of an earlier release reports success at its own newest level, even in a mixed cluster.
+            if level < FeatureLevel::NEWEST {
+                let status = client.upgrade_status().await?;
+                let blockers = status.blockers(highest_level(&status)).join("; ");
+                if !blockers.is_empty() {
+                    return Err(Error::Refused(format!("cannot finalize the upgrade; first {blockers}")));
+                }
+            }
             print(&format!("upgrade finalized: the cluster is at feature level {level}"))
         }
     }
 }
 
+/// The highest level that any member supports.
+fn highest_level(status: &UpgradeStatus) -> FeatureLevel {
+    let supported = status.members.iter().filter_map(|member| Some(member.build.as_ref().ok()?.feature_level_max));
+    supported.fold(status.feature_level, Ord::max)
+}
+
 fn show(status: &UpgradeStatus) -> Result<(), Error> {
     print(&format!("cluster feature level: {}", status.feature_level))?;
-    let mut target = status.feature_level;
     for MemberVersion { id, role, build, .. } in &status.members {
         let state = match build {
-            Ok(build) => {
-                target = target.max(build.feature_level_max);
-                format!("version {}, supports feature level {}", build.version, build.feature_level_max)
-            }
+            Ok(build) => format!("version {}, supports feature level {}", build.version, build.feature_level_max),
             Err(why) => format!("unreachable ({why})"),
         };
         print(&format!("replica {id} ({role}): {state}"))?;
     }
+    let target = highest_level(status);
     let blockers = status.blockers(target);
     if !blockers.is_empty() {
         print(&format!("next: {}", blockers.join("; ")))
