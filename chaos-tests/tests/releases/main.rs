@@ -7,5 +7,7 @@ mod directories;
 mod finalize;
 mod format_1;
 mod interface;
+mod scripts;
 mod sdk_36a310a;
+mod sdk_6fbfcfe;
 mod sdk_99fde63;

@@ -1,0 +1,77 @@
+//! Verifies what scripts depend on: output formats, exit codes, report fields, alerts and input formats.
+//!
+//! `server/tests/releases/*/scripts*.txt` are [transcripts](transcript) of shell commands, with the results of that
+//! release's binaries. Each is replayed against its own replica. The files of the same names in this directory have the
+//! commands for the next release: if `UNUM_FREEZE_DIR` is set, they are recorded there, unless the fixture exists.
+
+mod fields;
+mod http;
+mod shell;
+mod transcript;
+
+use std::io::Write;
+use std::path::Path;
+
+use anyhow::Context;
+
+use self::shell::Shell;
+
+const TRANSCRIPTS: [&str; 2] = ["scripts.txt", "scripts-report.txt"];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_scripts_get_the_same_results() -> anyhow::Result<()> {
+    if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
+        for name in TRANSCRIPTS {
+            record(name, Path::new(&dir)).await?;
+        }
+    }
+    replay("scripts.txt").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: a report on every table takes 15 s in a debug build"]
+async fn a_full_report_has_the_released_fields() -> anyhow::Result<()> {
+    replay("scripts-report.txt").await
+}
+
+async fn replay(name: &str) -> anyhow::Result<()> {
+    let (mut releases, mut failures) = (0, Vec::new());
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases"))? {
+        let entry = entry?;
+        let path = entry.path().join(name);
+        if !path.exists() {
+            continue;
+        }
+        releases += 1;
+        let shell = Shell::start().await?;
+        for step in transcript::parse(&std::fs::read_to_string(path)?)? {
+            let place = format!("{}: {}", entry.file_name().display(), step.name);
+            let result = shell.run(&step).await.with_context(|| format!("{}\n{place}", failures.join("\n")))?;
+            let differences = step.differences(&result.lines);
+            if !differences.is_empty() {
+                failures.push(format!("{place}\n{}\n{}", differences.join("\n"), result.stderr));
+            }
+        }
+    }
+    assert!(releases >= 1, "no release has {name}");
+    assert!(failures.is_empty(), "results differ (- released, + now):\n\n{}", failures.join("\n"));
+    Ok(())
+}
+
+async fn record(name: &str, dir: &Path) -> anyhow::Result<()> {
+    let path = dir.join(name);
+    if path.exists() {
+        return Ok(());
+    }
+    let shell = Shell::start().await?;
+    let mut text = String::from("Recorded from this release's binaries. Never edit or regenerate this file.\n");
+    let steps = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases/scripts")).join(name);
+    for mut step in transcript::parse(&std::fs::read_to_string(steps)?)? {
+        let result = shell.run(&step).await.with_context(|| step.name.clone())?;
+        // A broken step would otherwise be frozen as the expected behavior.
+        anyhow::ensure!(result.lines[0] == format!("exit {}", step.exit_code), "{}: {result:#?}", step.name);
+        step.expected = result.lines[1..].to_vec();
+        text += &format!("\n{step}");
+    }
+    Ok(std::fs::File::create_new(path)?.write_all(text.as_bytes())?)
+}
