@@ -1,6 +1,6 @@
 //! Unum's client library: query a cluster in SQL and publish a node's tables.
 //!
-//! This facade re-exports the SDK (`unum_sdk`) and, depending on the features, the host, agent and SQL shell crates.
+//! This facade is the stable API. It re-exports parts of the SDK, host, agent and SQL shell crates, which are internal.
 //!
 //! ```no_run
 //! use unum_client::{Client, DataType, NodeDescription, NodeKey, Table};
@@ -42,6 +42,7 @@
 #[cfg(feature = "cli")]
 mod bench_support;
 
+// A released export is permanent, so each is listed by name.
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use bench_support::{FlightClient, serve_stand_in, serve_stub};
@@ -51,14 +52,34 @@ pub use unum_agent::{parsers as rows, sources};
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
-#[cfg(feature = "repl")]
-pub use unum_repl as repl;
 pub use unum_sdk::certs::private_files as own_files;
-pub use unum_sdk::*;
+pub use unum_sdk::{
+    Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
+    ColumnName, Consistency, DataType, EnrolmentToken, Error, ErrorCode, FeatureLevel, Found, FromValue, Invalid, Kept,
+    MadeCertificate, MemberStatus, MemberVersion, Newcomer, Newcomers, NodeDescription, NodeKey, NodeName, OwnInstance,
+    Part, Publisher, QueryError, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal,
+    TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed,
+    keep_up, kill, state_directory,
+};
+#[doc(hidden)]
+pub use unum_sdk::{compression, multiset, result};
 
 /// Publishing a node's configuration and applying `SET CONFIG`.
 pub mod config {
     #[cfg(feature = "agent")]
-    pub use unum_agent::config::*;
-    pub use unum_sdk::config::*;
+    pub use unum_agent::config::{SettableKeys, command, file, hook};
+    #[allow(deprecated)]
+    pub use unum_sdk::config::{Announcement, Announcements, Announcer, announcements};
+    pub use unum_sdk::config::{
+        CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, ConfigUpdate, MASK,
+        PushRequest, PushRequester, PushRequests, ReportDetails, Subscription, config_table, push_requests,
+    };
+}
+
+/// The interactive SQL shell, and execution of SQL scripts.
+#[cfg(feature = "repl")]
+pub mod repl {
+    #[doc(hidden)]
+    pub use unum_repl::output;
+    pub use unum_repl::{Format, Script, Verdict, run_interactive, run_script, show};
 }

@@ -28,6 +28,6 @@ pub use self::{
 
 #[doc(hidden)]
 pub mod socket {
-    pub use crate::net::connector::*;
+    pub use crate::net::connector::{CLUSTER, Secured, connect_lazy, connect_lazy_or};
     pub use crate::net::write_coalescing::CoalescingStream as Together;
 }

@@ -25,4 +25,4 @@ pub mod service;
 pub mod telemetry;
 
 #[doc(hidden)]
-pub use deprecated::*;
+pub use deprecated::{base, catalog, consensus, node, restore, sql, storage};

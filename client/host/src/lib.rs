@@ -1,5 +1,7 @@
 //! Operating system support for Unum's programs: host and process metrics, file access, signals and log output.
 //!
+//! **Internal to Unum; no stability guarantee.** Depend on `unum-client` instead.
+//!
 //! Calls that can block forever on a hung mount run in helper subprocesses of the same executable. A program that uses
 //! them must call [`this_program`] at the start of `main`.
 

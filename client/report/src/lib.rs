@@ -1,5 +1,7 @@
 //! Unum's workload report: what the monitored databases did in a range of history samples, and what went wrong.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! [`collect`] runs SQL through the [`Sql`] trait and builds a [`Report`], which [`render`] writes as HTML, Markdown or
 //! JSON. The server aggregates, and every list has a row limit, so a report's size does not grow with the fleet.
 //!

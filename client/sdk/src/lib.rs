@@ -1,5 +1,7 @@
 //! Unum's Rust SDK: query a cluster in SQL, publish a node's tables and administer the cluster.
 //!
+//! **Internal to Unum; no stability guarantee.** Depend on `unum-client` instead.
+//!
 //! - [`Client`] runs queries and administrative requests, with failover between endpoints within its timeout.
 //! - [`Watch`] streams the changes of a query's result.
 //! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.

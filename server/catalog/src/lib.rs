@@ -1,5 +1,7 @@
 //! The catalog: the replicated state and its transition function.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! - [`Command`] is the payload of a log entry, in Unum's own versioned encoding.
 //! - [`Proposal`] is a command typed by its outcome.
 //! - [`State`] is an immutable value with the nodes, table schemas and table snapshots. Cloning is cheap, so every

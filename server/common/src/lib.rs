@@ -1,6 +1,8 @@
 //! Utilities shared by all server layers: time, disk and process monitoring, task supervision, a thread pool, rate
 //! limits, temporary files, value formatting, runtime options and test support.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! This crate is independent of tables, statements and protocols. Only `fault_injection` refers to higher layers, to
 //! name the bugs that it injects.
 

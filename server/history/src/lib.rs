@@ -1,5 +1,7 @@
 //! The history files of one replica: samples of the catalog, stored as Parquet.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! A [`Writer`] stores each sample as one file with the rows that changed. [`Store::seal`] merges the samples of a
 //! finished block into one file of row versions. [`Store::scan`] reads a table over many samples, and
 //! [`Store::records`] rebuilds the catalog records of one. Missing or corrupt data is always an [`Error`].

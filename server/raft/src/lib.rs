@@ -1,5 +1,7 @@
 //! The Raft layer: a replicated log, the same state on every replica, and linearizable reads.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! No other server crate uses openraft's API.
 //!
 //! - [`Group`] is the handle with which the server proposes commands, takes read barriers and finds the leader.

@@ -1,5 +1,7 @@
 //! SQL engine over an immutable snapshot of the catalog state.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! A statement goes through two steps:
 //!
 //! 1. [`Engine::prepare`] tokenizes the text (`syntax`) and classifies it ([`statement`]) as a read, a session change,

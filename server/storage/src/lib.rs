@@ -1,5 +1,7 @@
 //! Durable storage: ordered trees of records, on sled or in memory.
 //!
+//! **Internal to Unum; no stability guarantee.**
+//!
 //! - [`Engine`] is the key-value interface. [`SledEngine`] and [`MemoryEngine`] pass the same tests.
 //! - [`Batch`] updates one tree atomically. Records are split into checksummed parts of about 6 KiB, because larger
 //!   values can end up in blob files that sled never syncs.
