@@ -38,6 +38,46 @@ pub enum Format {
     Markdown,
 }
 
+/// Every output format. [`Format`] was released as an exhaustive enum, so new formats are added only here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+#[non_exhaustive]
+pub enum OutputFormat {
+    /// Aligned columns.
+    #[default]
+    Table,
+    /// One line per column.
+    Vertical,
+    /// Comma-separated, with a header.
+    Csv,
+    /// CSV with spreadsheet formulas escaped.
+    CsvSafe,
+    /// Tab-separated, with a header.
+    Tsv,
+    /// TSV without quotes, like mysql --batch.
+    TsvRaw,
+    /// A JSON array of objects.
+    Json,
+    /// One JSON object per line.
+    Ndjson,
+    /// A Markdown table.
+    Markdown,
+}
+
+impl From<Format> for OutputFormat {
+    fn from(format: Format) -> Self {
+        match format {
+            Format::Table => Self::Table,
+            Format::Vertical => Self::Vertical,
+            Format::Csv => Self::Csv,
+            Format::CsvSafe => Self::CsvSafe,
+            Format::Tsv => Self::Tsv,
+            Format::Json => Self::Json,
+            Format::Ndjson => Self::Ndjson,
+            Format::Markdown => Self::Markdown,
+        }
+    }
+}
+
 /// What NULL looks like in formats for people.
 const NULL: &str = "NULL";
 
@@ -45,30 +85,40 @@ const NULL: &str = "NULL";
 pub fn write(
     result: &QueryResult,
     took: Option<Duration>,
-    format: Format,
+    format: OutputFormat,
     out: &mut dyn Write,
 ) -> Result<(), ArrowError> {
     // USE, SET and KILL have no rows to show.
     if result.schema.fields().is_empty() {
-        if matches!(format, Format::Table | Format::Vertical) {
+        if matches!(format, OutputFormat::Table | OutputFormat::Vertical) {
             writeln!(out, "ok{}", footer(result, took))?;
         }
         return Ok(out.flush()?);
     }
     write_rows(result, format, true, out)?;
-    if matches!(format, Format::Table | Format::Vertical) {
+    if matches!(format, OutputFormat::Table | OutputFormat::Vertical) {
         writeln!(out, "{}{}", row_count(result.row_count() as u64), footer(result, took))?;
     }
     Ok(out.flush()?)
 }
 
 /// Writes rows without a footer. CSV and TSV omit their header line unless `is_first` is set.
-pub fn write_rows(result: &QueryResult, format: Format, is_first: bool, out: &mut dyn Write) -> Result<(), ArrowError> {
+pub fn write_rows(
+    result: &QueryResult,
+    format: OutputFormat,
+    is_first: bool,
+    out: &mut dyn Write,
+) -> Result<(), ArrowError> {
     match format {
-        Format::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
-        Format::Vertical => vertical(result, out)?,
-        Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        Format::Csv | Format::CsvSafe | Format::Tsv | Format::Json | Format::Ndjson => {
+        OutputFormat::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
+        OutputFormat::Vertical => vertical(result, out)?,
+        OutputFormat::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
+        OutputFormat::Csv
+        | OutputFormat::CsvSafe
+        | OutputFormat::Tsv
+        | OutputFormat::TsvRaw
+        | OutputFormat::Json
+        | OutputFormat::Ndjson => {
             out.write_all(&machine_readable(result, format, is_first))?;
         }
     }
@@ -176,11 +226,12 @@ fn vertical(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError>
     Ok(())
 }
 
-fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> Vec<u8> {
+fn machine_readable(result: &QueryResult, format: OutputFormat, has_header: bool) -> Vec<u8> {
     let syntax = match format {
-        Format::Csv => Syntax::Csv,
-        Format::CsvSafe => Syntax::CsvSafe,
-        Format::Tsv => Syntax::Tsv,
+        OutputFormat::Csv => Syntax::Csv,
+        OutputFormat::CsvSafe => Syntax::CsvSafe,
+        OutputFormat::Tsv => Syntax::Tsv,
+        OutputFormat::TsvRaw => Syntax::TsvRaw,
         _ => Syntax::Json,
     };
     let names: Vec<&str> = result.schema.fields().iter().map(|field| field.name().as_str()).collect();
@@ -189,12 +240,12 @@ fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> V
     if !has_header {
         out.clear();
     }
-    if format == Format::Json {
+    if format == OutputFormat::Json {
         out.push(b'[');
     }
     let rows = result.batches().iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row)));
     for (number, (batch, row)) in rows.enumerate() {
-        if format == Format::Json && number > 0 {
+        if format == OutputFormat::Json && number > 0 {
             out.push(b',');
         }
         for (position, column) in batch.columns().iter().enumerate() {
@@ -211,11 +262,11 @@ fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> V
             writer.field(&mut out, position, field);
         }
         writer.end_row(&mut out);
-        if format == Format::Ndjson {
+        if format == OutputFormat::Ndjson {
             out.push(b'\n');
         }
     }
-    if format == Format::Json {
+    if format == OutputFormat::Json {
         out.extend_from_slice(b"]\n");
     }
     out
@@ -231,7 +282,7 @@ fn json_double(text: String) -> Option<String> {
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{Float64Array, StringArray};
+    use arrow::array::{BinaryArray, Float64Array, StringArray};
     use arrow::datatypes::{Field, Schema};
     use unum_proto::model::{ResultFooter, ResultHeader};
 
@@ -244,20 +295,66 @@ mod tests {
         ]));
         let ids = StringArray::from(vec![Some("tikv_1"), Some("a,b\"c"), Some("tab\tline\nend|\u{1b}[31m")]);
         let cpu = Float64Array::from(vec![Some(12.5), None, Some(0.0)]);
-        let batch = RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(ids), Arc::new(cpu)]).unwrap();
+        result_of(RecordBatch::try_new(schema, vec![Arc::new(ids), Arc::new(cpu)]).unwrap())
+    }
+
+    fn result_of(batch: RecordBatch) -> QueryResult {
+        let rows = batch.num_rows() as u64;
         let header = ResultHeader { revision: 118, replica: 2.into(), nodes_up: 2, nodes_total: 2 };
-        let footer = ResultFooter { rows: 3, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+        let footer = ResultFooter { rows, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
         QueryResult::from_batch(header, footer, batch)
     }
 
     #[test]
     fn every_format_shows_the_same_rows() {
-        use Format::{Csv, Json, Markdown, Ndjson, Table, Tsv, Vertical};
+        use OutputFormat::{Csv, Json, Markdown, Ndjson, Table, Tsv, Vertical};
         let show = |format| {
             let mut out = Vec::new();
             write(&result(), Some(Duration::from_micros(2100)), format, &mut out).unwrap();
             format!("{format:?}\n{}", String::from_utf8(out).unwrap())
         };
         insta::assert_snapshot!([Table, Vertical, Csv, Tsv, Json, Ndjson, Markdown].map(show).join("\n"));
+    }
+
+    /// The TSV escaping of release 99fde63, from its `tab_separated` and `for_file`.
+    fn escaped_by_99fde63(text: &str) -> String {
+        let text = text
+            .replace('\\', "\\\\")
+            .replace('\t', "\\t")
+            .replace('\n', "\\n")
+            .replace('\0', "\\0")
+            .replace('\r', "\\r");
+        let shown = |c: char| match unum_host::terminal::is_command(c) {
+            true => c.escape_default().collect(),
+            false => vec![c],
+        };
+        text.chars().flat_map(shown).collect()
+    }
+
+    #[test]
+    fn raw_tsv_has_the_bytes_of_99fde63() {
+        const PIECES: [&str; 21] = [
+            "", " ", "\u{a0}", "\t", "\n", "\r", "\0", "\u{1b}", "\u{7f}", "\u{9b}", "\u{202e}", "\\", "u{", "\"", ",",
+            "|", "NULL", "C:", "(1", " row)", "é",
+        ];
+        let triples = PIECES.iter().flat_map(|a| PIECES.iter().flat_map(move |b| PIECES.map(|c| [*a, *b, c].concat())));
+        for (text, width) in triples.flat_map(|text| [(text.clone(), 1), (text, 2)]) {
+            let column: ArrayRef = Arc::new(StringArray::from(vec![Some(text.as_str()), None]));
+            let batch = RecordBatch::try_from_iter(vec![(&text, column); width]).unwrap();
+            let mut out = Vec::new();
+            write(&result_of(batch), None, OutputFormat::TsvRaw, &mut out).unwrap();
+            let line = |field: &str| vec![field; width].join("\t") + "\n";
+            let expected = line(&escaped_by_99fde63(&text)).repeat(2) + &line("NULL");
+            assert_eq!(String::from_utf8(out).unwrap(), expected, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn raw_tsv_prints_nothing_for_an_empty_blob() {
+        let column: ArrayRef = Arc::new(BinaryArray::from(vec![&b""[..], &b"\0\xff"[..]]));
+        let mut out = Vec::new();
+        let result = result_of(RecordBatch::try_from_iter([("b", column)]).unwrap());
+        write(&result, None, OutputFormat::TsvRaw, &mut out).unwrap();
+        assert_eq!(out, b"b\n\n00ff\n");
     }
 }

@@ -1,5 +1,7 @@
 //! The interactive SQL shell, and execution of SQL from a file, a pipe or the command line.
 //!
+//! **Internal to Unum; no stability guarantee.** Depend on `unum-client` instead.
+//!
 //! - `split` divides input into statements and meta commands; `meta` parses the latter.
 //! - `runner` executes them in order, using `format`, `pager`, `editor` and `watch`.
 //! - `prompt` reads from the terminal, using `completer`, `highlighter` and `history`.
@@ -27,8 +29,8 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Instant;
 
-pub use format::Format;
-pub use prompt::run_interactive;
+pub use format::{Format, OutputFormat};
+pub use prompt::{run_interactive, run_interactive_as};
 use unum_host::terminal;
 use unum_sdk::{Client, Error};
 
@@ -99,7 +101,21 @@ pub async fn run_script(
     script: Script<'_>,
     out: &mut (dyn Write + Send),
 ) -> Result<Verdict, Error> {
-    let mut runner = Runner::of_script(client, script.format, out);
+    run_script_as(client, text, script, script.format.into(), out).await
+}
+
+/// [`run_script`] with any output format, which replaces [`Script::format`].
+///
+/// # Errors
+/// As for [`run_script`].
+pub async fn run_script_as(
+    client: &Client,
+    text: &str,
+    script: Script<'_>,
+    format: OutputFormat,
+    out: &mut (dyn Write + Send),
+) -> Result<Verdict, Error> {
+    let mut runner = Runner::of_script(client, format, out);
     if let Some(path) = script.output {
         runner.write_to(&path.to_string_lossy())?;
     }
@@ -138,7 +154,7 @@ pub async fn run_script(
 pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(), Error> {
     let started = Instant::now();
     let result = client.query(sql).await?;
-    format::write(&result, Some(started.elapsed()), Format::Table, out)
+    format::write(&result, Some(started.elapsed()), OutputFormat::Table, out)
         .map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))
 }
 

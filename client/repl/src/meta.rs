@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use unum_proto::model::Value;
 use unum_sdk::Error;
 
-use crate::Format;
+use crate::OutputFormat;
 
 /// A meta command.
 #[derive(Debug, Clone, PartialEq)]
@@ -14,7 +14,7 @@ pub enum Meta {
     /// A statement in a shorter spelling.
     Sql(String),
     /// The schema of a table as a statement that would make it.
-    Show(Format),
+    Show(OutputFormat),
     /// One value a line, on or off.
     Expanded,
     /// The time in the footer: on, off, or the other one.
@@ -46,7 +46,10 @@ pub const COMMANDS: &[(&str, &str)] = &[
     ("\\u SCHEMA", "change the current schema"),
     (".schema TABLE", "show the CREATE TABLE statement"),
     ("\\x", "toggle expanded display (one line per column)"),
-    ("\\format NAME", "set the format: table, vertical, csv, csv-safe, tsv, json, ndjson or markdown (also .mode)"),
+    (
+        "\\format NAME",
+        "set the format: table, vertical, csv, csv-safe, tsv, tsv-raw, json, ndjson or markdown (also .mode)",
+    ),
     ("\\timing [on|off]", "show or hide the query time (also .timer)"),
     ("\\watch [SECONDS]", "repeat the last statement until Ctrl-C (default: every 2 seconds)"),
     ("\\o [FILE]", "write results to FILE, or to the terminal if omitted (also .output)"),
@@ -159,9 +162,10 @@ fn identifier<'a>(command: &str, argument: &'a str) -> Result<&'a str, Error> {
     }
 }
 
-fn format(name: &str) -> Result<Format, Error> {
-    Format::from_str(name, true).map_err(|_| {
-        let names: Vec<_> = Format::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
+fn format(name: &str) -> Result<OutputFormat, Error> {
+    OutputFormat::from_str(name, true).map_err(|_| {
+        let names: Vec<_> =
+            OutputFormat::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
         let names: Vec<_> = names.iter().map(|value| value.get_name()).collect();
         Error::Refused(format!("unknown format {name:?}; use {}", names.join(", ")))
     })
@@ -284,7 +288,8 @@ mod tests {
             (".schema nodes", sql("SHOW CREATE TABLE nodes")),
             ("\\u information_schema", sql("USE information_schema")),
             ("\\x", Ok(Meta::Expanded)),
-            (".mode csv", Ok(Meta::Show(Format::Csv))),
+            (".mode csv", Ok(Meta::Show(OutputFormat::Csv))),
+            ("\\format tsv-raw", Ok(Meta::Show(OutputFormat::TsvRaw))),
             (".timer off", Ok(Meta::Timing(Some(false)))),
             ("\\watch", Ok(Meta::Watch(Duration::from_secs(2)))),
             ("\\watch 0.5", Ok(Meta::Watch(Duration::from_millis(500)))),

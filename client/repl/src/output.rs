@@ -1,7 +1,7 @@
 //! Row writers for CSV, TSV and JSON, shared by `unum sql` and the HTTP API.
 //!
-//! The output reads back unchanged with `unum push`: fields are quoted wherever its parsers would otherwise trim them or
-//! take them for NULL or for a different delimiter.
+//! Except for raw TSV, the output reads back unchanged with `unum push`: fields are quoted wherever its parsers would
+//! otherwise trim them or take them for NULL or for a different delimiter.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -34,6 +34,8 @@ pub enum Syntax {
     Tsv,
     /// One object per row, without a separator between rows.
     Json,
+    /// The escapes and `NULL` of `mysql --batch`, without quotes.
+    TsvRaw,
 }
 
 /// Where the output goes.
@@ -94,7 +96,7 @@ impl RowWriter {
                 prefix
             }
             (_, 0) => Vec::new(),
-            (Syntax::Tsv, _) => vec![b'\t'],
+            (Syntax::Tsv | Syntax::TsvRaw, _) => vec![b'\t'],
             (Syntax::Csv | Syntax::CsvSafe, _) => vec![b','],
         };
         let prefixes = unique_names(names).iter().enumerate().map(prefix).collect();
@@ -115,7 +117,7 @@ impl RowWriter {
         out.extend_from_slice(&self.prefixes[column]);
         match (field, self.syntax) {
             (Field::Null, Syntax::Json) => out.extend_from_slice(b"null"),
-            (Field::Null, Syntax::Tsv) => out.extend_from_slice(b"NULL"),
+            (Field::Null, Syntax::Tsv | Syntax::TsvRaw) => out.extend_from_slice(b"NULL"),
             // Many readers skip empty lines.
             (Field::Null, _) if self.prefixes.len() == 1 => out.extend_from_slice(b"\"\""),
             (Field::Null, _) => {}
@@ -133,8 +135,11 @@ impl RowWriter {
 
     fn delimited(&self, out: &mut Vec<u8>, text: &str, is_header: bool) {
         const PADDING: [char; 3] = [' ', '\t', '\u{a0}'];
+        if self.syntax == Syntax::TsvRaw {
+            return out.extend_from_slice(escaped(text, self.syntax).as_bytes());
+        }
         let (is_tsv, is_alone) = (self.syntax == Syntax::Tsv, self.prefixes.len() == 1);
-        let mut text = if is_tsv || self.escapes_controls { escaped(text, is_tsv) } else { Cow::Borrowed(text) };
+        let mut text = if is_tsv || self.escapes_controls { escaped(text, self.syntax) } else { Cow::Borrowed(text) };
         if self.syntax == Syntax::CsvSafe && text.starts_with(FORMULA_STARTS) {
             text = format!("'{text}").into();
         }
@@ -165,12 +170,14 @@ impl RowWriter {
 const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
 
 /// Replaces control characters with backslash escapes. CSV keeps its tabs, line breaks and ordinary backslashes.
-fn escaped(text: &str, is_tsv: bool) -> Cow<'_, str> {
+fn escaped(text: &str, syntax: Syntax) -> Cow<'_, str> {
     if !text.contains(|c| c == '\\' || is_command(c)) {
         return Cow::Borrowed(text);
     }
+    let is_tsv = matches!(syntax, Syntax::Tsv | Syntax::TsvRaw);
     // `C:\t` would be read as a Windows path.
-    let has_drive = matches!(text.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
+    let has_drive =
+        syntax == Syntax::Tsv && matches!(text.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
     let mut out = String::with_capacity(text.len() + 8);
     for (at, c) in text.char_indices() {
         match c {

@@ -11,7 +11,7 @@ use unum_sdk::{Client, Error};
 
 use crate::meta::Meta;
 use crate::split::Part;
-use crate::{Format, editor, format, meta, pager, split, watch};
+use crate::{OutputFormat, editor, format, meta, pager, split, watch};
 
 /// How deep files may read files.
 const READS_NESTED_MAX: usize = 16;
@@ -29,7 +29,7 @@ pub enum Flow {
 pub struct Runner<'a> {
     client: &'a Client,
     out: &'a mut (dyn Write + Send),
-    format: Format,
+    format: OutputFormat,
     expanded: bool,
     timing: bool,
     /// Where results go instead of `out`.
@@ -53,7 +53,7 @@ struct Statement {
 
 impl<'a> Runner<'a> {
     /// A runner of scripts.
-    pub fn of_script(client: &'a Client, format: Format, out: &'a mut (dyn Write + Send)) -> Self {
+    pub fn of_script(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self {
             client,
             out,
@@ -70,7 +70,7 @@ impl<'a> Runner<'a> {
     }
 
     /// A runner of what is typed.
-    pub fn of_prompt(client: &'a Client, format: Format, out: &'a mut (dyn Write + Send)) -> Self {
+    pub fn of_prompt(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
 
@@ -98,7 +98,7 @@ impl<'a> Runner<'a> {
     }
 
     async fn statement(&mut self, statement: &Statement, vertical: bool, paged: bool) -> Result<(), Error> {
-        let format = if vertical || self.expanded { Format::Vertical } else { self.format };
+        let format = if vertical || self.expanded { OutputFormat::Vertical } else { self.format };
         if let Some(watched) = watch::parse(&statement.sql)? {
             return self.print_changes(watched, &statement.values, format).await;
         }
@@ -126,7 +126,7 @@ impl<'a> Runner<'a> {
         &mut self,
         watched: watch::Statement<'_>,
         values: &[Value],
-        format: Format,
+        format: OutputFormat,
     ) -> Result<(), Error> {
         let mut changes = self.client.watch_with(watched.select, values.iter().cloned(), watched.interval).await?;
         let mut printer = watch::Printer::new(format);

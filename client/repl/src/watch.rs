@@ -10,7 +10,7 @@ use arrow::error::ArrowError;
 use unum_proto::model::{ResultFooter, ResultHeader};
 use unum_sdk::{Error, QueryResult, Watch, WatchBatch};
 
-use crate::{Format, format};
+use crate::{OutputFormat, format};
 
 /// The columns in front of the result's own. Pushed tables already have a `revision`.
 const REVISION: &str = "watch_revision";
@@ -73,13 +73,13 @@ fn skip_comments(mut text: &str) -> &str {
 /// Formats the batches of one watch.
 #[derive(Debug)]
 pub struct Printer {
-    format: Format,
+    format: OutputFormat,
     /// The node counts and warnings of the previous batch.
     previous: Option<(u32, u32, Vec<String>)>,
 }
 
 impl Printer {
-    pub fn new(format: Format) -> Self {
+    pub fn new(format: OutputFormat) -> Self {
         Self { format, previous: None }
     }
 
@@ -91,10 +91,10 @@ impl Printer {
         let new_warnings = warnings.iter().filter(is_new).cloned().collect();
 
         let (is_first, mut out) = (previous.is_none(), Vec::new());
-        let has_footer = matches!(self.format, Format::Table | Format::Vertical);
+        let has_footer = matches!(self.format, OutputFormat::Table | OutputFormat::Vertical);
         if is_first || !batch.counts.is_empty() {
             format::write_rows(&with_counts(batch, !has_footer)?, self.format, is_first, &mut out)?;
-            if self.format == Format::Markdown {
+            if self.format == OutputFormat::Markdown {
                 // Adjacent tables would be rendered as one.
                 writeln!(out)?;
             }

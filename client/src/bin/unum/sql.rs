@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use unum_repl::{Format, Script, Verdict};
+use unum_repl::{OutputFormat, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
 
 use crate::Connection;
@@ -23,7 +23,7 @@ pub struct SqlArgs {
     file: Option<PathBuf>,
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
-    format: Format,
+    format: OutputFormat,
     /// Like --format csv, but prefix ' to strings that a spreadsheet would evaluate as formulas.
     #[arg(long, conflicts_with = "format")]
     csv_safe: bool,
@@ -56,7 +56,7 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
-    let format = if args.csv_safe { Format::CsvSafe } else { args.format };
+    let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
     let text = if let Some(path) = &args.file {
         std::fs::read_to_string(path)
@@ -65,7 +65,7 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
         args.execute.join("\n;\n")
     } else if std::io::stdin().is_terminal() {
-        return unum_repl::run_interactive(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
+        return unum_repl::run_interactive_as(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
         let mut text = String::new();
         std::io::stdin()
@@ -73,8 +73,9 @@ pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
             .map_err(|e| Error::Refused(format!("standard input cannot be read: {e}")))?;
         text
     };
-    let script = Script { format, bail: args.bail, output: args.output.as_deref(), file: args.file.as_deref() };
-    Ok(match unum_repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
+    let script =
+        Script { bail: args.bail, output: args.output.as_deref(), file: args.file.as_deref(), ..Script::default() };
+    Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })
