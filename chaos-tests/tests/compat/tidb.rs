@@ -23,7 +23,7 @@ async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
     let columns = place.join("columns.tsv");
     let args = [place.join("server.py"), columns.clone(), PathBuf::from(port.to_string())];
     let args = args.map(|arg| arg.to_string_lossy().into_owned());
-    let _tidb = Process::spawn(Path::new("python3"), &args, &dir.path().join("tidb.log"))?;
+    let tidb = Process::spawn(Path::new("python3"), &args, &dir.path().join("tidb.log"))?;
 
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -81,6 +81,10 @@ async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
     let sql = "SELECT CONCAT(value, ' ', default_value) AS `values` FROM cluster_config WHERE `key` = 'sql_mode'";
     let values = async || client.query(sql).await.ok()?.rows().next()?.get::<String>("values").ok();
     assert_eq!(until("the settings are published", values).await?, "STRICT_TRANS_TABLES ANSI");
+    // The mock rejects one session variable, which must not cost the others.
+    for setting in ["autocommit = 1", "max_execution_time = 5000", "time_zone = 'SYSTEM'"] {
+        assert!(tidb.log().contains(setting), "{setting}: {}", tidb.log());
+    }
     assert_eq!(agent.terminate(PATIENCE)?, Some(0));
     Ok(())
 }

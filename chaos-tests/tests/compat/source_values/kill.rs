@@ -41,7 +41,8 @@ impl Drop for Victim {
 
 impl Server {
     async fn start(kind: Kind) -> anyhow::Result<Option<Self>> {
-        let Some(database) = Database::start_current(kind, &[]).await? else { return Ok(None) };
+        let more: &[&str] = if kind == Kind::Postgres { &["-c", "allow_system_table_mods=on"] } else { &[] };
+        let Some(database) = Database::start_current(kind, more).await? else { return Ok(None) };
         let statements: &[&str] = match kind {
             Kind::Mariadb | Kind::Mysql => &[
                 "CREATE USER unum IDENTIFIED BY 'hush'; CREATE USER app; GRANT PROCESS ON *.* TO unum",
@@ -195,14 +196,11 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
 
     let reused = if kind == Kind::Postgres {
         // A test cannot choose a process ID, so a view shows the agent a new process with the old ID.
-        server.database.ask(
-            "CREATE SCHEMA reuse; GRANT USAGE ON SCHEMA reuse TO unum; \
-             ALTER ROLE unum SET search_path = reuse, pg_catalog",
-        )?;
         let now = server.database.ask("SELECT now()")?;
         server.database.ask(&format!(
-            "CREATE VIEW reuse.pg_stat_activity AS SELECT pid, usename, client_addr, backend_type, \
-             timestamptz '{now}' AS backend_start FROM pg_stat_activity; GRANT SELECT ON reuse.pg_stat_activity TO unum"
+            "ALTER VIEW pg_stat_activity RENAME TO real_activity; \
+             CREATE VIEW pg_catalog.pg_stat_activity AS SELECT pid, usename, state, client_addr, backend_type, \
+             timestamptz '{now}' AS backend_start FROM real_activity; GRANT SELECT ON pg_stat_activity TO unum"
         ))?;
         bystander
     } else {
@@ -225,7 +223,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
     assert_fails(&client, &kill, "may have been reused").await;
     assert_eq!(server.is_busy(reused.id), Some(true));
     if kind == Kind::Postgres {
-        server.database.ask("DROP SCHEMA reuse CASCADE")?;
+        server.database.ask("DROP VIEW pg_stat_activity; ALTER VIEW real_activity RENAME TO pg_stat_activity")?;
     }
     // Once it is published, the new session can be killed.
     server.settle().await?;

@@ -6,6 +6,7 @@ mod mysql_workload;
 mod postgres;
 mod postgres_workload;
 mod redis;
+mod session_defaults;
 mod settings;
 
 use std::time::{Duration, Instant};

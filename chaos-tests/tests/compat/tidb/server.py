@@ -51,10 +51,14 @@ class Tidb(Session):
     async def handle_query(self, sql, attrs):
         if sql.upper() in FIXED:
             return FIXED[sql.upper()]
-        if sql.upper().startswith("SET "):
+        if sql.startswith("SET ") and "div_precision_increment" in sql:
+            # Versions and forks differ in their variables.
+            raise MysqlError("Unknown system variable 'div_precision_increment'", code=1193)
+        if sql.upper().startswith(("SET ", "COMMIT")):
+            print(sql, file=sys.stderr, flush=True)
             return [], []
         if "VARIABLES_INFO" in sql:
-            # CURRENT_VALUE is the session's value, and the agent's session has an empty sql_mode.
+            # CURRENT_VALUE is the session's value, and the agent's session has its own sql_mode.
             row = {"name": "sql_mode", "value": "", "standard": "ANSI", "fixed": "NO"}
             names = re.findall(r" AS (\w+)", sql)
             return [tuple(row[name] for name in names)], names

@@ -10,6 +10,7 @@
 //!
 //! A missing privilege is reported with the grant that fixes it.
 
+mod defaults;
 mod kill;
 mod queries;
 mod replication;

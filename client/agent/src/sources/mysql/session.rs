@@ -9,6 +9,7 @@ use mysql_async::prelude::Queryable;
 use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::PublishedTable;
 
+use super::defaults;
 use crate::sources::rows::Named;
 use crate::sources::status::started_at_us;
 
@@ -58,8 +59,9 @@ impl Server {
 }
 
 impl Session {
-    /// No statement of it runs longer than `limit`: one slow table costs no other.
+    /// Prepares a new connection. No statement runs longer than `limit`, so one slow table does not fail the others.
     pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
+        defaults::reset(&mut conn).await.map_err(|e| told(&e))?;
         let version: String = one(&mut conn, "SELECT VERSION()").await?.unwrap_or_default();
         let flavor = match version.to_lowercase() {
             version if version.contains("tidb") => Flavor::Tidb,
@@ -74,19 +76,7 @@ impl Session {
             Some((_, own)) => own.to_owned(),
             None => version,
         };
-        // Times are asked for as seconds since the epoch, and the log of slow queries has them in the zone of most sessions. Quotes and
-        // backslashes mean here what they mean everywhere. Nothing waits for tables that others have locked.
-        let own = "SET SESSION time_zone = @@GLOBAL.time_zone, sql_mode = '', lock_wait_timeout = 1";
-        conn.query_drop(own).await.map_err(|e| told(&e))?;
-        let limited = match flavor {
-            Flavor::Mariadb => format!("SET SESSION max_statement_time = {}", limit.as_secs_f64()),
-            _ => format!("SET SESSION max_execution_time = {}", limit.as_millis()),
-        };
-        conn.query_drop(limited).await.map_err(|e| told(&e))?;
-        if flavor == Flavor::Mysql && number >= 800 {
-            // By default, table sizes are cached for a day.
-            conn.query_drop("SET SESSION information_schema_stats_expiry = 0").await.map_err(|e| told(&e))?;
-        }
+        defaults::configure(&mut conn, flavor, number, limit).await.map_err(|e| told(&e))?;
         if flavor != Flavor::Tidb {
             // The default database marks the agent's statements in the summary, and STATEMENT_DIGEST needs one.
             match conn.query_drop("USE performance_schema").await {

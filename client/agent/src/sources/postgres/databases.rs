@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::session::{limited, told};
+use super::session::told;
 use super::{Postgres, queries, workload};
 use crate::sources::rows::{Named, number, text};
 use crate::sources::source::Missing;
@@ -62,7 +62,7 @@ impl Postgres {
             }
             let session = self.open(Some(database)).await?;
             for sql in queries {
-                results.push(limited(&session.client, sql, self.spec.timeout / 4).await.map_err(|e| told(&e)));
+                results.push(session.rows_within(sql, self.spec.timeout / 4).await.map_err(|e| told(&e)));
             }
             session.close().await;
             Ok(())

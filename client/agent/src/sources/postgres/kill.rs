@@ -7,7 +7,7 @@ use tokio_postgres::error::SqlState;
 use unum_sdk::kill::KillOutcome;
 
 use super::Postgres;
-use super::session::{Session, rows, told};
+use super::session::{Session, told};
 use crate::sources::kill::{Database, Found, Handle, ended};
 use crate::sources::rows::text;
 
@@ -29,7 +29,7 @@ impl Database for Postgres {
              (extract(epoch FROM clock_timestamp() - backend_start) * 1000000)::bigint AS age \
              FROM pg_stat_activity WHERE pid = {pid}"
         );
-        let Some(row) = rows(&session.client, &sql).await.map_err(|e| told(&e))?.pop() else {
+        let Some(row) = session.rows(&sql).await.map_err(|e| told(&e))?.pop() else {
             session.close().await;
             return Ok(None);
         };
@@ -59,7 +59,7 @@ impl Handle for Target {
             "SELECT {signal}(pid) AS sent, backend_type FROM pg_stat_activity \
              WHERE pid = {pid} AND {STARTED_US} = {started_us}"
         );
-        let outcome = match rows(&session.client, &sql).await.map(|mut rows| rows.pop()) {
+        let outcome = match session.rows(&sql).await.map(|mut rows| rows.pop()) {
             Ok(None) => ended(),
             Ok(Some(row)) if text(&row, "sent").as_deref() == Some("t") => KillOutcome::Killed,
             Ok(Some(row)) => match text(&row, "backend_type").unwrap_or_default().as_str() {

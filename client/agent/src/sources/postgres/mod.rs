@@ -33,7 +33,7 @@ use unum_proto::schemas;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
 use self::databases::PerDatabase;
-use self::session::{MakeTls, Session, limited, rows, told};
+use self::session::{MakeTls, Session, told};
 use self::workload::Extension;
 use super::config::{Updated, set_by_update};
 use super::digest::Digests;
@@ -107,7 +107,7 @@ impl Postgres {
             }
             None => None,
         };
-        Session::open(&config, tls.as_ref()).await
+        Session::open(&config, tls.as_ref(), self.spec.timeout / 2).await
     }
 
     async fn read_with(&self, session: &Session, wanted: &Wanted) -> Result<Reading, String> {
@@ -117,7 +117,7 @@ impl Postgres {
         for table in wanted.names() {
             let read = match PerDatabase::of(table, session.number, self.spec.rows_max + 1) {
                 Some(own) => {
-                    let rows = limited(&session.client, &own.sql, self.spec.timeout / 2).await;
+                    let rows = session.rows(&own.sql).await;
                     rows.map(|rows| per_database.push(own.with_rows(rows)))
                 }
                 None => self.read_table(session, memory, table, &mut reading).await,
@@ -128,7 +128,7 @@ impl Postgres {
             }
         }
         if !per_database.is_empty() {
-            let databases = rows(&session.client, queries::OTHER_DATABASES).await.map_err(|error| told(&error))?;
+            let databases = session.rows(queries::OTHER_DATABASES).await.map_err(|error| told(&error))?;
             reading.missing.extend(self.add_databases(&mut per_database, &databases).await);
             per_database.into_iter().for_each(|read| self.add(read.table, read.rows, &mut reading));
         }
@@ -157,7 +157,7 @@ impl Source for Postgres {
         let mut slot = self.session.lock().await;
         let session = match slot.take() {
             // Servers close idle connections.
-            Some(session) if session.client.check_connection().await.is_ok() => session,
+            Some(session) if session.is_open().await => session,
             _ => {
                 self.memory.lock().await.counters.restart();
                 self.open(None).await?
@@ -210,33 +210,33 @@ impl Postgres {
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<(), tokio_postgres::Error> {
-        let (Session { client, number: version, .. }, most) = (session, self.spec.rows_max + 1);
+        let (version, most) = (session.number, self.spec.rows_max + 1);
         if matches!(table, "processlist" | "session_samples" | "maintenance_progress") && !session.sees_all {
             let grant = format!("GRANT pg_monitor TO {};", session.user);
             reading.missing.push(Missing::new(table, "other users' activity is not visible", grant));
         }
         let sql = match table {
-            "config" => return settings::read(client).await.map(|entries| reading.config = Some(entries)),
+            "config" => return settings::read(session).await.map(|entries| reading.config = Some(entries)),
             "status" => return status(session).await.map(|found| reading.tables.push(memory.counters.table(found))),
             "slow_query" => {
-                let found = rows(client, &queries::slow(*version, SLOW, self.spec.rows_max)).await;
+                let found = session.rows(&queries::slow(version, SLOW, self.spec.rows_max)).await;
                 return found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)));
             }
             "statements_summary" => return self.read_statements(session, &mut memory.statements, reading).await,
             "session_samples" if !memory.samples.is_running() => {
                 return self.sample_with(session, &mut memory.samples).await;
             }
-            "processlist" => Some(queries::processlist(*version, most)),
+            "processlist" => Some(queries::processlist(version, most)),
             "replication" => Some(queries::REPLICATION.to_owned()),
             "transactions" => Some(queries::transactions(most)),
-            "lock_waits" => Some(queries::lock_waits(*version, most)),
-            "io_stats" => workload::io_stats(*version),
+            "lock_waits" => Some(queries::lock_waits(version, most)),
+            "io_stats" => workload::io_stats(version),
             "database_sizes" => Some(workload::DATABASE_SIZES.to_owned()),
-            "maintenance_progress" => Some(workload::maintenance_progress(*version)),
+            "maintenance_progress" => Some(workload::maintenance_progress(version)),
             _ => None,
         };
         let Some(sql) = sql else { return Ok(()) };
-        let mut found = limited(client, &sql, self.spec.timeout / 2).await?;
+        let mut found = session.rows(&sql).await?;
         match table {
             "replication" => memory.bound_lag(&mut found),
             "lock_waits" | "maintenance_progress" => {
@@ -259,11 +259,10 @@ impl Postgres {
             reading.missing.push(Missing::new("statements_summary", why, "CREATE EXTENSION pg_stat_statements;"));
             return Ok(());
         };
-        let (client, limit) = (&session.client, self.spec.timeout / 2);
-        let totals = limited(client, &extension.totals(), limit).await?;
+        let totals = session.rows(&extension.totals()).await?;
         let poll = statements.poll(&totals, self.spec.rows_max, Instant::now());
         let details = match poll.filter("s.queryid") {
-            Some(filter) => limited(client, &extension.details(&filter), limit).await?,
+            Some(filter) => session.rows(&extension.details(&filter)).await?,
             None => Vec::new(),
         };
         let table;
@@ -274,23 +273,23 @@ impl Postgres {
 
     async fn sample_with(&self, session: &Session, samples: &mut Samples) -> Result<(), tokio_postgres::Error> {
         samples.begin();
-        let sessions = rows(&session.client, &workload::active_sessions(session.number)).await?;
+        let sessions = session.rows(&workload::active_sessions(session.number)).await?;
         samples.add(&sessions, Dialect::Postgres, self.spec.rows_max, Instant::now());
         Ok(())
     }
 }
 
 async fn extension(session: &Session) -> Result<Option<Extension>, tokio_postgres::Error> {
-    let found = rows(&session.client, workload::EXTENSION).await?;
+    let found = session.rows(workload::EXTENSION).await?;
     let extension =
         |row: &Named| Some(Extension { schema: text(row, "schema")?, minor: text(row, "minor")?.parse().ok()? });
     Ok(found.first().and_then(extension))
 }
 
 async fn status(session: &Session) -> Result<Vec<Variable>, tokio_postgres::Error> {
-    let mut found = rows(&session.client, &queries::status(session.number)).await?;
+    let mut found = session.rows(&queries::status(session.number)).await?;
     if let Some(info) = extension(session).await?.and_then(|extension| extension.info()) {
-        match rows(&session.client, &info).await {
+        match session.rows(&info).await {
             // `statements_summary` fails for the same reason, and reports it.
             Err(error) if error.as_db_error().is_some() => {}
             info => found.extend(info?),

@@ -7,6 +7,11 @@ use super::session::lossy;
 /// The databases besides the session's.
 pub(super) const OTHER_DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datname <> current_database() ORDER BY 1";
 
+/// The name of a relation in the session's database, with its schema unless that is `public`.
+pub(super) fn relation_name(oid: &str) -> String {
+    format!("regexp_replace({oid}::regclass::text, '^public[.]', '')")
+}
+
 pub(super) fn processlist(version: u32, most: usize) -> String {
     // Of a session that does nothing `query` is the statement before.
     let info = lossy("CASE WHEN state = 'active' THEN query END", "info");
@@ -99,9 +104,10 @@ pub(super) fn transactions(most: usize) -> String {
 pub(super) fn lock_waits(version: u32, most: usize) -> String {
     let since = if version >= 140_000 { "coalesce(l.waitstart, clock_timestamp())" } else { "w.query_start" };
     let (waiting, blocking) = (lossy("w.query", "waiting_query"), lossy("b.query", "blocking_query"));
+    let name = relation_name("l.relation");
     format!(
         "SELECT w.pid AS waiting_id, blocker.pid AS blocking_id, extract(epoch FROM clock_timestamp() - {since}) AS seconds, \
-         coalesce(CASE WHEN w.datname = current_database() THEN l.relation::regclass::text ELSE l.relation::text END, l.locktype) AS object, \
+         coalesce(CASE WHEN w.datname = current_database() THEN {name} ELSE l.relation::text END, l.locktype) AS object, \
          CASE WHEN l.relation IS NOT NULL THEN nullif(w.datname, current_database()) END AS database, l.mode, {waiting}, {blocking} \
          FROM pg_stat_activity w CROSS JOIN LATERAL unnest(CASE WHEN w.wait_event_type = 'Lock' THEN pg_blocking_pids(w.pid) END) AS blocker(pid) \
          LEFT JOIN pg_stat_activity b ON b.pid = blocker.pid \

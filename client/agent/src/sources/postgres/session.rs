@@ -1,4 +1,11 @@
 //! A PostgreSQL connection and the detected properties of the server.
+//!
+//! A session inherits settings from the server, the database and the role. Each query overrides those that matter for its
+//! own transaction only. Session-level values would hide the server's from the `config` table, and a transaction pooler
+//! would pass them to other clients.
+//!
+//! The overrides and the query are one message, which PostgreSQL runs as one implicit transaction. The session is
+//! therefore never idle in a transaction, even if the agent stalls.
 
 use std::time::Duration;
 
@@ -7,10 +14,13 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 use unum_proto::model::Value;
 
-use crate::sources::rows::Named;
+use crate::sources::rows::{Named, text_ref};
 
 /// How long a lock is waited for.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
+
+/// A serializable transaction fails on a standby, and a deferrable one waits for the application's transactions.
+const READ_COMMITTED: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
 
 /// How a connection is encrypted.
 #[derive(Clone)]
@@ -25,7 +35,9 @@ impl std::fmt::Debug for MakeTls {
 /// An open connection.
 #[derive(Debug)]
 pub(super) struct Session {
-    pub(super) client: Client,
+    client: Client,
+    /// The time limit of each query.
+    limit: Duration,
     connection: AbortOnDropHandle<()>,
     /// `15.6`, and 150006.
     pub(super) version: String,
@@ -46,7 +58,7 @@ impl Session {
         }
     }
 
-    pub(super) async fn open(config: &Config, tls: Option<&MakeTls>) -> Result<Self, String> {
+    pub(super) async fn open(config: &Config, tls: Option<&MakeTls>, limit: Duration) -> Result<Self, String> {
         let (client, connection) = match tls {
             Some(MakeTls(tls)) => {
                 let (client, connection) = config.connect(tls.clone()).await.map_err(|e| told(&e))?;
@@ -61,7 +73,7 @@ impl Session {
         let who = "SELECT current_setting('server_version') AS version, current_setting('server_version_num') AS number, \
                    (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint AS started, \
                    pg_backend_pid() AS pid, quote_ident(current_user) AS \"user\", pg_has_role('pg_monitor', 'USAGE') AS sees_all";
-        let found = rows(&client, who).await.map_err(|e| told(&e))?;
+        let found = rows(&client, &with_overrides(who, limit)).await.map_err(|e| told(&e))?;
         let text = |name: &str| {
             let found = found.iter().flatten().find(|(own, _)| own == name);
             found
@@ -75,6 +87,7 @@ impl Session {
         let (number, pid) = (number("number"), number("pid"));
         Ok(Self {
             client,
+            limit,
             connection,
             version,
             number,
@@ -83,6 +96,40 @@ impl Session {
             user,
             sees_all,
         })
+    }
+
+    /// Whether the server still responds.
+    pub(super) async fn is_open(&self) -> bool {
+        self.client.check_connection().await.is_ok()
+    }
+
+    /// Runs a query in a read-only transaction that does not depend on inherited settings.
+    pub(super) async fn rows(&self, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
+        self.rows_within(sql, self.limit).await
+    }
+
+    /// Like [`Self::rows`], with another time limit.
+    pub(super) async fn rows_within(&self, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
+        rows(&self.client, &with_overrides(sql, limit)).await
+    }
+
+    /// Runs a query of `pg_settings`, overriding only `transaction_isolation`. The inherited `search_path` applies, so
+    /// `sql` must qualify every table, function, operator and type with `pg_catalog`.
+    pub(super) async fn settings(&self, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
+        rows(&self.client, &format!("{READ_COMMITTED}; {sql}")).await
+    }
+
+    /// Runs `ALTER SYSTEM`. It cannot share a transaction with `SET TRANSACTION`, so a serializable default is
+    /// overridden in the session for its duration.
+    pub(super) async fn alter_system(&self, action: &str) -> Result<(), tokio_postgres::Error> {
+        let statement = format!("ALTER SYSTEM {action}");
+        let isolation = rows(&self.client, "SHOW default_transaction_isolation").await?;
+        if !isolation.iter().any(|row| text_ref(row, "default_transaction_isolation") == Some("serializable")) {
+            return self.client.batch_execute(&statement).await;
+        }
+        self.client.batch_execute("SET default_transaction_isolation = 'read committed'").await?;
+        let altered = self.client.batch_execute(&statement).await;
+        altered.and(self.client.batch_execute("RESET default_transaction_isolation").await)
     }
 }
 
@@ -116,8 +163,8 @@ fn from_hex(hex: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The rows of an answer, each by the names of its columns: all texts.
-pub(super) async fn rows(client: &Client, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
+/// The rows of the last result, with all values as text.
+async fn rows(client: &Client, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
     let messages = client.simple_query(sql).await?;
     let row = |message: SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => {
@@ -133,20 +180,19 @@ pub(super) async fn rows(client: &Client, sql: &str) -> Result<Vec<Named>, tokio
         }
         _ => None,
     };
-    Ok(messages.into_iter().filter_map(row).collect())
+    let last = messages.iter().rposition(|message| matches!(message, SimpleQueryMessage::RowDescription(_)));
+    Ok(messages.into_iter().skip(last.unwrap_or(0)).filter_map(row).collect())
 }
 
-/// The same for what may take long: neither it nor its waiting for locks costs the other tables. The limits are no settings of the
-/// session, whose own are read, too.
-pub(super) async fn limited(client: &Client, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
-    let begin = format!(
-        "BEGIN READ ONLY; SET LOCAL statement_timeout = {}; SET LOCAL lock_timeout = {}",
-        limit.as_millis(),
-        LOCK_LIMIT.min(limit).as_millis()
-    );
-    client.batch_execute(&begin).await?;
-    let found = rows(client, sql).await;
-    // A rollback would count in `xact_rollback`. This also ends a failed transaction.
-    client.batch_execute("COMMIT").await?;
-    found
+/// Prefixes a query with its transaction's settings. With the inherited `search_path`, any user who can create objects
+/// could replace the catalog's views and functions, and run code as the agent's role.
+fn with_overrides(sql: &str, limit: Duration) -> String {
+    let (limit_ms, lock_limit_ms) = (limit.as_millis(), LOCK_LIMIT.min(limit).as_millis());
+    format!(
+        "{READ_COMMITTED}, READ ONLY; SET LOCAL statement_timeout = {limit_ms}; \
+         SELECT pg_catalog.set_config('lock_timeout', '{lock_limit_ms}', true), \
+         pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true), \
+         pg_catalog.set_config('extra_float_digits', '1', true), \
+         pg_catalog.set_config('quote_all_identifiers', 'off', true); {sql}"
+    )
 }

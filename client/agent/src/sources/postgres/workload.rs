@@ -1,5 +1,6 @@
 //! The queries of the workload tables: statements, active sessions, I/O, table and index usage, and maintenance.
 
+use super::queries::relation_name;
 use super::session::lossy;
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};
 use crate::sources::statements::TOTALS_MAX;
@@ -124,9 +125,10 @@ pub(super) fn maintenance_progress(version: u32) -> String {
     if version >= 130_000 {
         views.push("SELECT pid, datname, relid, 'ANALYZE', phase, sample_blks_scanned, sample_blks_total FROM pg_stat_progress_analyze");
     }
+    let name = relation_name("p.relid");
     format!(
         "SELECT p.pid AS session_id, p.operation, p.phase, p.done::float8 / nullif(p.total, 0) AS done_ratio, \
-         CASE WHEN p.datname = current_database() THEN p.relid::regclass::text ELSE p.relid::text END AS object, \
+         CASE WHEN p.datname = current_database() THEN {name} ELSE p.relid::text END AS object, \
          nullif(p.datname, current_database()) AS database, extract(epoch FROM clock_timestamp() - a.query_start) AS seconds \
          FROM ({}) p LEFT JOIN pg_stat_activity a USING (pid)",
         views.join(" UNION ALL ")

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Error};
 use unum_proto::model::ConfigOutcome;
 use unum_proto::model::config::parse_boolean;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
@@ -12,7 +12,7 @@ use super::published;
 use super::values::{elements, number, shown, shown_list};
 use crate::sources::config::{Updated, is_adjusted};
 use crate::sources::postgres::Postgres;
-use crate::sources::postgres::session::{Session, rows, told};
+use crate::sources::postgres::session::{Session, told};
 use crate::sources::rows::{Named, text};
 use crate::sources::source::{Lasting, made_otherwise};
 
@@ -45,14 +45,16 @@ pub(in crate::sources::postgres) async fn update(
 struct Parameter(Named);
 
 impl Parameter {
-    async fn read(client: &Client, key: &str) -> Result<Option<Self>, Error> {
+    async fn read(session: &Session, key: &str) -> Result<Option<Self>, Error> {
         let sql = format!(
-            "SELECT pg_conf_load_time()::text AS loaded, current_setting(name) AS value, reset_val, unit, vartype, min_val, \
-             context, source, pending_restart, name, sourcefile, array_to_string(enumvals, ',') AS choices, \
-             has_function_privilege('pg_reload_conf()', 'EXECUTE') AS reloads FROM pg_settings WHERE lower(name) = lower({})",
+            "SELECT pg_catalog.pg_conf_load_time() AS loaded, pg_catalog.current_setting(name) AS value, reset_val, unit, \
+             vartype, min_val, context, source, pending_restart, name, sourcefile, \
+             pg_catalog.array_to_string(enumvals, ',') AS choices, \
+             pg_catalog.has_function_privilege('pg_catalog.pg_reload_conf()', 'EXECUTE') AS reloads \
+             FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) OPERATOR(pg_catalog.=) pg_catalog.lower({})",
             quoted(key)
         );
-        Ok(rows(client, &sql).await?.pop().map(Self))
+        Ok(session.settings(&sql).await?.pop().map(Self))
     }
 
     fn get(&self, column: &str) -> String {
@@ -131,8 +133,8 @@ fn quoted(value: &str) -> String {
 }
 
 async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Result<Updated, Error> {
-    let (ConfigRequest { key, value, .. }, client) = (&update.request, &session.client);
-    let Some(before) = Parameter::read(client, key).await? else {
+    let ConfigRequest { key, value, .. } = &update.request;
+    let Some(before) = Parameter::read(session, key).await? else {
         return Ok(Updated::rejected(format!("unknown setting {key}")));
     };
     let (native, number) = match before.native(value) {
@@ -141,7 +143,7 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
     };
     let mut is_validated = before.get("vartype") != "string";
     if before.get("name") == "shared_preload_libraries" {
-        match missing_libraries(client, &native).await? {
+        match missing_libraries(session, &native).await? {
             Some(missing) if !missing.is_empty() => {
                 return Ok(Updated::rejected(format!(
                     "the server has no library {}; check the name or install it",
@@ -167,13 +169,13 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
     let mut now = Some(before.clone());
     // Removing an entry does not clear `pending_restart`, so a rollback first writes the old value.
     if !update.removes_override || before.get("context") == "postmaster" {
-        now = write(client, &before, Some(&native)).await?;
+        now = write(session, &before, Some(&native)).await?;
     }
     if let Some(current) = now.as_ref().filter(|_| update.removes_override) {
-        now = write(client, current, None).await?;
+        now = write(session, current, None).await?;
     }
     let Some(mut now) = now else {
-        restore(client, &before).await?;
+        restore(session, &before).await?;
         let why = "the server did not reload its configuration; check its configuration files for errors";
         return Ok(ConfigOutcome::Failed(why.into()).into());
     };
@@ -183,11 +185,11 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
     {
         match source.open(None).await {
             Ok(new) => {
-                now = Parameter::read(&new.client, key).await?.unwrap_or(now);
+                now = Parameter::read(&new, key).await?.unwrap_or(now);
                 new.close().await;
             }
             Err(why) => {
-                let restored = if restore(client, &before).await? { "was restored" } else { "could not be restored" };
+                let restored = if restore(session, &before).await? { "was restored" } else { "could not be restored" };
                 return Ok(Updated::rejected(format!(
                     "a new connection failed with this value: {why}; the previous value {restored}"
                 )));
@@ -197,7 +199,7 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
     let is_pending = now.get("pending_restart") == "t";
     // After a rollback, the value is the one from the remaining files.
     if !is_pending && !update.removes_override && now.is_adjusted(&native, number) {
-        let is_back = restore(client, &before).await?;
+        let is_back = restore(session, &before).await?;
         return Ok(Updated::rejected(match before.needs_reset(&native) && is_back {
             true => "ALTER SYSTEM cannot set an empty list; remove the setting from postgresql.conf".to_owned(),
             false => made_otherwise(&now.get("value"), is_back),
@@ -217,10 +219,10 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
 }
 
 /// The libraries of a list that are not installed. `None` if that cannot be checked, which needs a superuser.
-async fn missing_libraries(client: &Client, list: &str) -> Result<Option<Vec<String>>, Error> {
+async fn missing_libraries(session: &Session, list: &str) -> Result<Option<Vec<String>>, Error> {
     let can_check = "SELECT 1 WHERE current_setting('is_superuser') = 'on' AND EXISTS \
         (SELECT FROM pg_settings WHERE name = 'dynamic_library_path' AND setting = '$libdir')";
-    if rows(client, can_check).await?.is_empty() {
+    if session.rows(can_check).await?.is_empty() {
         return Ok(None);
     }
     let mut missing = Vec::new();
@@ -235,7 +237,7 @@ async fn missing_libraries(client: &Client, list: &str) -> Result<Option<Vec<Str
         let exists = format!(
             "SELECT 1 FROM unnest(ARRAY['', '.so', '.dylib', '.dll']) suffix WHERE NOT (pg_stat_file({path} || suffix, true)).isdir"
         );
-        if rows(client, &exists).await?.is_empty() {
+        if session.rows(&exists).await?.is_empty() {
             missing.push(name);
         }
     }
@@ -243,31 +245,31 @@ async fn missing_libraries(client: &Client, list: &str) -> Result<Option<Vec<Str
 }
 
 /// Puts back the entry that `postgresql.auto.conf` had, or removes the new one. Returns whether the server reloaded.
-async fn restore(client: &Client, before: &Parameter) -> Result<bool, Error> {
+async fn restore(session: &Session, before: &Parameter) -> Result<bool, Error> {
     let old = before.may_have_override().then(|| before.get("value"));
-    let Some(now) = Parameter::read(client, &before.get("name")).await? else { return Ok(false) };
-    Ok(write(client, &now, old.as_deref()).await?.is_some())
+    let Some(now) = Parameter::read(session, &before.get("name")).await? else { return Ok(false) };
+    Ok(write(session, &now, old.as_deref()).await?.is_some())
 }
 
 /// Writes or removes the entry in `postgresql.auto.conf`. Returns the setting after the reload, or `None` if there was none.
-async fn write(client: &Client, before: &Parameter, value: Option<&str>) -> Result<Option<Parameter>, Error> {
+async fn write(session: &Session, before: &Parameter, value: Option<&str>) -> Result<Option<Parameter>, Error> {
     let key = before.get("name");
     let name = key.split('.').map(|part| format!("\"{}\"", part.replace('"', "\"\""))).collect::<Vec<_>>().join(".");
     let change = match value.filter(|value| !before.needs_reset(value)) {
         Some(list) if before.is_list() && !elements(list).is_empty() => {
             let literals: Vec<_> = elements(list).iter().map(|element| quoted(element)).collect();
-            format!("ALTER SYSTEM SET {name} = {}", literals.join(", "))
+            format!("SET {name} = {}", literals.join(", "))
         }
-        Some(_) if before.is_list() => format!("ALTER SYSTEM SET {name} = ''"),
-        Some(value) => format!("ALTER SYSTEM SET {name} = {}", quoted(value)),
-        None => format!("ALTER SYSTEM RESET {name}"),
+        Some(_) if before.is_list() => format!("SET {name} = ''"),
+        Some(value) => format!("SET {name} = {}", quoted(value)),
+        None => format!("RESET {name}"),
     };
-    client.batch_execute(&change).await?;
-    client.batch_execute("SELECT pg_reload_conf()").await?;
+    session.alter_system(&change).await?;
+    session.rows("SELECT pg_reload_conf()").await?;
     // Each server process reloads on its own, this session included.
     let deadline = Instant::now() + RELOAD_TIMEOUT;
     while Instant::now() < deadline {
-        match Parameter::read(client, &key).await? {
+        match Parameter::read(session, &key).await? {
             Some(now) if now.get("loaded") != before.get("loaded") => return Ok(Some(now)),
             _ => tokio::time::sleep(RELOAD_PAUSE).await,
         }

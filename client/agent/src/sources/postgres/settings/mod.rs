@@ -3,16 +3,15 @@
 mod change;
 mod values;
 
-use tokio_postgres::Client;
 use unum_proto::model::ConfigType;
 use unum_sdk::config::ConfigEntry;
 
 pub(super) use self::change::update;
-use super::session::rows;
-use crate::sources::rows::{Named, text};
+use super::session::Session;
+use crate::sources::rows::{Named, text, text_ref};
 
-const SETTINGS: &str = "SELECT name, current_setting(name) AS value, unit, vartype, context, source, min_val, short_desc, \
-    array_to_string(enumvals, ',') AS choices FROM pg_settings ORDER BY name";
+const SETTINGS: &str = "SELECT name, pg_catalog.current_setting(name) AS value, unit, vartype, context, source, min_val, short_desc, \
+    pg_catalog.array_to_string(enumvals, ',') AS choices FROM pg_catalog.pg_settings ORDER BY name";
 
 /// Values of `pg_settings.source` that apply to the agent's session only. They hide the server's value.
 const SESSION_SOURCES: [&str; 6] = ["user", "database", "database user", "global", "client", "session"];
@@ -21,8 +20,21 @@ const SESSION_SOURCES: [&str; 6] = ["user", "database", "database user", "global
 const PER_TRANSACTION: [&str; 3] = ["transaction_deferrable", "transaction_isolation", "transaction_read_only"];
 
 /// All settings, as `SHOW` has them.
-pub(super) async fn read(client: &Client) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
-    Ok(rows(client, SETTINGS).await?.iter().filter_map(entry).collect())
+pub(super) async fn read(session: &Session) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
+    let mut rows = session.settings(SETTINGS).await?;
+    PER_TRANSACTION.into_iter().for_each(|name| follow_default(&mut rows, name));
+    Ok(rows.iter().filter_map(entry).collect())
+}
+
+/// Makes a property of the agent's transaction describe the server: it is hidden if its default is.
+fn follow_default(rows: &mut [Named], name: &str) {
+    let position = |name: &str| rows.iter().position(|row| text_ref(row, "name") == Some(name));
+    let Some((own, default)) = position(name).zip(position(&format!("default_{name}"))) else { return };
+    // The agent sets the isolation level. On a standby, `transaction_read_only` rightly differs from its default.
+    let is_inherited = |column: &str| column == "source" || (column == "value" && name == "transaction_isolation");
+    let inherited: Named = rows[default].iter().filter(|(column, _)| is_inherited(column)).cloned().collect();
+    rows[own].retain(|(column, _)| !is_inherited(column));
+    rows[own].extend(inherited);
 }
 
 fn entry(row: &Named) -> Option<ConfigEntry> {
