@@ -2,7 +2,8 @@
 //! `information_schema.cluster_*`.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::net::TcpStream;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, ports, until};
@@ -11,35 +12,74 @@ use unum_chaos_tests::harness::host::{is_there, skip};
 /// Which are shown; the others are only read.
 const SHOWN: [&str; 6] = ["slow_query", "statements_summary", "processlist", "memory_usage", "tidb_trx", "deadlocks"];
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
+/// A mock TiDB, monitored by an agent.
+struct Setup {
+    agent: Process,
+    tidb: Process,
+    cluster: Cluster,
+}
+
+fn mock_file(name: &str) -> String {
+    format!("{}/tests/compat/tidb/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// `keys` are added to the source. `texts` has the values of some columns. Reports a skip if the mock cannot run.
+async fn start(keys: &str, texts: &[(&str, &str)]) -> anyhow::Result<Option<Setup>> {
     let has_server = Command::new("python3").args(["-c", "import mysql_mimic"]).stderr(Stdio::null()).status();
     if !is_there("python3") || !has_server.is_ok_and(|ended| ended.success()) {
         skip("there is no Python with mysql-mimic");
-        return Ok(());
+        return Ok(None);
     }
-    let (dir, port) = (tempfile::tempdir()?, ports::free()?);
-    let place = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/tidb");
-    let columns = place.join("columns.tsv");
-    let args = [place.join("server.py"), columns.clone(), PathBuf::from(port.to_string())];
-    let args = args.map(|arg| arg.to_string_lossy().into_owned());
-    let tidb = Process::spawn(Path::new("python3"), &args, &dir.path().join("tidb.log"))?;
+    let (cluster, port) = (Cluster::start(1).await?, ports::free()?);
+    let dir = cluster.dir();
+    let mut args = vec![mock_file("server.py"), mock_file("columns.tsv"), port.to_string()];
+    args.extend(texts.iter().map(|(column, text)| format!("{column}={text}")));
+    let tidb = Process::spawn(Path::new("python3"), &args, &dir.join("tidb.log"))?;
+    until("the mock listens", async || TcpStream::connect(("127.0.0.1", port)).ok()).await?;
 
-    let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?;
-    let (file, endpoints) = (dir.path().join("agent.toml"), cluster.endpoints().join("\", \""));
-    let node = "[[node]]\ntype = \"tidb\"\nid = \"tidb_1\"\n[[node.source]]\nkind = \"mysql\"\ninterval = \"500ms\"\nredact = false";
-    let state = dir.path().join("state");
+    let (file, state, endpoints) = (dir.join("agent.toml"), dir.join("state"), cluster.endpoints());
     let text = format!(
-        "endpoints = [\"{endpoints}\"]\nstate_dir = {:?}\n{node}\nurl = \"mysql://unum@127.0.0.1:{port}\"\n",
-        state.display().to_string()
+        "endpoints = {endpoints:?}\nstate_dir = {state:?}\n[[node]]\ntype = 'tidb'\nid = 'tidb_1'\n\
+         [[node.source]]\nkind = 'mysql'\ninterval = '500ms'\nurl = 'mysql://unum@127.0.0.1:{port}'\n{keys}\n"
     );
     std::fs::write(&file, text)?;
     let args = ["agent", "--config", &file.to_string_lossy()].map(str::to_owned);
-    let agent = Process::spawn(&binary("unum")?, &args, &dir.path().join("agent.log"))?;
+    let agent = Process::spawn(&binary("unum")?, &args, &dir.join("agent.log"))?;
+    Ok(Some(Setup { agent, tidb, cluster }))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn arguments_of_prepared_statements_are_not_published() -> anyhow::Result<()> {
+    // TiDB 8.5 returned this text. The reason has a format of TiDB's `expression` package.
+    let statement = r#"SELECT SLEEP(0.4), ? AS document [arguments: "{"name":"Annabel"}"];"#;
+    let mut texts =
+        ["info", "query", "prev_stmt", "query_sample_text", "prev_sample_text"].map(|name| (name, statement)).to_vec();
+    texts.extend(["plan", "binary_plan", "warnings", "key", "key_info"].map(|name| (name, "Annabel")));
+    texts.push(("plan_cache_unqualified_last_reason", "'Annabel' may be converted to INT"));
+    let Some(setup) = start("", &texts).await? else { return Ok(()) };
+    let client = setup.cluster.client(1)?;
+    for table in SHOWN.into_iter().chain(["statements_summary_history", "lock_waits"]) {
+        let sql = format!("SELECT * FROM cluster_{table} WHERE node_id = 'tidb_1'");
+        let result = until(&sql, async || client.query(&sql).await.ok().filter(|of| of.row_count() > 0)).await?;
+        let row = result.rows().next().expect("a row");
+        for column in result.schema.fields().iter().map(|field| field.name()) {
+            let value = row.get::<Option<String>>(column)?.unwrap_or_default();
+            assert!(!value.contains("Annabel"), "{table}.{column} is {value}");
+            if texts.contains(&(column.as_str(), statement)) {
+                assert_eq!(value, "SELECT SLEEP(?), ? AS document", "{table}.{column}");
+            }
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
+    let Some(Setup { agent, tidb, cluster }) = start("redact = false", &[]).await? else { return Ok(()) };
+    let client = cluster.client(1)?;
 
     let mut expected: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for line in std::fs::read_to_string(columns)?.lines().skip(1) {
+    for line in std::fs::read_to_string(mock_file("columns.tsv"))?.lines().skip(1) {
         let mut cells = line.split('\t');
         let (table, column) = (cells.next().unwrap_or_default(), cells.nth(1).unwrap_or_default());
         expected.entry(table.to_lowercase()).or_default().push(column.to_lowercase());

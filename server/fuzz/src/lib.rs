@@ -14,6 +14,7 @@ mod mysql;
 mod pieces;
 mod raft_message;
 mod raft_snapshot;
+mod redaction;
 mod replica;
 mod report_time;
 mod rows;
@@ -36,7 +37,7 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
@@ -47,6 +48,7 @@ pub const TARGETS: [Target; 13] = [
     Target { name: "sql", run: sql::run, seeds: sql::seeds },
     Target { name: "rows", run: rows::run, seeds: rows::seeds },
     Target { name: "report_time", run: report_time::run, seeds: report_time::seeds },
+    Target { name: "redaction", run: redaction::run, seeds: redaction::seeds },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
     Target { name: "mysql_packets", run: mysql::packets, seeds: mysql::packet_seeds },
     Target { name: "mysql_parameters", run: mysql::parameters, seeds: mysql::parameter_seeds },
@@ -66,7 +68,7 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 impl Target {
     /// The target of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        static ALL: [Target; 13] = TARGETS;
+        static ALL: [Target; 14] = TARGETS;
         ALL.iter().find(|target| target.name == name)
     }
 

@@ -135,6 +135,16 @@ async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow::Result<()> {
+    let Some((server, url)) = start(Kind::Mariadb, &["--log-output=FILE"]).await? else { return Ok(()) };
+    server.ask("SELECT SLEEP(0.6), 'a\n# Time: noon\nAnnabel'; SELECT SLEEP(0.6) AS later")?;
+    let mut monitor = Monitor::start(&node("n", &url, "tables = ['slow_query']")).await?;
+    let queries = "SELECT query FROM cluster_slow_query WHERE node_id = 'n' AND query REGEXP 'SLEEP|Annabel' ORDER BY LENGTH(query)";
+    monitor.expect(queries, "SELECT SLEEP(?), ?\nSELECT SLEEP(?) AS later;").await;
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_slow_query_without_a_host_name_has_the_address() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.ask("CREATE USER root@'127.0.0.1'")?;

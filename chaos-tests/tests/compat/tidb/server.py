@@ -1,6 +1,6 @@
 """A TiDB as far as its memory tables go: each has one row, whose values are of the types that the columns have.
 
-Usage: server.py COLUMNS_TSV PORT
+Usage: server.py COLUMNS_TSV PORT [COLUMN=TEXT]...
 """
 
 import asyncio
@@ -17,6 +17,9 @@ with open(sys.argv[1], encoding="utf-8") as lines:
         COLUMNS.setdefault(table, {})[column.lower()] = data_type
 
 COLUMNS["STATEMENTS_SUMMARY_HISTORY"] = COLUMNS["STATEMENTS_SUMMARY"]
+
+# Values that replace the generated ones, by column name.
+TEXTS = dict(argument.split("=", 1) for argument in sys.argv[3:])
 
 # What a client asks before it asks for anything.
 FIXED = {
@@ -37,6 +40,8 @@ def value(expression, columns):
     if expression.startswith("IF("):
         return "NO"
     name = re.search(r"\w+(?=`)|^\w+$", expression).group()
+    if name.lower() in TEXTS:
+        return TEXTS[name.lower()]
     data_type = columns[name.lower()]
     if "TINYINT" in data_type:
         return "1"

@@ -37,7 +37,6 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
             runs(&["slave_io_running", "replica_io_running"]) && runs(&["slave_sql_running", "replica_sql_running"]);
         let host = text(&["master_host", "source_host"]).unwrap_or_default();
         let port = text(&["master_port", "source_port"]).unwrap_or_default();
-        let errors = text(&["last_io_error"]).or_else(|| text(&["last_sql_error"]));
         let cells = NAMES.iter().rev().map(|(names, own)| (*own, text(names).map_or(Value::Null, Value::Text)));
         // Of two names for one thing the first that says something counts.
         let mut cells: Vec<_> = cells.filter(|(_, value)| *value != Value::Null).collect();
@@ -46,8 +45,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
             ("peer", format!("{host}:{port}").into()),
             ("is_running", is_running.into()),
         ]);
-        // Of two values the last one counts.
-        let mut error = errors.or_else(|| text(&["last_error"]));
+        let mut error = text(&["last_sql_error"]).or_else(|| text(&["last_error"]));
         // With parallel replication, the cause is with the worker.
         if error.as_ref().is_some_and(|error| error.contains("replication_applier_status_by_worker")) {
             let channel = mysql_async::Value::from(text(&["channel_name"]).unwrap_or_default()).as_sql(false);
@@ -59,7 +57,9 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
             error = one(conn, &sql).await.ok().flatten().or(error);
         }
         let shown = |error: String| if redact { without_values(&error) } else { error };
-        cells.extend(error.map(|error| ("error", shown(error).into())));
+        // Errors of the I/O thread are about the connection, and contain no row values.
+        let error = text(&["last_io_error"]).or(error.map(shown));
+        cells.extend(error.map(|error| ("error", error.into())));
         table.add(cells);
     }
     let readers =

@@ -219,7 +219,10 @@ impl SlowQueries {
                 names[at] = "time";
             }
             let named = |row: Row| names.iter().map(|name| (*name).to_owned()).zip(row).collect::<Vec<_>>();
-            for mut entry in table.rows.into_iter().map(named) {
+            // A line of a multi-line literal can look like a header. The rest of the literal would then pass for a statement.
+            let is_entry =
+                |entry: &Named| entry.iter().any(|(name, value)| name == "query_time" && *value != Value::Null);
+            for mut entry in table.rows.into_iter().map(named).filter(is_entry) {
                 // MariaDB names the database in every entry.
                 self.database = text(&entry, "db").or(self.database.take().filter(|_| flavor == Flavor::Mysql));
                 entry.push(("db".to_owned(), self.database.as_deref().into()));

@@ -1,0 +1,58 @@
+//! Redaction: removes the application's data from the rows that a source publishes.
+
+mod replication;
+mod statement;
+#[cfg(test)]
+mod tests;
+
+use sha2::{Digest as _, Sha256};
+use unum_proto::model::Value;
+
+pub(super) use self::replication::without_values;
+pub(super) use self::statement::{Dialect, without_literals};
+use super::rows::Named;
+
+/// Columns with SQL text.
+const STATEMENTS: [&str; 10] = [
+    "info",
+    "query",
+    "query_sample_text",
+    "prev_sample_text",
+    "prev_stmt",
+    "digest_text",
+    "current_sql_digest_text",
+    "plan_hint",
+    "waiting_query",
+    "blocking_query",
+];
+
+/// Columns that can contain values without reliable delimiters. They are omitted.
+const WITH_VALUES: [&str; 7] =
+    ["plan", "binary_plan", "plan_cache_unqualified_last_reason", "warnings", "error", "key", "key_info"];
+
+/// Prepares a row for publishing: redacts it if `redact` is set, and adds a digest if the database reported none.
+pub(super) fn row(mut row: Named, dialect: Dialect, redact: bool) -> Named {
+    let has_digest = row.iter().any(|(name, value)| name == "digest" && *value != Value::Null);
+    let mut own = None;
+    row.retain(|(name, _)| !redact || !WITH_VALUES.contains(&name.as_str()));
+    for (name, value) in &mut row {
+        let Value::Text(text) = value else { continue };
+        if STATEMENTS.contains(&name.as_str()) {
+            if !has_digest && matches!(name.as_str(), "info" | "query") {
+                own = Some(("digest".to_owned(), digest(text, dialect).into()));
+            }
+            if redact {
+                *text = without_literals(text, dialect);
+            }
+        }
+    }
+    row.extend(own);
+    row
+}
+
+/// A hash that is equal for statements that differ only in literals, case or white space.
+pub(super) fn digest(sql: &str, dialect: Dialect) -> String {
+    let words = without_literals(sql, dialect).to_lowercase();
+    let normal = words.split_whitespace().collect::<Vec<_>>().join(" ");
+    Sha256::digest(normal.trim_end_matches([';', ' '])).iter().map(|byte| format!("{byte:02x}")).collect()
+}
