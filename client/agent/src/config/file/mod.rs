@@ -154,7 +154,7 @@ impl Format {
 
     /// The keys of a file.
     fn entries(self, bytes: &[u8]) -> Result<Vec<ConfigEntry>, String> {
-        let scalars = self.parse(&Encoded::of(bytes)?.text)?;
+        let scalars = self.parse(&Encoded::of(bytes, self)?.text)?;
         let entry = |(key, scalar): (String, Scalar)| ConfigEntry {
             value: scalar.value,
             default: scalar.default,
@@ -166,13 +166,13 @@ impl Format {
     /// The key as the file writes it: to MySQL's a hyphen is as good as an underscore.
     fn spelled(self, bytes: &[u8], key: &str) -> Option<String> {
         let plain = |key: &str| key.replace('-', "_");
-        let keys = self.parse(&Encoded::of(bytes).ok()?.text).ok()?;
+        let keys = self.parse(&Encoded::of(bytes, self).ok()?.text).ok()?;
         keys.into_keys().find(|own| self == Self::MySql && plain(own) == plain(key))
     }
 
     /// The file with a placeholder for a key that it lacks. `None` if it has the key, or if the format cannot add one.
     fn with_key(self, bytes: &[u8], key: &str) -> Option<Vec<u8>> {
-        let encoded = Encoded::of(bytes).ok()?;
+        let encoded = Encoded::of(bytes, self).ok()?;
         let text = &encoded.text;
         let scalars = self.parse(text).ok()?;
         if scalars.contains_key(key) || scalars.contains_key(&format!("{key}[0]")) {
@@ -198,7 +198,7 @@ impl Format {
 
     /// The file without the line that sets a key, in a format with one setting per line.
     fn without_key(self, bytes: &[u8], key: &str) -> Result<Vec<u8>, String> {
-        let encoded = Encoded::of(bytes)?;
+        let encoded = Encoded::of(bytes, self)?;
         let text = &encoded.text;
         let scalars = self.parse(text)?;
         let Some(scalar) = scalars.get(key).filter(|scalar| scalar.value.is_some()) else { return Ok(bytes.to_vec()) };
@@ -218,7 +218,7 @@ impl Format {
 
     /// The file with another value of one key: the new text is read again, and nothing else in it may differ.
     fn replaced(self, bytes: &[u8], key: &str, value: &str) -> Result<Vec<u8>, ConfigOutcome> {
-        let encoded = Encoded::of(bytes).map_err(ConfigOutcome::Failed)?;
+        let encoded = Encoded::of(bytes, self).map_err(ConfigOutcome::Failed)?;
         let before = &encoded.text;
         let scalars = self.parse(before).map_err(ConfigOutcome::Failed)?;
         let Some(scalar) = scalars.get(key) else {

@@ -247,3 +247,42 @@ fn an_added_key_is_removed_without_a_trace() {
     let twice = Format::MySql.without_key(b"[mysqld]\nport = 1\nport = 2\n", "mysqld.port").unwrap_err();
     assert!(twice.contains("more than once"), "{twice}");
 }
+
+/// Python's `configparser`, PyYAML and `systemd-analyze verify` read these files with CR line ends.
+#[test]
+fn cr_line_ends_are_read_and_preserved_where_programs_accept_them() {
+    for (format, text, key) in [
+        (Format::Ini, INI, "port"),
+        (Format::Yaml, YAML, "port"),
+        (Format::Systemd, "[Service]\n# note\nUser=a\nNice=1\n", "Service.Nice"),
+        (Format::Systemd, "[Service]\n#Nice=1\nUser=a\n", "Service.Nice"),
+        (Format::Nginx, "user a;\nworker_processes 1;\n", "worker_processes"),
+    ] {
+        let saved = text.replace('\n', "\r");
+        assert_eq!(format.entries(saved.as_bytes()).unwrap(), format.entries(text.as_bytes()).unwrap(), "{saved:?}");
+        assert_eq!(set(format, &saved, key, "8").unwrap(), set(format, text, key, "8").unwrap().replace('\n', "\r"));
+    }
+}
+
+/// `my_print_defaults`, `postgres`, `redis-server`, `ssh`, `nginx` and `tomllib` fail on CR line ends or miss settings.
+#[test]
+fn cr_line_ends_are_rejected_where_they_hide_settings() {
+    for (format, text, key) in [
+        (Format::MySql, "[mysqld]\rport = 1\r", "mysqld.port"),
+        (Format::MySql, "[mysqld]\nuser = a\rport = 1\n", "mysqld.port"),
+        (Format::PostgreSql, "# note\rport = 1\r", "port"),
+        (Format::Redis, "# note\rport 1\r\n", "port"),
+        (Format::Ssh, "Port 1\rUser a\r", "Port"),
+        (Format::Nginx, "# note\ruser a;\r", "user"),
+        (Format::Toml, "port = 1\ruser = 'a'\r", "port"),
+        (Format::Ini, "[a]\n; note\rport = 1\n", "a.port"),
+    ] {
+        let error = format.entries(text.as_bytes()).unwrap_err();
+        assert!(error.starts_with("line ") && error.contains("CR"), "{text:?}: {error}");
+        assert_eq!(set(format, text, key, "2"), Err(ConfigOutcome::Failed(error.clone())));
+        assert_eq!(format.with_key(text.as_bytes(), "mysqld.added"), None);
+        assert_eq!(format.without_key(text.as_bytes(), key), Err(error));
+    }
+    // A CR next to an LF hides nothing.
+    assert_eq!(value(Format::MySql, "[m]\r\r\n\rport = 1\r", "m.port").0.as_deref(), Some("1"));
+}
