@@ -5,6 +5,8 @@
 
 mod arguments;
 mod collect;
+mod drawn_tables;
+mod earlier_values;
 mod generate;
 mod outputs;
 mod round_trip;

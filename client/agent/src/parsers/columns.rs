@@ -10,7 +10,9 @@ use std::borrow::Cow;
 
 use unum_proto::model::Invalid;
 
+use super::comments::Comments;
 use super::error::{at, quoted};
+use super::report::Report;
 use super::sheet::{Cell, Sheet};
 
 /// Names of several words that the header has one blank in.
@@ -40,6 +42,10 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         true => Cow::Owned(text.replacen("Address:PortProcess", "Address:Port Process", 1)),
         false => Cow::Borrowed(text),
     };
+    // Web pages and chat tools keep text aligned with non-breaking spaces. A single one in a value is left alone.
+    let has_nbsp_padding = text.trim_start().lines().next().is_some_and(|header| header.contains('\u{a0}'))
+        || ["\u{a0}\u{a0}", "\u{a0} ", " \u{a0}"].iter().any(|padding| text.contains(padding));
+    let text = if has_nbsp_padding { Cow::Owned(text.replace('\u{a0}', " ")) } else { text };
     // Finding the table needs all lines, so the row limit is checked first.
     let mut all: Vec<Line<'_>> = Vec::new();
     let mut filled = 0usize;
@@ -60,6 +66,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         let note = format!("using line {} as the header; skipped {left_out} lines outside the table", header.0);
         sheet.report.notes.push(note);
     }
+    check_surroundings(&lines, header, &body, &mut sheet.report);
     let by_rule = rule.and_then(|rule| ruled(rule, header.1, &body));
     let (columns, cut): (Vec<Column>, Cut) = match by_rule.or_else(|| aligned(header.1, &body)) {
         Some(columns) => (columns, cut_by_place),
@@ -93,11 +100,29 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     pending.map_or(Ok(()), add)
 }
 
+/// Warns about comments inside the table, and about rows that a blank or short line has cut off.
+fn check_surroundings(lines: &[Line<'_>], header: Line<'_>, body: &[Line<'_>], report: &mut Report) {
+    let mut comments = Comments::default();
+    for (number, line) in body {
+        comments.add_row(*number, line);
+    }
+    comments.report("remove it if it is one", report);
+    let words = |line: &str| line.split_whitespace().count();
+    let Some(least) = body.iter().map(|(_, line)| words(line)).min() else { return };
+    let end = body.last().unwrap_or(&header).0;
+    let mut after = lines.iter().filter(|(number, line)| *number > end && !line.is_empty()).take(2);
+    if let Some((number, line)) = after.find(|(_, line)| words(line) >= least && !is_total(line) && !is_rule(line)) {
+        let remedy = "if it is a row, remove the blank or incomplete line above it";
+        report
+            .warn(*number, format_args!("{} is skipped because the table ends on line {end}; {remedy}", quoted(line)));
+    }
+}
+
 type Cut = fn(&str, &[Column]) -> Option<Vec<String>>;
 
 /// A line of nothing but `---` or `===`.
 fn is_rule(line: &str) -> bool {
-    !line.trim().is_empty() && line.chars().all(|c| matches!(c, '-' | '=' | '+' | ' '))
+    !line.trim().is_empty() && line.chars().all(|c| matches!(c, '-' | '─' | '=' | '+' | ' '))
 }
 
 /// The profile in a report of pt-query-digest, without the signs of comments before it.

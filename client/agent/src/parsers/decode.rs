@@ -12,7 +12,7 @@ use super::report::Report;
 const LINE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Decodes the input. Plain UTF-8 is not copied.
-pub(super) fn text<'a>(bytes: &'a [u8], report: &mut Report) -> Result<Cow<'a, str>, Invalid> {
+pub(super) fn text<'a>(bytes: &'a [u8], converts_cr: bool, report: &mut Report) -> Result<Cow<'a, str>, Invalid> {
     if let Some((kind, command)) = unum_sdk::compression::detect(bytes) {
         // XLSX and ODS files are zip archives.
         let spreadsheet = if kind == "zip" { ", or export it as CSV if it is a spreadsheet" } else { "" };
@@ -28,8 +28,10 @@ pub(super) fn text<'a>(bytes: &'a [u8], report: &mut Report) -> Result<Cow<'a, s
         [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes)?,
         _ => utf8(bytes)?,
     };
-    // Classic Mac OS ends lines with CR, and Excel for Mac still offers that format.
-    let text = if !text.contains('\n') && text.contains('\r') { text.replace('\r', "\n").into() } else { text };
+    // Classic Mac OS ends lines with CR, and Excel for Mac still offers that format. An editor may have added a last LF.
+    let content = text.trim_end_matches(['\r', '\n']);
+    let is_cr = !content.contains('\n') && (content.contains('\r') || text.ends_with('\r'));
+    let text = if converts_cr && is_cr { text.replace("\r\n", "\n").replace('\r', "\n").into() } else { text };
     Ok(without_escapes(text, report))
 }
 
@@ -43,6 +45,13 @@ pub(super) fn check_line_lengths(text: &str) -> Result<(), Invalid> {
     match (1..).zip(text.lines()).find(|(_, line)| line.len() > LINE_BYTES_MAX) {
         Some((line, _)) => Err(at(line, format!("the line exceeds {LINE_BYTES_MAX} bytes"), "check --format")),
         None => Ok(()),
+    }
+}
+
+/// Warns about a CR inside a line, for formats in which only LF ends a row.
+pub(super) fn check_line_ends(text: &str, report: &mut Report) {
+    if let Some((line, _)) = (1..).zip(text.lines()).find(|(_, line)| line.trim().contains('\r')) {
+        report.warn(line, "a CR is not read as a line end because other lines end with LF; use one kind of line end");
     }
 }
 
@@ -68,12 +77,15 @@ pub(super) fn check_code_fence(text: &str) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Removes the `(3 rows)` that psql ends with.
-pub(super) fn without_row_count(text: &str) -> &str {
+/// Splits off the `(3 rows)` that psql ends with.
+pub(super) fn split_row_count(text: &str) -> (&str, Option<u64>) {
     let trimmed = text.trim_end();
     let last = trimmed.rsplit('\n').next().unwrap_or_default();
     let count = last.strip_prefix('(').and_then(|rest| rest.strip_suffix(" rows)").or(rest.strip_suffix(" row)")));
-    if count.is_some_and(is_digits) { &trimmed[..trimmed.len() - last.len()] } else { text }
+    match count.filter(|count| is_digits(count)) {
+        Some(count) => (&trimmed[..trimmed.len() - last.len()], count.parse().ok()),
+        None => (text, None),
+    }
 }
 
 fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
@@ -121,7 +133,7 @@ mod tests {
     use super::*;
 
     fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
-        super::text(bytes, &mut Report::default())
+        super::text(bytes, true, &mut Report::default())
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Format detection from the start of the input.
 
-use super::csv::{boxed, layout};
+use super::csv::{Syntax, boxed, layout};
 use super::format::Format;
 use super::json_text::Json;
-use super::{csv, decode, json, logfmt, prometheus};
+use super::{csv, decode, envelope, logfmt, prometheus};
 
 /// Lines that are looked at.
 const LINES: usize = 50;
@@ -21,7 +21,7 @@ fn format_of(text: &str) -> Option<Format> {
     if content.starts_with('{') {
         // One object per line, unless the only object spans lines or contains the rows.
         let (first, rest) = content.split_once('\n').unwrap_or((content, ""));
-        let has_rows = |object| json::only_list(object).or(json::only_empty_array(object)).is_some();
+        let has_rows = |object| envelope::only_list(object).or(envelope::only_empty_array(object)).is_some();
         let is_a_line_each = Json::parse(first).is_ok_and(|object| !rest.trim_start().is_empty() || !has_rows(object));
         return Some(if is_a_line_each { Format::Ndjson } else { Format::Json });
     }
@@ -53,10 +53,10 @@ fn format_of(text: &str) -> Option<Format> {
     if lines.iter().all(|line| logfmt::is_logfmt(line)) {
         return Some(Format::Logfmt);
     }
-    if boxed::is_boxed(text) {
+    if boxed::Frame::find(text).is_some() {
         return Some(Format::Csv);
     }
-    match layout::detect(text, &layout::DELIMITERS, |_| true) {
+    match layout::detect(text, &layout::DELIMITERS, Syntax::default(), |_| true) {
         Some(layout) if layout.rival.is_some() && !layout.is_confirmed => None,
         Some(layout) if layout.delimiter == csv::TAB => Some(Format::Tsv),
         Some(_) => Some(Format::Csv),

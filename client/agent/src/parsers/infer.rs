@@ -21,6 +21,9 @@ const SAMPLE_VALUES: usize = 1000;
 /// Common placeholders for a missing value, in lowercase.
 const PLACEHOLDERS: [&str; 12] = ["", "-", "--", "?", "n/a", "na", "nan", "nil", "none", "null", "\\n", "<none>"];
 
+/// Last words in the names of columns whose commas and spaces separate the items of a list.
+const LIST_NAMES: [&str; 6] = ["codes", "ids", "list", "port", "ports", "vlans"];
+
 /// The decimal separators with which all values of a column are numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Separators {
@@ -49,8 +52,10 @@ impl<'a> Inference<'a> {
         let mut this = Self { sheet, options, separators: Vec::new(), has_points: false, has_commas: false };
         for position in 0..sheet.columns.len() {
             let separators = this.separators_of(position);
-            this.has_points |= separators == Separators::Point && !this.is_version(position);
-            this.has_commas |= separators == Separators::Comma && this.first_with(position, &[',']).is_some();
+            if this.first_list(position).is_none() {
+                this.has_points |= separators == Separators::Point && !this.is_version(position);
+                this.has_commas |= separators == Separators::Comma && this.first_with(position, &[',']).is_some();
+            }
             this.separators.push(separators);
         }
         this
@@ -123,10 +128,39 @@ impl<'a> Inference<'a> {
         let is_named = (last_word.ends_with("version") && last_word != "conversion")
             || matches!(last_word, "ver" | "release" | "firmware");
         let is_dotted = |value: Entry<'_>| {
-            number::fraction(value.text)
+            // `1.100.200` is not a grouped number here.
+            number::fraction(value.text.rfind('.').map_or("", |dot| &value.text[dot..]))
                 .is_some_and(|minor| value.kind != Kind::Number || (minor.len() > 1 && minor.ends_with('0')))
         };
         is_named && self.values(position).any(is_dotted)
+    }
+
+    /// The first value such as `80,443` in a column that is named like a list.
+    fn first_list(&self, position: usize) -> Option<Entry<'a>> {
+        let is_named = self.name(position).rsplit('_').next().is_some_and(|word| LIST_NAMES.contains(&word));
+        (is_named && self.first_with(position, &['.']).is_none()).then(|| self.first_with(position, &[',', ' ']))?
+    }
+
+    /// Warns if the thousands separator may separate the items of a list, as in `25,465,587` or `100 200`.
+    fn check_groups(&self, position: usize, decimal: Decimal, report: &mut Report) {
+        let (separator, point, flag) =
+            if decimal == Decimal::Point { (',', '.', "point") } else { (' ', ',', "comma") };
+        // Lists have neither fractions nor non-breaking spaces, and rarely an item such as `000`.
+        let is_certain = |value: Entry<'_>| {
+            let has_padded_group = || value.text.split(separator).skip(1).any(|group| group.starts_with('0'));
+            value.text.contains(['\u{a0}', '\u{202f}'])
+                || (value.text.contains(separator) && (value.text.contains(point) || has_padded_group()))
+        };
+        if self.options.decimal.is_none()
+            && self.separators[position] != Separators::Irrelevant
+            && let Some(value) = self.first_with(position, &[separator])
+            && !self.values(position).any(is_certain)
+        {
+            let (name, shown) = (self.name(position), quoted(value.text));
+            let remedy =
+                format!("declare the column TEXT with --schema if it is a list, or pass --decimal {flag} to confirm");
+            report.warn(value.line, format_args!("{shown} in column {name} is read as one number; {remedy}"));
+        }
     }
 
     fn separators_of(&self, position: usize) -> Separators {
@@ -194,7 +228,11 @@ impl<'a> Inference<'a> {
     }
 
     fn numeric(&self, position: usize, report: &mut Report) -> Result<Conversion, Obstacle<'a>> {
+        if let Some(value) = self.first_list(position) {
+            return Err(Some((value, "looks like a list; declare the column's type with --schema".into())));
+        }
         let decimal = self.decimal(position, report)?;
+        self.check_groups(position, decimal, report);
         let conversion = |data_type| Conversion { decimal: Some(decimal), ..Conversion::to(data_type) };
         let numbers = self.values(position).map(|value| {
             let normalized = (value.kind == Kind::Untyped).then(|| number::normalize(value.text, decimal)).flatten();

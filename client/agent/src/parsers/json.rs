@@ -1,46 +1,14 @@
 //! Parser for JSON: an array of objects, one object, or concatenated objects.
 //!
-//! A path such as `.items[]`, `.data.result[]` or `[]` selects the rows. Without a path, an object that contains
-//! exactly one array of objects yields that array's elements, and a response envelope with an empty array yields none.
-//! Any other object is one row.
+//! A path such as `.items[]`, `.data.result[]` or `[]` selects the rows. Without a path, `envelope` chooses them.
 
 use unum_proto::model::Invalid;
 
+use super::envelope;
 use super::error::{at, quoted};
 use super::json_text::{self, Json};
 use super::ndjson::{self, KeyOrder};
 use super::sheet::Sheet;
-
-/// Keys under which APIs commonly return their rows.
-const LIST_KEYS: [&str; 12] = [
-    "content", "data", "elements", "entries", "hits", "items", "list", "records", "result", "results", "rows", "value",
-];
-
-/// Words in the keys that describe a response rather than a row.
-const ENVELOPE_WORDS: [&str; 22] = [
-    "code",
-    "count",
-    "cursor",
-    "error",
-    "generated",
-    "kind",
-    "limit",
-    "links",
-    "message",
-    "meta",
-    "more",
-    "next",
-    "object",
-    "offset",
-    "ok",
-    "page",
-    "size",
-    "status",
-    "success",
-    "total",
-    "type",
-    "version",
-];
 
 /// A step of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,7 +63,7 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
     if text.trim().is_empty() {
         return Err(Invalid::new("the JSON input is empty", "provide an array of objects"));
     }
-    let mut reader = Reader { text, offset: 0, line: 1, sheet };
+    let mut reader = Reader { text, offset: 0, line: 1, first_source: None, sheet };
     for document in json_text::documents(text) {
         let document = document.map_err(|e| {
             Invalid::new(format!("invalid JSON: {e}"), "provide a complete document, or one object per line")
@@ -114,6 +82,8 @@ struct Reader<'a> {
     /// The offset up to which lines have been counted, and the line there.
     offset: usize,
     line: u64,
+    /// The key that held the rows of the first object, or `Some(None)` if that object was itself a row.
+    first_source: Option<Option<String>>,
     sheet: &'a mut Sheet,
 }
 
@@ -139,14 +109,20 @@ impl Reader<'_> {
         let mut list = document;
         if !document.is_array() {
             let line = self.line_of(document);
-            let Some((key, rows)) = only_list(document) else {
-                if let Some((key, _)) = only_empty_array(document).filter(|_| document.text() == self.text.trim()) {
-                    let key = key.text();
-                    let remedy = format!("pass --path '.{key}[]' if {key} holds the rows, or --path . to confirm");
-                    self.sheet.report.warn(line, format_args!("the object is read as one row; {remedy}"));
+            let found = envelope::only_list(document);
+            let source = found.map(|(key, _)| key.text());
+            let is_first = self.first_source.is_none();
+            if self.first_source.get_or_insert_with(|| source.map(str::to_owned)).as_deref() != source {
+                let message = "this document has its rows in another place than the first one; select them with --path";
+                self.sheet.report.warn_once("path", line, message);
+            }
+            let Some((key, rows)) = found else {
+                if is_first {
+                    envelope::check_row(document, document.text() == self.text.trim(), line, &mut self.sheet.report);
                 }
                 return self.add_row(document);
             };
+            envelope::check_list(document, (key, rows), line, &mut self.sheet.report)?;
             let name = key.text().trim_matches('"');
             if document.members().filter(|(other, _)| other.text() == key.text()).count() > 1 {
                 return Err(at(line, format!("duplicate key {name}"), "use each key once per object"));
@@ -198,34 +174,4 @@ impl Reader<'_> {
             Step::Element(_) | Step::All => Err(missing("expected an array".to_owned())),
         }
     }
-}
-
-/// The key and the array that hold an object's rows: its only array of objects or, in an object that looks like the
-/// envelope of a response, its only empty array.
-pub(super) fn only_list(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
-    let is_list = |value: Json<'_>| value.is_array() && !is_empty(value) && value.children().all(Json::is_object);
-    let mut lists = object.members().filter(|(_, value)| is_list(*value));
-    if let Some(first) = lists.next() {
-        return lists.all(|(key, _)| key.text() == first.0.text()).then_some(first);
-    }
-    let name = |key: Json<'_>| key.text().trim_matches('"').to_ascii_lowercase();
-    let is_envelope = |key: Json<'_>| {
-        let name = name(key);
-        ENVELOPE_WORDS.iter().any(|word| name.starts_with(word) || name.ends_with(word))
-    };
-    let mut empty = object.members().filter(|(_, value)| value.is_array() && is_empty(*value));
-    empty.find(|(key, _)| LIST_KEYS.contains(&name(*key).as_str())).or_else(|| {
-        let (list, rows) = only_empty_array(object)?;
-        object.members().all(|(key, _)| key.text() == list.text() || is_envelope(key)).then_some((list, rows))
-    })
-}
-
-fn is_empty(array: Json<'_>) -> bool {
-    array.text()[1..].trim_ascii_start().starts_with(']')
-}
-
-/// The key and value of an object's only array, if that is empty.
-pub(super) fn only_empty_array(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
-    let mut arrays = object.members().filter(|(_, value)| value.is_array());
-    arrays.next().filter(|(_, value)| is_empty(*value) && arrays.next().is_none())
 }

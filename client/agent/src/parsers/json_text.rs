@@ -72,14 +72,19 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// The value as a cell. Arrays and objects become compact JSON with sorted keys.
-    pub(super) fn cell(self) -> Result<Option<Cell<'a>>, String> {
+    /// The value as a cell. Arrays and objects become compact JSON with sorted keys. With `normalizes`, numbers are
+    /// rewritten from their 64-bit value, and the last of duplicate keys wins.
+    pub(super) fn cell(self, normalizes: bool) -> Result<Option<Cell<'a>>, String> {
         Ok(Some(match self.0.as_bytes()[0] {
             b'n' => return Ok(None),
             b't' | b'f' => Cell::new(Kind::Boolean, self.0),
             b'"' => Cell::new(Kind::String, self.string()?),
             b'[' | b'{' if self.0.len() > NESTED_BYTES_MAX => {
                 return Err(format!("a nested value exceeds {NESTED_BYTES_MAX} bytes"));
+            }
+            first if normalizes => {
+                let value: serde_json::Value = serde_json::from_str(self.0).map_err(|error| error.to_string())?;
+                Cell::new(if matches!(first, b'[' | b'{') { Kind::Nested } else { Kind::Number }, value.to_string())
             }
             b'[' | b'{' => {
                 let mut compact = String::new();

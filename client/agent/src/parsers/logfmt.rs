@@ -3,14 +3,17 @@
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::COLUMNS_MAX;
 
+use super::comments::Comments;
 use super::error::at;
 use super::sheet::{Cell, Kind, Sheet};
 
 pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
+    let mut comments = Comments::default();
     for (line, text) in (1..).zip(text.lines()) {
         if text.trim().is_empty() {
             continue;
         }
+        comments.add_row(line, text);
         let pairs =
             pairs(text).ok_or_else(|| at(line, "unterminated quoted value", "close the quote on the same line"))?;
         let cell = |value: Option<String>| match value {
@@ -28,6 +31,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         }
         sheet.add_members(line, members)?;
     }
+    comments.report("remove it if it is one", &mut sheet.report);
     Ok(())
 }
 

@@ -12,10 +12,12 @@
 //! This module performs no I/O.
 
 mod columns;
+mod comments;
 mod csv;
 mod datetime;
 mod decode;
 mod detect;
+mod envelope;
 mod error;
 mod format;
 mod infer;
@@ -149,21 +151,29 @@ impl Reading {
                 format!("the limit is {TEXT_BYTES_MAX}: push fewer rows"),
             ));
         }
-        let text = decode::skip_lines(decode::text(bytes, &mut sheet.report)?, options.skip_lines.unwrap_or(0));
-        let text = decode::without_row_count(&text);
+        let text = decode::text(bytes, !options.verbatim, &mut sheet.report)?;
+        let text = decode::skip_lines(text, options.skip_lines.unwrap_or(0));
+        let (text, stated_rows) = decode::split_row_count(&text);
         decode::check_code_fence(text)?;
-        let is_delimited = options.delimiter.is_some() || options.no_header;
+        let is_delimited = options.delimiter.is_some() || options.no_header || options.comment.is_some();
         let not_delimited = || {
-            Invalid::new("--delimiter and --no-header apply only to CSV and TSV", "remove them or specify --format csv")
+            Invalid::new(
+                "--delimiter, --no-header and --comment apply only to CSV and TSV",
+                "remove them or specify --format csv",
+            )
         };
         if let Some(pattern) = &self.pattern {
             return if is_delimited {
                 Err(not_delimited())
             } else {
+                decode::check_line_ends(text, &mut sheet.report);
                 pattern::read(text, pattern, sheet).map(|()| None)
             };
         }
         let known = self.format.or_else(|| Format::of_file(file?));
+        if matches!(known, None | Some(Format::Csv | Format::Tsv | Format::Columns)) {
+            csv::boxed::check_vertical(text)?;
+        }
         let format = match known.or_else(|| if is_delimited { Some(Format::Csv) } else { Format::of_text(text) }) {
             // With a path, each line is one of several documents.
             Some(Format::Ndjson) if self.path.is_some() => Format::Json,
@@ -183,7 +193,12 @@ impl Reading {
         };
         if matches!(format, Format::Columns | Format::Prometheus | Format::Logfmt) {
             decode::check_line_lengths(text)?;
+            decode::check_line_ends(text, &mut sheet.report);
         }
+        if format == Format::Ndjson && known.is_none() {
+            ndjson::check_detected(text, &mut sheet.report);
+        }
+        sheet.stated_rows = stated_rows;
         let (schema, any) = (self.columns.as_ref(), &csv::layout::DELIMITERS[..]);
         match format {
             Format::Csv => csv::read(text, (any, csv::COMMA), schema, options, sheet),
@@ -198,6 +213,7 @@ impl Reading {
             Format::SlowLog => slow_log::read(text, sheet),
             Format::Logfmt => logfmt::read(text, sheet),
         }?;
+        sheet.check_stated_rows();
         Ok(Some(format))
     }
 }
@@ -218,6 +234,8 @@ pub fn parse(table: &str, text: &str, format: Format, columns: Option<&Columns>)
     Ok(reading.table(table, None, text.as_bytes())?.table)
 }
 
+#[cfg(test)]
+mod ambiguity_tests;
 #[cfg(test)]
 mod saved_files_tests;
 #[cfg(test)]

@@ -35,6 +35,17 @@ pub struct Options {
     /// Handling of CSV and TSV rows without values. Default: they are skipped at the end and kept elsewhere.
     #[arg(long, value_enum, value_name = "ACTION")]
     pub empty_rows: Option<EmptyRows>,
+    /// Skip CSV and TSV lines that start with this text, such as '#'. With '', no line is a comment. Default: lines
+    /// that look like comments are read as rows, with a warning.
+    #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
+    pub comment: Option<String>,
+    /// Do not clean up CSV and TSV: keep spaces around fields, unnamed empty columns, text after a closing quote, a
+    /// sep= line and the rule of a Markdown table. In any format, do not convert CR line ends.
+    #[arg(long)]
+    pub verbatim: bool,
+    /// Round JSON numbers to 64 bits and rewrite them, such as 1.50 to 1.5, and use the last of duplicate keys.
+    #[arg(long)]
+    pub normalize_json: bool,
     /// Reject input with more rows. Default: the cluster's limits.table_rows_max.
     #[arg(long, value_name = "N")]
     pub max_rows: Option<u64>,

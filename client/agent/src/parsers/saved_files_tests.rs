@@ -18,18 +18,20 @@ struct Flags {
     null: Vec<String>,
     #[arg(long)]
     format: Option<Format>,
+    #[arg(long)]
+    path: Option<RowsPath>,
 }
 
 /// Parses `text` from a file with this extension, or from standard input if it is `-`.
-fn parse_with(extension: &str, text: &str, flags: &[&str]) -> Result<Parsed, ParseError> {
-    let Flags { options, schema, null, format } = Flags::parse_from([&["push"], flags].concat());
+pub(super) fn parse_with(extension: &str, text: &str, flags: &[&str]) -> Result<Parsed, ParseError> {
+    let Flags { options, schema, null, format, path } = Flags::parse_from([&["push"], flags].concat());
     let file = format!("input.{extension}");
-    let reading = Reading { format, nulls: null, columns: schema, ..Reading::default() };
+    let reading = Reading { format, path, nulls: null, columns: schema, ..Reading::default() };
     reading.parse("t", (extension != "-").then_some(Path::new(&file)), text.as_bytes(), &options)
 }
 
 /// The columns and rows, as in `a BIGINT, b TEXT | 1, "x" | 2, NULL`.
-fn shown(parsed: Parsed) -> String {
+pub(super) fn shown(parsed: Parsed) -> String {
     let lines = parsed.preview(usize::MAX);
     let rows = lines[3..].iter().map(|row| row.trim_start());
     [lines[1].trim_start_matches("columns: ")].into_iter().chain(rows).collect::<Vec<_>>().join(" | ")
@@ -38,7 +40,7 @@ fn shown(parsed: Parsed) -> String {
 /// Checks the table, and that a warning matches `warning`, in which `…` is a wildcard. An empty `warning` allows none.
 /// Unless the extension is `-`, the same is required of standard input.
 #[track_caller]
-fn check_with(extension: &str, text: &str, flags: &[&str], expected: &str, warning: &str) {
+pub(super) fn check_with(extension: &str, text: &str, flags: &[&str], expected: &str, warning: &str) {
     for extension in [extension, "-"] {
         let parsed = parse_with(extension, text, flags).unwrap_or_else(|e| panic!("{extension} {text:?}: {e}"));
         let warnings = parsed.warnings.clone();
@@ -52,12 +54,12 @@ fn check_with(extension: &str, text: &str, flags: &[&str], expected: &str, warni
 }
 
 #[track_caller]
-fn check(extension: &str, text: &str, expected: &str, warning: &str) {
+pub(super) fn check(extension: &str, text: &str, expected: &str, warning: &str) {
     check_with(extension, text, &[], expected, warning);
 }
 
 #[track_caller]
-fn check_error(extension: &str, text: &str, flags: &[&str], message: &str) {
+pub(super) fn check_error(extension: &str, text: &str, flags: &[&str], message: &str) {
     for extension in [extension, "-"] {
         let error = parse_with(extension, text, flags).map(shown).expect_err(text).to_string();
         assert!(message.split('…').all(|part| error.contains(part)), "{extension} {text:?}: {error}");
@@ -351,7 +353,7 @@ fn every_format_stops_at_the_limits() {
     check_error("csv", "a\n1\n2\n", &["--max-bytes", "15"], "too much data");
 }
 
-fn config() -> ProptestConfig {
+pub(super) fn config() -> ProptestConfig {
     ProptestConfig { rng_seed: RngSeed::Fixed(57), failure_persistence: None, cases: 500, ..ProptestConfig::default() }
 }
 

@@ -78,6 +78,10 @@ pub(super) struct Sheet {
     pub(super) delimiter: Option<u8>,
     /// Whether an error was caused by the row or byte limit.
     pub(super) is_over_limit: bool,
+    /// The number of rows according to a footer such as `(3 rows)`.
+    pub(super) stated_rows: Option<u64>,
+    /// See [`Options::normalize_json`].
+    pub(super) normalizes_json: bool,
     /// The line on which each row starts.
     lines: Vec<u32>,
     positions: HashMap<ColumnName, usize>,
@@ -97,6 +101,8 @@ impl Sheet {
             report: Report::default(),
             delimiter: None,
             is_over_limit: false,
+            stated_rows: None,
+            normalizes_json: options.normalize_json,
             lines: Vec::new(),
             positions: HashMap::new(),
             members: HashMap::new(),
@@ -146,7 +152,7 @@ impl Sheet {
             let position = self.position_of_member(line, key.as_ref())?;
             let column = &mut self.columns[position];
             if column.last_member_row.replace(row) == Some(row) {
-                let remedy = "use each key once per object (keys are case-insensitive)";
+                let remedy = "use each key once per object (keys are case-insensitive), or pass --normalize-json";
                 return Err(at(line, format!("duplicate key {}", column.name), remedy));
             }
             if let Some(cell) = cell {
@@ -259,6 +265,16 @@ impl Sheet {
         let is_used = |column: &SheetColumn| !column.header.is_empty() || !column.text.is_empty();
         if self.columns.iter().any(is_used) {
             self.columns.retain(is_used);
+        }
+    }
+
+    /// Warns if a footer states another number of rows than were read.
+    pub(super) fn check_stated_rows(&mut self) {
+        let rows = self.rows();
+        if let Some(stated) = self.stated_rows.filter(|stated| *stated != rows as u64) {
+            let line = rows.checked_sub(1).map_or(1, |last| self.line(last));
+            let remedy = "if values have line breaks, export the rows as CSV, for example with psql --csv";
+            self.report.warn(line, format_args!("the footer counts {stated} rows, but {rows} were read; {remedy}"));
         }
     }
 

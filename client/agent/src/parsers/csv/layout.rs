@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::records::{Record, Records};
+use super::records::{Record, Records, Syntax};
 use crate::parsers::options::{Decimal, Delimiter};
 use crate::parsers::{datetime, decode, number};
 
@@ -42,8 +42,13 @@ pub(in crate::parsers) fn separator_hint(text: &str) -> Option<(u8, &str)> {
 
 /// Chooses among `delimiters`. Returns `None` if none of them splits the header. `finds_title` tells for which of them
 /// title lines may precede the header.
-pub(in crate::parsers) fn detect(text: &str, delimiters: &[u8], finds_title: impl Fn(u8) -> bool) -> Option<Layout> {
-    let samples: Vec<Sample<'_>> = delimiters.iter().map(|delimiter| Sample::of(text, *delimiter)).collect();
+pub(in crate::parsers) fn detect(
+    text: &str,
+    delimiters: &[u8],
+    syntax: Syntax<'_>,
+    finds_title: impl Fn(u8) -> bool,
+) -> Option<Layout> {
+    let samples: Vec<Sample<'_>> = delimiters.iter().map(|delimiter| Sample::of(text, *delimiter, syntax)).collect();
     let rank = |sample: &Sample<'_>| {
         let header = sample.header().filter(|header| finds_title(sample.delimiter) || *header == 0);
         let index = header.unwrap_or(0);
@@ -61,9 +66,9 @@ pub(in crate::parsers) fn detect(text: &str, delimiters: &[u8], finds_title: imp
 }
 
 /// In a table that seems to have one column, finds a delimiter that splits most rows, and the first such line.
-pub(super) fn unused_delimiter(text: &str) -> Option<(u8, u64)> {
+pub(super) fn unused_delimiter(text: &str, syntax: Syntax<'_>) -> Option<(u8, u64)> {
     DELIMITERS.into_iter().find_map(|delimiter| {
-        let Sample { records, .. } = Sample::of(text, delimiter);
+        let Sample { records, .. } = Sample::of(text, delimiter, syntax);
         let first = records.iter().find(|record| record.fields.len() > 1)?;
         let alike = records.iter().filter(|record| record.fields.len() == first.fields.len()).count();
         (alike >= 2 && alike * 2 >= records.len()).then_some((delimiter, first.line))
@@ -78,14 +83,18 @@ pub(super) fn is_data(text: &str) -> bool {
 }
 
 impl<'a> Sample<'a> {
-    fn of(text: &'a str, delimiter: u8) -> Self {
+    fn of(text: &'a str, delimiter: u8, syntax: Syntax<'a>) -> Self {
         let start = decode::start(text);
-        let mut cursor = Records { rest: start, line: 1, delimiter, has_quotes: true };
+        let mut cursor = Records { rest: start, line: 1, delimiter, has_quotes: true, syntax };
         let mut sample = Self { delimiter, records: Vec::new(), malformed: 0 };
         let mut record = Record::default();
         while sample.records.len() < SAMPLE_RECORDS && !cursor.rest.is_empty() {
             let before = cursor;
-            if cursor.read(&mut record).is_err() {
+            let read = cursor.read(&mut record);
+            if matches!(read, Ok(false)) {
+                break;
+            }
+            if read.is_err() {
                 cursor = Records { has_quotes: false, ..before };
                 if cursor.read(&mut record).is_err() {
                     break;

@@ -14,7 +14,9 @@ use std::borrow::Cow;
 use unum_proto::model::Invalid;
 
 use self::escapes::Escapes;
+pub(super) use self::records::Syntax;
 use self::records::{Field, Record, Records};
+use super::comments::Comments;
 use super::error::{at, quoted};
 use super::options::{Delimiter, EmptyRows, Options};
 use super::schema::Columns;
@@ -22,6 +24,8 @@ use super::sheet::{Cell, Kind, Sheet};
 
 pub(super) const COMMA: u8 = b',';
 pub(super) const TAB: u8 = b'\t';
+
+const COMMENT_REMEDY: &str = "skip such lines with --comment PREFIX, or pass --comment '' to confirm";
 
 /// Reads delimited text. `delimiters` are the candidates, and `fallback` applies if none of them occurs in the header.
 pub(super) fn read(
@@ -32,11 +36,17 @@ pub(super) fn read(
     sheet: &mut Sheet,
 ) -> Result<(), Invalid> {
     let chosen = options.delimiter.map(|Delimiter(byte)| byte);
-    if chosen.is_none() && !options.no_header && boxed::is_boxed(text) {
+    let syntax = Syntax { comment: options.comment.as_deref().unwrap_or_default(), is_verbatim: options.verbatim };
+    if chosen.is_none()
+        && !options.no_header
+        && let Some(frame) = boxed::Frame::find(text)
+        && (frame.title.is_none() || options.skip_lines.is_none())
+        && !(options.verbatim && frame.is_markdown())
+    {
         sheet.report.dialect("table with borders");
-        return boxed::read(text, sheet);
+        return boxed::read(text, &frame, sheet);
     }
-    let hint = layout::separator_hint(text);
+    let hint = layout::separator_hint(text).filter(|_| !options.verbatim);
     let (text, first_line) = hint.map_or((text, 1), |(_, rest)| (rest, 2));
     let chosen = chosen.or(hint.map(|(delimiter, _)| delimiter));
     let candidates = chosen.as_ref().map_or(delimiters, std::slice::from_ref);
@@ -44,7 +54,7 @@ pub(super) fn read(
     let finds_title = |delimiter| {
         options.skip_lines.is_none() && !options.no_header && (fallback != TAB || delimiter == TAB || chosen.is_some())
     };
-    let layout = layout::detect(text, candidates, finds_title);
+    let layout = layout::detect(text, candidates, syntax, finds_title);
     let delimiter = layout.map(|layout| layout.delimiter).or(chosen).unwrap_or(fallback);
     sheet.delimiter = Some(delimiter);
     sheet.report.dialect(format!("delimiter {:?}", char::from(delimiter)));
@@ -53,13 +63,14 @@ pub(super) fn read(
         let message = format!("fields are split at {used:?}, but {rival:?} would also fit; choose with --delimiter");
         sheet.report.warn(first_line, message);
     } else if let Some((unused, line)) =
-        (layout.is_none() && chosen.is_none()).then(|| layout::unused_delimiter(text)).flatten()
+        (layout.is_none() && chosen.is_none()).then(|| layout::unused_delimiter(text, syntax)).flatten()
     {
         let (unused, remedy) = (char::from(unused), "check --delimiter and --skip-lines");
         let message = format!("the rows contain {unused:?}, but are read as one column; {remedy}");
         sheet.report.warn(line + first_line - 1, message);
     }
-    let mut records = Records { rest: text, line: first_line, delimiter, has_quotes: options.quotes.unwrap_or(true) };
+    let mut records =
+        Records { rest: text, line: first_line, delimiter, has_quotes: options.quotes.unwrap_or(true), syntax };
     if let Some((header_line, start)) = layout.and_then(|layout| layout.header) {
         let header_line = header_line + first_line - 1;
         let title = quoted(text.trim_start().lines().next().unwrap_or_default());
@@ -133,6 +144,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn read(mut self, mut records: Records<'_>, schema: Option<&Columns>) -> Result<(), Invalid> {
         let header = self.header(&mut records, schema)?;
+        self.check_continuation(&header, records.rest);
         let width = header.fields.len();
         let has_header = !self.options.no_header;
         let has_quoted_header = has_header && header.fields.iter().any(|field| field.is_quoted);
@@ -142,6 +154,7 @@ impl Reader<'_> {
         let (mut record, mut row_width) = (Record::default(), None);
         // The first line and the number of the empty rows since the last row with values.
         let mut empty: Option<(u64, usize)> = None;
+        let mut comments = Comments::default();
         while records.read(&mut record)? {
             let is_empty = record.fields.iter().all(|field| field.text.is_empty() && (quotes_all || !field.is_quoted));
             if is_empty && !(width == 1 && record.fields[0].is_quoted) {
@@ -166,6 +179,9 @@ impl Reader<'_> {
                 );
             }
             self.check_quotes(&record, width, has_quoted_header);
+            comments.add_row(record.line, record.raw);
+            self.check_last_field(&record);
+            self.check_continuation(&record, records.rest);
             self.add(&record, width)?;
             if records.rest.trim_start_matches([char::from(self.delimiter), '\r', '\n', ' ']).is_empty() {
                 self.check_total(&record);
@@ -175,7 +191,12 @@ impl Reader<'_> {
         if quotes_all {
             self.sheet.drop_empty_strings();
         }
-        self.sheet.drop_blank_columns();
+        if self.options.comment.is_none() {
+            comments.report(COMMENT_REMEDY, &mut self.sheet.report);
+        }
+        if !self.options.verbatim {
+            self.sheet.drop_blank_columns();
+        }
         Ok(())
     }
 
@@ -205,6 +226,12 @@ impl Reader<'_> {
         if let Some(field) = header.fields.iter().find(|field| layout::is_data(&field.text)) {
             let message =
                 format!("{} is read as a column name; pass --no-header if it is a value", quoted(&field.text));
+            self.sheet.report.warn(header.line, message);
+        }
+        // A single `#` is a common name for the row number.
+        if self.options.comment.is_none() && header.raw.starts_with('#') && header.fields[0].text != "#" {
+            let shown = quoted(header.raw);
+            let message = format_args!("{shown} is read as the header, but looks like a comment; {COMMENT_REMEDY}");
             self.sheet.report.warn(header.line, message);
         }
         Ok(header)
@@ -278,6 +305,32 @@ impl Reader<'_> {
         }
     }
 
+    /// Warns about a comment at the end of a row.
+    fn check_last_field(&mut self, record: &Record<'_>) {
+        if self.options.comment.is_none()
+            && let Some(Field { text, is_quoted: false }) = record.fields.last()
+            && text.contains('#')
+            && (text.contains(" # ") || (text.starts_with("# ") && record.fields.len() > 1))
+        {
+            let remedy = "remove it, or pass --comment '' to confirm";
+            let message =
+                format_args!("{} is read as a value, but seems to end with a comment; {remedy}", quoted(text));
+            self.sheet.report.warn_once("comment", record.line, message);
+        }
+    }
+
+    /// Warns about the continuation lines in the output of `psql --tuples-only`, which has no rule to recognize it by.
+    fn check_continuation(&mut self, record: &Record<'_>, rest: &str) {
+        let raw = record.raw;
+        if self.delimiter == b'|'
+            && raw.starts_with(' ')
+            && (raw.contains("+| ") || (raw.ends_with('+') && rest.trim_start_matches(' ').starts_with('|')))
+        {
+            let message = "a value seems to continue on the next line, which is read as a row; export with psql --csv";
+            self.sheet.report.warn_once("mark", record.line, message);
+        }
+    }
+
     fn check_total(&mut self, last: &Record<'_>) {
         let label = last.fields[0].text.trim_end_matches(':');
         let is_total = ["total", "totals", "grand total", "sum"].iter().any(|word| word.eq_ignore_ascii_case(label));
@@ -293,7 +346,10 @@ impl Reader<'_> {
             None => format!("the header has {width}"),
         };
         let or_options = if self.sheet.rows() == 0 { ", or check --delimiter and --skip-lines" } else { "" };
-        let remedy = format!("provide one field per column, and quote fields that contain the delimiter{or_options}");
+        let remedy = match record.raw.trim_start().starts_with('#') {
+            true => "pass --comment '#' if the line is a comment".to_owned(),
+            false => format!("provide one field per column, and quote fields that contain the delimiter{or_options}"),
+        };
         at(record.line, format!("the record has {fields} fields, but {expected}"), remedy)
     }
 }

@@ -53,6 +53,15 @@ impl Record<'_> {
     }
 }
 
+/// The parts of the dialect that are never detected.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::parsers) struct Syntax<'a> {
+    /// Lines that start with this text are skipped, unless it is empty.
+    pub(super) comment: &'a str,
+    /// Whether padding and text after a closing quote belong to the field.
+    pub(super) is_verbatim: bool,
+}
+
 /// A position in delimited text.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Records<'a> {
@@ -61,11 +70,16 @@ pub(super) struct Records<'a> {
     pub(super) line: u64,
     pub(super) delimiter: u8,
     pub(super) has_quotes: bool,
+    pub(super) syntax: Syntax<'a>,
 }
 
 impl<'a> Records<'a> {
     /// Reads the next record into `record`, reusing its allocation. Returns `false` at the end of the text.
     pub(super) fn read(&mut self, record: &mut Record<'a>) -> Result<bool, Invalid> {
+        while !self.syntax.comment.is_empty() && self.rest[self.skip_padding(0)..].starts_with(self.syntax.comment) {
+            self.rest = self.rest.split_once('\n').map_or("", |(_, rest)| rest);
+            self.line += 1;
+        }
         if self.rest.is_empty() {
             return Ok(false);
         }
@@ -89,7 +103,11 @@ impl<'a> Records<'a> {
                 }
                 let is_padded = end > start && !(bytes[start].is_ascii_graphic() && bytes[end - 1].is_ascii_graphic());
                 let field = &text[start..end];
-                content = Cow::Borrowed(if is_padded { field.trim_matches([' ', '\t', '\u{a0}']) } else { field });
+                content = Cow::Borrowed(if is_padded && !self.syntax.is_verbatim {
+                    field.trim_matches([' ', '\t', '\u{a0}'])
+                } else {
+                    field
+                });
             }
             record.fields.push(Field { text: content, is_quoted });
             if end == bytes.len() || bytes[end] != self.delimiter {
@@ -105,6 +123,9 @@ impl<'a> Records<'a> {
     }
 
     fn skip_padding(&self, mut offset: usize) -> usize {
+        if self.syntax.is_verbatim {
+            return offset;
+        }
         let bytes = self.rest.as_bytes();
         while offset < bytes.len() && matches!(bytes[offset], b' ' | b'\t') && bytes[offset] != self.delimiter {
             offset += 1;
@@ -130,7 +151,13 @@ impl<'a> Records<'a> {
         }
         let content = &text[open + 1..close];
         self.line += content.matches('\n').count() as u64;
+        let content: Cow<'a, str> =
+            if has_doubled_quotes { content.replace("\"\"", "\"").into() } else { content.into() };
         let end = self.skip_padding(close + 1);
+        if self.syntax.is_verbatim {
+            let length = text[end..].find([char::from(self.delimiter), '\n', '\r']).unwrap_or(text.len() - end);
+            return Ok((content + &text[end..end + length], end + length));
+        }
         if text.as_bytes().get(end).is_some_and(|next| ![self.delimiter, b'\n', b'\r'].contains(next)) {
             let what = match self.line {
                 line if line == first_line => "text follows the closing quote of a field".to_owned(),
@@ -139,6 +166,6 @@ impl<'a> Records<'a> {
             let remedy = "close the quote, double any quotes inside the field, or pass --quotes false";
             return Err(at(first_line, what, remedy));
         }
-        Ok((if has_doubled_quotes { content.replace("\"\"", "\"").into() } else { content.into() }, end))
+        Ok((content, end))
     }
 }
