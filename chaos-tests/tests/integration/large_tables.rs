@@ -198,3 +198,21 @@ async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Re
     assert_eq!(client.query("SELECT n FROM cluster_events").await?.row_count(), 2);
     Ok(())
 }
+
+/// `statements_summary` has over 100 columns, so padding makes three of them many times larger.
+#[tokio::test(flavor = "multi_thread")]
+async fn narrow_push_of_a_built_in_table_succeeds_on_a_follower() -> anyhow::Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let follower = cluster.client(cluster.leader(1).await? % 3 + 1)?;
+    let columns =
+        [("digest", DataType::Text, ""), ("digest_text", DataType::Text, ""), ("exec_count", DataType::UInt64, "")];
+    let mut publisher = publisher(&follower, "a");
+    // Too large for a relayed push once padded, and then also for a batch.
+    for rows in [3_000_u64, 10_000] {
+        let row = |table: Table, n: u64| table.row([format!("{rows}.{n}").into(), "SELECT ?".into(), n.into()]);
+        publisher.push_whole(vec![(0..rows).fold(Table::new("statements_summary", &columns)?, row).snapshot()]).await?;
+        let sql = "SELECT COUNT(exec_count) AS n FROM cluster_statements_summary WHERE node_id = 'a'";
+        assert_eq!(follower.query(sql).await?.rows().next().unwrap().get::<u64>("n")?, rows);
+    }
+    Ok(())
+}

@@ -75,11 +75,22 @@ impl SchemasSeen {
     ///
     /// # Errors
     /// If the push as a whole is invalid.
-    pub fn delta_push(&mut self, mut wire: wire::Push) -> Result<DeltaPush, Invalid> {
+    pub fn delta_push(&mut self, wire: wire::Push) -> Result<DeltaPush, Invalid> {
+        self.within(wire, PUSH_BYTES_MAX)
+    }
+
+    /// Like [`SchemasSeen::delta_push`], for a push that another replica has accepted. It can be larger than it was on
+    /// the client's stream, where its schemas may have been numbers.
+    #[doc(hidden)]
+    pub fn relayed_push(&mut self, wire: wire::Push) -> Result<DeltaPush, Invalid> {
+        self.within(wire, 2 * PUSH_BYTES_MAX)
+    }
+
+    fn within(&mut self, mut wire: wire::Push, bytes_max: usize) -> Result<DeltaPush, Invalid> {
         // The sender has numbered the schemas even if the push is invalid.
         let schemas: Vec<_> = wire.tables.iter().map(|table| self.schema(table)).collect();
         wire.decompress_deltas()?;
-        at_most("the push", prost::Message::encoded_len(&wire), PUSH_BYTES_MAX, "bytes")?;
+        at_most("the push", prost::Message::encoded_len(&wire), bytes_max, "bytes")?;
         let wire::Push { node, epoch, sequence, tables, whole, refused, unchanged, deltas, .. } = wire;
         let node = required(node, "node")?.try_into()?;
         let refused = refused.into_iter().map(|refused| Err(TableRefusal::new(&refused.table, refused.why)));
@@ -134,6 +145,21 @@ mod tests {
             )
         };
         Push::new(node, 1, sequence, tables.iter().map(table).collect()).unwrap()
+    }
+
+    #[test]
+    fn a_push_at_the_size_limit_can_be_relayed_with_its_schema() {
+        let (mut sent, mut seen) = (SchemasSent::default(), SchemasSeen::default());
+        let mut large = push(1, &[("a", "x")]);
+        seen.push(sent.push(&large)).unwrap();
+        large.tables[0].rows = vec![vec!["x".repeat(58_000).into()]; 9];
+        let room = PUSH_BYTES_MAX - prost::Message::encoded_len(&sent.push(&large));
+        large.tables[0].rows[0][0] = "x".repeat(58_000 + room).into();
+        let accepted = seen.delta_push(sent.push(&large)).unwrap();
+
+        let relayed = SchemasSent::default().delta_push(&accepted);
+        assert!(prost::Message::encoded_len(&relayed) > PUSH_BYTES_MAX);
+        assert_eq!(SchemasSeen::default().relayed_push(relayed).unwrap().push, large);
     }
 
     #[test]

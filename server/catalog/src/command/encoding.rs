@@ -47,13 +47,13 @@ const COMPRESS_FROM_BYTES: usize = 512;
 /// The largest command, before compression: a batch, and a closing push beyond it.
 const PLAIN_BYTES_MAX: usize = 2 * limits::PUSH_BYTES_MAX;
 
-/// What a reader takes: more than any writer writes, so that what is in the log can be applied.
+/// The largest command that every release can read.
 const DECOMPRESSED_BYTES_MAX: usize = 2 * PLAIN_BYTES_MAX;
 
 /// A command that no log entry may carry.
 #[derive(Debug, thiserror::Error)]
-#[error("the command has {0} bytes; the limit is {PLAIN_BYTES_MAX}")]
-pub struct TooLarge(usize);
+#[error("the command has {0} bytes; the limit is {1}")]
+pub struct TooLarge(usize, usize);
 
 /// Why bytes are not a command.
 #[derive(Debug, thiserror::Error)]
@@ -113,8 +113,11 @@ impl Command {
             },
         };
         let body = body.expect("model types always encode");
-        if body.len() > PLAIN_BYTES_MAX {
-            return Err(TooLarge(body.len()));
+        // Padding a built-in table with NULLs can triple a push. Such a push is alone in its batch, and compresses well.
+        let is_single_push = matches!(self, Self::Pushes { pushes, .. } if pushes.len() == 1);
+        let limit = if is_single_push { DECOMPRESSED_BYTES_MAX } else { PLAIN_BYTES_MAX };
+        if body.len() > limit {
+            return Err(TooLarge(body.len(), limit));
         }
         let (compression, body) = match body.len() {
             0..COMPRESS_FROM_BYTES => (PLAIN, body),
@@ -411,7 +414,7 @@ mod tests {
     fn what_is_not_a_command_is_told_and_never_panics() {
         let mut newer = command("x").encode().unwrap();
         newer[0] = VERSION_MAX + 1;
-        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 8"));
+        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 9"));
         let whole = command(&"long ".repeat(1000)).encode().unwrap();
         for length in 0..whole.len() {
             assert!(Command::decode(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());

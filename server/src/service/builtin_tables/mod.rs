@@ -47,6 +47,12 @@ struct Published {
     is_open: bool,
 }
 
+impl Published {
+    fn widest(&self) -> &TableSchema {
+        self.extended.as_ref().unwrap_or(&self.schema)
+    }
+}
+
 /// What replicas say of their queries are some of the columns that databases have.
 const OF_REPLICAS: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
 
@@ -94,6 +100,18 @@ pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
             Some(column) => own.schema.position(column.as_str()).is_some(),
             None => !own.is_open,
         })
+}
+
+/// An upper bound on the NULLs that [`conformed`] adds to a table's rows.
+pub(crate) fn padding(table: &TableSnapshot) -> usize {
+    let padded = TABLES.get(table.schema.name.as_str()).filter(|published| !published.is_open);
+    let columns = padded.map_or(0, |published| published.widest().columns.len());
+    table.rows.len() * columns.saturating_sub(table.schema.columns.len())
+}
+
+/// The largest schema, with comments, from which [`conformed`] takes a table's columns.
+pub(crate) fn widest_schema(table: &TableName) -> Option<&'static TableSchema> {
+    TABLES.get(table.as_str()).map(Published::widest)
 }
 
 /// The push with its tables as the code has them; those that cannot be are refused in it.

@@ -198,7 +198,7 @@ impl IngestService {
         outcome
     }
 
-    async fn take_in(&self, mut push: DeltaPush, entrance: &Entrance) -> Outcome {
+    async fn take_in(&self, push: DeltaPush, entrance: &Entrance) -> Outcome {
         let replica = self.group.replica();
         if let Some(why) = self.disk.exhausted() {
             return Err(exhausted(format!("replica {replica}: {why}")));
@@ -209,7 +209,6 @@ impl IngestService {
         {
             return Err(not_written(invalid.to_string()));
         }
-        push.push = conformed(push.push);
         let state = self.group.state_reader().newest();
         if let Some(message) = self.limits.get().over_nodes(&state, &push.push.node) {
             return Ok(PushOutcome::Refused { message });
@@ -311,8 +310,13 @@ async fn commit(
     let (over, _on_their_way) = quotas.admit(batch.iter().map(|waiting| &waiting.push.push), &reader);
     let state = reader.newest();
     let taken = batch.iter().zip(&over).filter(|(_, over)| over.is_none());
-    let pushes: Vec<_> =
-        taken.map(|(waiting, _)| quotas.stamped_with_deltas(waiting.push.clone(), &state, group)).collect();
+    // Only the leader pads built-in tables: a padded push can be too large to relay.
+    let stamped = |(waiting, _): (&Waiting, _)| {
+        let mut message = waiting.push.clone();
+        message.push = conformed(message.push);
+        quotas.stamped_with_deltas(message, &state, group)
+    };
+    let pushes: Vec<_> = taken.map(stamped).collect();
     let proposal = Proposal::delta_pushes(clock::now_us(), pushes);
     match tokio::time::timeout_at(deadline, group.propose(&proposal)).await {
         Ok(Ok(outcomes)) => {

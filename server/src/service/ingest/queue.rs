@@ -13,6 +13,7 @@ use unum_proto::model::{DeltaPush, Push, ReplicaId, TableDelta, TableSchema, Tab
 
 use super::outcome::{Outcome, exhausted, unknown};
 use super::overload::ShedPushes;
+use crate::service::builtin_tables;
 
 /// A batch that has this many bytes is closed. Half of it is 0.8 to 0.9 × as many pushes of 1 KiB; more delays what is behind it.
 const BATCH_BYTES: usize = 128 * 1024;
@@ -94,7 +95,8 @@ impl Entrance {
         let room = room.ok_or_else(|| {
             full(format!("more than {QUEUED_BYTES_MAX} bytes of pushes are queued at replica {replica}"))
         })?;
-        let bytes = bytes + base_bytes / BASE_BYTES_PER_BATCH_BYTE;
+        let padding = push.push.tables.iter().map(builtin_tables::padding).sum::<usize>();
+        let bytes = bytes + padding + base_bytes / BASE_BYTES_PER_BATCH_BYTE;
         let (answer, outcome) = oneshot::channel();
         self.pushes
             .try_send(Waiting { push, bytes, since: Instant::now(), answer, room })
@@ -175,7 +177,8 @@ fn grows_by(waiting: &Waiting, schemas: &mut Vec<Arc<TableSchema>>) -> usize {
     let mut bytes = waiting.bytes;
     for table in &waiting.push.push.tables {
         if !schemas.contains(&table.schema) {
-            bytes += schema_bytes(&table.schema);
+            let padded = builtin_tables::widest_schema(&table.schema.name).map_or(0, schema_bytes);
+            bytes += schema_bytes(&table.schema).max(padded);
             schemas.push(Arc::clone(&table.schema));
         }
     }
@@ -201,7 +204,7 @@ fn push_bytes(push: &Push) -> usize {
 mod tests {
     use futures::FutureExt;
     use unum_catalog::{Command, StampedPush};
-    use unum_proto::model::{NodeDescription, NodeKey, PushOutcome, RetryReason};
+    use unum_proto::model::{DataType, NodeDescription, NodeKey, PushOutcome, RetryReason};
 
     use super::*;
 
@@ -226,6 +229,22 @@ mod tests {
             assert!(Command::decode(&entry).is_ok());
         }
         assert_eq!(decided, BATCH_PUSHES + 1);
+    }
+
+    #[tokio::test]
+    async fn a_batch_of_narrow_built_in_tables_is_one_log_entry_after_padding() {
+        let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
+        let schema = Arc::new(TableSchema::of("statements_summary", &[("digest", DataType::Text, "")]).unwrap());
+        let pushes = (0..20).map(|number| {
+            let mut narrow = push(number, 0);
+            narrow.push.tables = vec![TableSnapshot::new(Arc::clone(&schema), vec![vec!["d".into()]; 500], 1)];
+            entrance.wait(narrow, 0)
+        });
+        let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
+        assert!(pushes.as_mut().now_or_never().is_none());
+        let padded = |waiting: Waiting| StampedPush::new(builtin_tables::conformed(waiting.push.push));
+        let pushes = queue.batch().await.unwrap().into_iter().map(padded).collect();
+        Command::Pushes { received_at_us: 0, pushes }.encode().unwrap();
     }
 
     #[tokio::test]
