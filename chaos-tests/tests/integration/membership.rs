@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use anyhow::Context;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, free_address, run, until, until_in};
-use unum_client::{Change, Error};
+use unum_client::{Change, Client, Error};
 
 fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
     let endpoints = cluster.endpoints().join(",");
@@ -362,21 +363,43 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
 
 /// By a reserve that no disk has.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_room_lets_another_one_lead() -> anyhow::Result<()> {
+async fn leader_with_a_full_disk_transfers_leadership_every_time() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let client = cluster.client_of_all()?;
     let set = format!("SET CONFIG 'unum_{leader}' storage.disk_reserve_bytes = {}", 1_u64 << 40);
-    // As soon as it has published what can be set of it.
-    until("the setting is taken", async || client.query(&set).await.ok().map(drop)).await?;
+    // A replica that publishes after the change would inherit it, and no healthy voter would remain.
+    until_settings_are_published(&client, 3).await?;
+    assert!(client.query(&set).await?.warnings.is_empty());
     let another = async || {
         let now = cluster.leader(1).await.ok()?;
         (now != leader).then_some(now)
     };
-    let now = until("another one leads", another).await?;
+    until("another replica leads", another).await.with_context(|| cluster.log(leader))?;
     publisher(&client, "a").push(counter(7)).await?;
-    assert_eq!(cluster.leader(1).await?, now);
+
+    cluster.make_leader(leader).await?;
+    until("another replica leads again", another).await.with_context(|| cluster.log(leader))?;
+    publisher(&client, "b").push(counter(8)).await?;
+    assert_ne!(cluster.leader(1).await?, leader);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn setting_of_one_replica_warns_if_an_unpublished_member_will_inherit_it() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    until_settings_are_published(&client, 1).await?;
+    client.change(Change::add_member(2.into(), &free_address()?)?).await?;
+    let warnings = client.query("SET CONFIG 'unum_1' storage.disk_reserve_bytes = 0").await?.warnings;
+    assert!(warnings.iter().any(|warning| warning.contains("will inherit this change: unum_2;")), "{warnings:?}");
+    Ok(())
+}
+
+async fn until_settings_are_published(client: &Client, replicas: usize) -> anyhow::Result<()> {
+    let sql = "SELECT DISTINCT node_id FROM cluster_config WHERE node_type = 'unum'";
+    let published = async || client.query(sql).await.ok().filter(|rows| rows.row_count() == replicas).map(drop);
+    until("all replicas have published their settings", published).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

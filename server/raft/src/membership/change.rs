@@ -186,6 +186,12 @@ impl Group {
 
     /// A voter whose disk is well, and that can take the lead at once: the one that is furthest of those that are there and lack little.
     pub fn fitter(&self) -> Option<ReplicaId> {
+        self.healthy_followers().first().copied()
+    }
+
+    /// The reachable, caught-up voters without an alarm that keeps them from leading, longest log first.
+    #[doc(hidden)]
+    pub fn healthy_followers(&self) -> Vec<ReplicaId> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let is_heard = |id: &ReplicaId| {
             let answered = metrics.heartbeat.as_ref().and_then(|answered| answered.get(id)?.as_ref());
@@ -193,7 +199,9 @@ impl Group {
         };
         let others = self.members_to_be().members.into_iter().filter(|member| member.role == Role::Follower);
         let others = others.filter(|member| is_heard(&member.id) && lacks_little(member).is_ok());
-        others.filter(|member| self.is_fit(member.id)).max_by_key(|member| member.last_log).map(|member| member.id)
+        let mut healthy: Vec<_> = others.filter(|member| self.is_fit(member.id)).collect();
+        healthy.sort_by_key(|member| member.last_log);
+        healthy.iter().rev().map(|member| member.id).collect()
     }
 
     /// Whether another replica says nothing that keeps it from leading.

@@ -20,8 +20,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The disk has to be bad for so many looks in a row before the lead goes: each change of it costs a moment.
 const LOOKS: u32 = 3;
 
-/// So long a leader does not try again: whoever had the lead from it may have given it back.
-const TRIED_PAUSE: Duration = Duration::from_secs(120);
+/// How long a replica keeps leading with a slow disk after it has transferred leadership once. Disks that are slow only
+/// under a leader's load would otherwise pass leadership around. A full disk has no pause, because it rejects all pushes.
+const SLOW_DISK_PAUSE: Duration = Duration::from_secs(120);
 
 /// Writes that take longer are slow: everybody waits for them …
 const SLOW: Duration = Duration::from_millis(500);
@@ -57,7 +58,8 @@ impl Pace {
 
 /// Runs as long as the replica.
 pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certificates: Option<Certificates>) {
-    let (mut pace, mut bad_for, mut tried) = (Pace::default(), 0, None::<Instant>);
+    let (mut pace, mut bad_for) = (Pace::default(), 0);
+    let (mut transferred_at, mut failed_target) = (None::<Instant>, None);
     loop {
         ticker::next(LOOK_INTERVAL).await;
         group.raise(AlarmKind::DiskFull, disk.exhausted().map(|_| disk.free_bytes()));
@@ -67,18 +69,24 @@ pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certifi
         let hours = certificates.as_ref().and_then(|certificates| ends_soon(certificates, clock::now_us()));
         group.raise(AlarmKind::CertificateEnds, hours);
 
-        let why = group.own_alarms().into_iter().find(Alarm::is_of_disk).filter(|_| group.leads());
+        let may_be_slow = transferred_at.is_some_and(|at| at.elapsed() < SLOW_DISK_PAUSE);
+        let must_transfer = |alarm: &Alarm| alarm.is_of_disk() && !(may_be_slow && alarm.kind == AlarmKind::SlowDisk);
+        let why = group.own_alarms().into_iter().find(must_transfer).filter(|_| group.leads());
         bad_for = if why.is_some() { bad_for + 1 } else { 0 };
-        if bad_for < LOOKS || tried.is_some_and(|at| at.elapsed() < TRIED_PAUSE) {
+        let Some(why) = why.filter(|_| bad_for >= LOOKS) else { continue };
+        // After a failure, prefer another voter.
+        let Some(to) = group.healthy_followers().into_iter().min_by_key(|id| Some(*id) == failed_target) else {
             continue;
-        }
-        let (Some(why), Some(to)) = (why, group.fitter()) else { continue };
-        tried = Some(Instant::now());
+        };
         match group.transfer_leader(Some(to)).await {
             Ok(leader) => {
+                (transferred_at, failed_target) = (Some(Instant::now()), None);
                 tracing::warn!(%why, leader = u64::from(leader), "leadership transferred to a replica with a healthy disk")
             }
-            Err(error) => tracing::warn!(%error, %why, "leadership transfer failed"),
+            Err(error) => {
+                failed_target = Some(to);
+                tracing::warn!(%error, %why, to = u64::from(to), "leadership transfer failed; retrying");
+            }
         }
     }
 }

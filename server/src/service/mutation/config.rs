@@ -15,7 +15,8 @@ use unum_catalog::config::{
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{ChangeId, NodeKey, Principal};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, Principal};
+use unum_raft::Group;
 use unum_sql::configure::{Chosen, Configure, What, settings_read};
 use unum_sql::{Read, instance, nearest};
 
@@ -129,7 +130,10 @@ async fn proposal(
         What::Rollback(of) => (ConfigWish::Rollback { of: *of }, Vec::new()),
         What::Set { chosen, assignments } => {
             let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
-            let (assignments, warnings) = chosen_assignments((state, &rights), chosen, assignments)?;
+            let (assignments, mut warnings) = chosen_assignments((state, &rights), chosen, assignments)?;
+            if matches!(chosen, Chosen::Node(_)) {
+                warnings.extend(inheritance_warning(author.group, state, &assignments));
+            }
             (set(configure, assignments, state), warnings)
         }
         What::Update { condition, value } => {
@@ -186,6 +190,21 @@ fn check_replicas(own: &Own, state: &State, assignments: &[Assignment]) -> Resul
         assignments.iter().filter(|assignment| assignment.nodes.iter().any(|node| settings.contains_key(node)));
     let changed: Vec<_> = of_replicas.map(|assignment| assignment.key.as_str()).collect();
     (own.go_together)(&settings, &changed).map_err(|why| refused(why.to_string()))
+}
+
+/// A setting of the only replica that has published counts as cluster-wide, so members that publish later inherit it.
+fn inheritance_warning(group: &Group, state: &State, assignments: &[Assignment]) -> Option<String> {
+    let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
+    let members = group.members().members.into_iter().map(|member| NodeKey::of_replica(member.id));
+    let (published, late): (Vec<_>, Vec<_>) = members.partition(|node| state.config.since.contains_key(node));
+    let is_inherited = state.level() >= FeatureLevel::V2 && !published.is_empty() && published.iter().all(is_assigned);
+    let late = late.iter().map(|node| node.id.as_str()).collect::<Vec<_>>().join(", ");
+    (is_inherited && !late.is_empty()).then(|| {
+        format!(
+            "members that have not published their settings yet will inherit this change: {late}; to limit it to one \
+             replica, roll it back and repeat it when they are listed in cluster_config"
+        )
+    })
 }
 
 /// What a node has from its next start on, by key.
