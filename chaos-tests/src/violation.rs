@@ -1,7 +1,6 @@
 //! Reporting of guarantee violations, which load, timing or a slow machine can never excuse.
 //!
-//! CI retries other failures once, in isolation. A violation fails CI immediately: `.ci/tests` searches the output for
-//! [`BROKEN`].
+//! `unum-trial` and `unum-chaos` recognize a violation by [`BROKEN`], which separates it from a failure of the test setup.
 
 use std::fmt;
 

@@ -16,7 +16,9 @@ use unum_chaos_tests::sql_diff::runner::{Runner, Word};
 use unum_chaos_tests::sql_diff::{corpus, mariadb};
 use unum_chaos_tests::trials::{ALL, Case, Trial};
 
-/// The exit code that no second try may hide.
+const USAGE: u8 = 2;
+
+/// The exit code for a violated guarantee.
 const PROMISE_BROKEN: u8 = 3;
 
 /// Run tests that are slow or nondeterministic, or need load, root or external tools.
@@ -171,6 +173,10 @@ fn main() -> anyhow::Result<ExitCode> {
             let is_known = |wanted: &String| trial.cases.iter().any(|case| case.name == wanted);
             if let Some(unknown) = case.as_ref().filter(|wanted| !is_known(wanted)) {
                 anyhow::bail!("{name} has no case {unknown:?}; `unum-trial list` names them");
+            }
+            if slice && case.is_none() && !trial.cases.iter().any(|case| case.in_slice) {
+                tell(&format!("{name} has no slice, so nothing ran; omit --slice to run its cases"));
+                return Ok(ExitCode::from(USAGE));
             }
             let wanted = |of: &Case| match &case {
                 Some(wanted) => of.name == wanted,

@@ -9,3 +9,22 @@ pub mod release;
 pub mod sandbox;
 pub mod terminal;
 pub mod third_party;
+
+use unum_client::Error;
+
+/// Asserts that `result` is an error whose message contains `expected`.
+#[track_caller]
+pub fn assert_fails<T>(result: Result<T, impl std::fmt::Display>, expected: &str) {
+    let Err(error) = result else { panic!("succeeded instead of failing with {expected:?}") };
+    let message = format!("{error:#}");
+    assert!(message.contains(expected), "failed with {message:?} instead of {expected:?}");
+}
+
+/// Asserts that a request ended without an answer, as opposed to a result or a refusal.
+#[track_caller]
+pub fn assert_unanswered<T>(result: Result<T, Error>) {
+    let error = result.err();
+    let is_unanswered =
+        matches!(error, Some(Error::Deadline { .. } | Error::OutcomeUnknown { .. } | Error::Unreachable { .. }));
+    assert!(is_unanswered, "expected no answer, but the error is {error:?}");
+}

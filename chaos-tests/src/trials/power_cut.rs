@@ -17,7 +17,11 @@ use crate::violation::Promise;
 pub(super) const TRIAL: Trial = Trial {
     name: "power-cut",
     about: "the power goes, and what was acknowledged is there when it comes back (root)",
-    cases: &[case!(long 900 one_voter_loses_power), case!(long 900 all_voters_lose_power)],
+    cases: &[
+        case!(slice 120 three_cuts_of_one_voter),
+        case!(long 900 one_voter_loses_power),
+        case!(long 900 all_voters_lose_power),
+    ],
 };
 
 /// More than one value of the store may have: it has to be split.
@@ -29,8 +33,9 @@ const IMAGE_MIB: u64 = 96;
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 60\nraft_log_entries_kept = 20\n\
                       [storage]\ndisk_reserve_bytes = 0\ndisk_spare_bytes = 0\n";
 
-/// Cuts the power again and again; returns how many pushes had been acknowledged before the cuts.
-async fn cuts(size: u64, cuts: i64) -> anyhow::Result<i64> {
+/// Cuts the power of all `size` voters repeatedly, and checks every acknowledged push after each cut.
+async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
+    cannot_run(missing(true, &["mkfs.ext4", "losetup", "cp"]))?;
     let mut cluster = Cluster::prepare_with(Setup { disk_mib: Some(IMAGE_MIB), ..Setup::plain(size, CONFIG) })?;
     cluster.start_all().await?;
     let all: Vec<u64> = (1..=size).collect();
@@ -58,21 +63,18 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<i64> {
     for id in &all {
         anyhow::ensure!(cluster.stop(*id)? == Some(0), "replica {id} does not stop");
     }
-    Ok(checked)
+    tell(&format!("{cuts} power cuts of {size} voter(s): {checked} acknowledged pushes, none lost"));
+    Ok(())
+}
+
+async fn three_cuts_of_one_voter(_: u64) -> anyhow::Result<()> {
+    cuts(1, 3).await
 }
 
 async fn one_voter_loses_power(_: u64) -> anyhow::Result<()> {
-    const CUTS: i64 = 30;
-    cannot_run(missing(true, &["mkfs.ext4", "losetup", "cp"]))?;
-    let pushes = cuts(1, CUTS).await?;
-    tell(&format!("{CUTS} cuts of the only voter: {pushes} acknowledged pushes, none lost, all opened"));
-    Ok(())
+    cuts(1, 30).await
 }
 
 async fn all_voters_lose_power(_: u64) -> anyhow::Result<()> {
-    const CUTS: i64 = 10;
-    cannot_run(missing(true, &["mkfs.ext4", "losetup", "cp"]))?;
-    let pushes = cuts(3, CUTS).await?;
-    tell(&format!("{CUTS} cuts of all three: {pushes} acknowledged pushes, none lost, all opened"));
-    Ok(())
+    cuts(3, 10).await
 }

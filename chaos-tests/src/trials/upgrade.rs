@@ -219,8 +219,7 @@ impl Upgrade {
         self.unum(Version::Old, &["sql", "-e", &format!("SET CONFIG agent round = {} WAIT 30s", self.round)])?;
         self.until_both_agents("cluster_config", &format!("value = '{}'", self.round)).await?;
         self.until_both_agents("cluster_load", &format!("revision > {revision}")).await?;
-        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}"))
-            .await?;
+        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}")).await?;
         self.verify_history().await
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, free_address, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
 
@@ -121,8 +122,8 @@ async fn dashboard_and_alerts_match_the_metrics_of_a_real_cluster() -> anyhow::R
     let mut replaced = publisher(&client, "a");
     replaced.push(counter(1)).await?;
     publisher(&client, "a").taking_over().push(counter(2)).await?;
-    assert!(replaced.push(counter(3)).await.is_err());
-    assert!(client.query("SELECT id FROM replicas").await.is_err());
+    assert_fails(replaced.push(counter(3)).await, "is held by epoch");
+    assert_fails(client.query("SELECT id FROM replicas").await, "more than 1 rows");
 
     let scraped = async || prometheus.has_data("count(unum_raft_term) == 3").ok()?.then_some(());
     until("Prometheus has scraped every replica", scraped).await.with_context(|| prometheus.process.log())?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder, Row, SslOpts, Value};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, run, until};
 use unum_chaos_tests::harness::databases::{self, Database, Kind};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
@@ -233,7 +234,7 @@ async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
     assert_eq!(code(&ended.expect_err("it was killed")), 1317);
     assert_eq!(client.query_first::<i64, _>("SELECT 1").await?, Some(1));
     other.query_drop(format!("KILL {id}")).await?;
-    assert!(client.query_drop("SELECT 1").await.is_err());
+    assert!(client.query_drop("SELECT 1").await.unwrap_err().is_fatal(), "the connection must be closed");
     Ok(())
 }
 
@@ -262,7 +263,7 @@ async fn whoever_has_a_password_shows_it_over_tls() -> anyhow::Result<()> {
     assert_eq!(code(&denied), 1142);
     // Another password ends what the one before had opened.
     root.query("ALTER USER ann IDENTIFIED BY 'another one'").await?;
-    assert!(ann.query_drop("SELECT id FROM nodes").await.is_err());
+    assert_fails(ann.query_drop("SELECT id FROM nodes").await, "the password of ann has changed");
     assert_eq!(code(&open("ann", "correct horse").await?.expect_err("it was changed")), 1045);
     open("ann", "another one").await??;
     Ok(())
@@ -286,7 +287,7 @@ async fn hundreds_of_connections_are_served_and_go_on_elsewhere() -> anyhow::Res
     assert_eq!(ids.into_iter().flatten().collect::<BTreeSet<_>>().len(), MANY);
 
     cluster.kill(leader)?;
-    assert!(asked(&mut all).await.is_err());
+    assert!(asked(&mut all).await.unwrap_err().is_fatal(), "the connections must be closed");
     // What a pool does: it connects again, to whichever replica its list has next.
     let opts = patient(&cluster.member(leader % 3 + 1).mysql_addr)?;
     until("another one answers", async || {

@@ -54,6 +54,7 @@ async fn count(client: &Client, sql: &str) -> Option<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
@@ -131,6 +132,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut cluster = Cluster::prepare(1, "")?;

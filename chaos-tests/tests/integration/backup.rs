@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
 
 fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
@@ -44,6 +45,7 @@ fn hash(text: &str) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -86,7 +88,7 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     cluster.spawn(3)?;
     let stranger = async || cluster.log(3).contains("replica started").then_some(());
     until("the old one runs", stranger).await?;
-    assert!(read_counter(&cluster.client(3)?.with_timeout(Duration::from_secs(2)), "a").await.is_err());
+    assert_unanswered(read_counter(&cluster.client(3)?.with_timeout(Duration::from_secs(2)), "a").await);
     until_counts(&cluster, 1, 9).await
 }
 
@@ -171,6 +173,7 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(2).await?;
     let until_both_have = async |client: &unum_client::Client, value: &str, after: u64| {

@@ -21,6 +21,7 @@ async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     cluster.spawn(1)?;
@@ -61,6 +62,7 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
 
 /// Two of three lost their disks, and the third is away: nobody can know that there was a group.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     // A replica knows the directory of another one when it has heard of it twice.
@@ -162,6 +164,7 @@ async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow
 
 /// Who is at a founder's address now may be another replica, and shows a certificate of its own.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_founder_without_its_disk_hears_of_the_group_from_whoever_has_the_others_places() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
     cluster.start_all().await?;

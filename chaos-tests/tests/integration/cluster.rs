@@ -7,6 +7,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run
 use unum_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_push_acknowledged_anywhere_is_in_every_later_answer_everywhere() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let clients = [cluster.client(1)?, cluster.client(2)?, cluster.client(3)?];
@@ -89,6 +90,7 @@ async fn pushes_and_queries_go_on_when_the_leader_is_killed() -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_agent_goes_on_through_the_leaders_death() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let args = ["agent", "--node-type", "tikv", "--id", "tikv_1", "--interval", "50ms", "--endpoints"];
@@ -133,6 +135,7 @@ async fn without_a_majority_there_is_an_error_at_the_deadline_and_no_stale_row()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn all_replicas_stop_on_sigterm_and_continue_from_their_directories() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let before = publisher(&cluster.client(1)?, "a").push(counter(7)).await?.revision;
@@ -154,6 +157,7 @@ async fn all_replicas_stop_on_sigterm_and_continue_from_their_directories() -> a
 /// What it had acknowledged may be more than what it finds applied: openraft would let it lead on, and answer reads from
 /// less.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_leader_that_restarts_at_once_is_elected_before_it_answers() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -162,7 +166,9 @@ async fn a_leader_that_restarts_at_once_is_elected_before_it_answers() -> anyhow
     for value in 1..=50 {
         publisher.push(counter(value)).await?;
     }
+    // On a busy machine, an election may have replaced the leader during the pushes.
     let before = term(&client).await?;
+    let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
@@ -178,6 +184,7 @@ async fn term(client: &Client) -> anyhow::Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_that_missed_more_than_the_log_keeps_catches_up_by_raft_snapshot() -> anyhow::Result<()> {
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
     let mut cluster = Cluster::start_with(3, config).await?;

@@ -299,6 +299,7 @@ async fn a_session_expires_unless_its_own_replica_renews_it() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs curl"]
 async fn over_tls_the_cookie_is_secure_and_a_browsers_certificate_needs_the_console() -> Result<()> {
     if let Some(why) = missing(false, &["curl"]) {
         skip(&why);
@@ -339,6 +340,7 @@ async fn over_tls_the_cookie_is_secure_and_a_browsers_certificate_needs_the_cons
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root and curl"]
 async fn plaintext_from_the_network_gets_no_login_form() -> Result<()> {
     // This address exists only in the test's network namespace.
     const SERVER: &str = "192.0.2.1";
@@ -386,6 +388,7 @@ fn report_request(changes: Json) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_report_equals_that_of_the_command_with_the_same_grants() -> Result<()> {
     let (cluster, authority) = cluster_with_reader(1).await?;
     let (root, console) = (cluster.client(1)?, Http::console(&cluster.member(1).http_addr));

@@ -4,15 +4,14 @@
 //! reads it as startup does. The check must either report the corruption and how to rejoin, or find the original vote,
 //! log chain, and final revision and state hash. Anything else is silent data loss.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, write_key_file};
 use unum_chaos_tests::harness::host::tell;
-
-/// Cases of this run, spread over the files by their length and over the kinds of damage.
-const CASES: u64 = 320;
 
 /// Cases that run side by side.
 const WORKERS: u64 = 4;
@@ -167,7 +166,21 @@ struct Original {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_is_detected_or_harmless_and_never_silent() -> anyhow::Result<()> {
+#[ignore = "slow tier"]
+async fn damage_is_detected_or_harmless() -> anyhow::Result<()> {
+    assert!(detected_cases(0..16).await? > 0, "no case hit anything");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: 304 more cases"]
+async fn damage_is_detected_or_harmless_in_many_places() -> anyhow::Result<()> {
+    assert!(detected_cases(16..320).await? > 80, "too little was hit to mean anything");
+    Ok(())
+}
+
+/// Checks that no case is silent, and returns how many were detected. The case number selects the place and the damage.
+async fn detected_cases(cases: Range<u64>) -> anyhow::Result<u64> {
     let dir = tempfile::Builder::new().prefix("unum-damage-").tempdir()?;
     let (plain, encrypted) = (dir.path().join("plain"), dir.path().join("encrypted"));
     let originals = Arc::new([stopped_replica(&plain, false).await?, stopped_replica(&encrypted, true).await?]);
@@ -175,16 +188,17 @@ async fn damage_is_detected_or_harmless_and_never_silent() -> anyhow::Result<()>
     // The judge itself: a state that lost a push and still checks would be seen.
     let whole = &originals[0].whole;
     let finished = |stdout: String| Finished { code: Some(0), stdout, stderr: String::new() };
-    assert!(judge(whole, &finished(whole.replace("state hash", "state hash 1"))).is_err());
+    assert_fails(judge(whole, &finished(whole.replace("state hash", "state hash 1"))), "silently other");
     let first = whole.lines().find_map(log).map(|(first, _)| first).unwrap_or_default();
     let begins = |at: u64| finished(whole.replace(&format!("log entries {first} "), &format!("log entries {at} ")));
-    assert!(judge(whole, &begins(first + 1)).is_err() && judge(whole, &begins(0)).is_ok());
+    assert_fails(judge(whole, &begins(first + 1)), "silently other");
+    assert_eq!(judge(whole, &begins(0)), Ok("harmless"));
 
     let workers = (0..WORKERS).map(|worker| {
         let (dir, originals) = (dir.path().to_owned(), Arc::clone(&originals));
         tokio::task::spawn_blocking(move || -> anyhow::Result<Vec<(String, Result<&'static str, String>)>> {
             let mut judged = Vec::new();
-            for case in (worker..CASES).step_by(WORKERS as usize) {
+            for case in (cases.start + worker..cases.end).step_by(WORKERS as usize) {
                 // Every other one of a worker.
                 let original = &originals[(case / WORKERS % 2) as usize];
                 let damaged = dir.join(case.to_string());
@@ -207,10 +221,9 @@ async fn damage_is_detected_or_harmless_and_never_silent() -> anyhow::Result<()>
             }
         }
     }
-    println!("{CASES} cases: {detected} detected, {harmless} harmless, {} wrong", wrong.len());
+    eprintln!("cases {cases:?}: {detected} detected, {harmless} harmless, {} wrong", wrong.len());
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    assert!(detected > CASES / 4, "too little was hit to mean anything");
-    Ok(())
+    Ok(detected)
 }
 
 /// A node that says so much that its push is known on the disk, where nothing hides it.
@@ -233,6 +246,7 @@ async fn files_with_a_push(encrypted: bool) -> anyhow::Result<(Cluster, usize)> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_encrypted_directory_says_nothing_and_its_key_can_be_replaced() -> anyhow::Result<()> {
     assert!(files_with_a_push(false).await?.1 >= 3, "what is looked for is there where nothing hides it");
     let (mut cluster, found) = files_with_a_push(true).await?;

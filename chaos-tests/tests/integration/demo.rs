@@ -11,6 +11,7 @@ use unum_client::Client;
 use crate::console_api::Http;
 
 #[test]
+#[ignore = "slow tier"]
 fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
     let temporary = tempfile::tempdir()?;
     let output = Command::new(binary("unumd")?)
@@ -28,6 +29,7 @@ fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_wrong_statement_ends_the_demo_with_1() -> anyhow::Result<()> {
     let output = Command::new(binary("unumd")?).args(["demo", "-e", "SELECT * FROM nodess"]).output()?;
     assert_eq!(output.status.code(), Some(1));
@@ -66,6 +68,7 @@ async fn await_values(client: &Client, sql: &str, expected: &[&str]) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     const REGRESSED: &str = "SELECT node_id AS v FROM cluster_statements_summary
         WHERE digest_text LIKE '%FROM invoices%' AND db_time_per_second > 2 ORDER BY 1";

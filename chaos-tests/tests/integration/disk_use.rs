@@ -10,6 +10,7 @@ const NODES: usize = 150;
 const PAYLOAD_BYTES: usize = 60_000;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_was_removed_gives_back_its_disk() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(1, CONFIG).await?;
     let client = cluster.client(1)?;

@@ -21,6 +21,7 @@ async fn term(client: &Client) -> Option<u64> {
 
 /// A group whose names are gone keeps its connections; when its leader dies, the others elect one, and no more.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn names_that_are_gone_end_no_connection_and_cause_no_election() -> anyhow::Result<()> {
     if let Some(why) = Namespace::unavailable() {
         skip(&why);

@@ -51,6 +51,7 @@ fn assert_nothing_passed(done: &Finished) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, RELAXED)?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
@@ -121,6 +122,7 @@ async fn detects_an_upgrade_that_is_not_finalized() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs faketime"]
 async fn detects_clock_skew() -> anyhow::Result<()> {
     if let Some(why) = Setup::clocks_unavailable() {
         skip(&why);
@@ -138,6 +140,7 @@ async fn detects_clock_skew() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs faketime"]
 async fn detects_expiring_certificates() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let flags = connection_flags(&cluster)?;
@@ -179,6 +182,7 @@ async fn slow_proxy(to: String, delay: Duration) -> anyhow::Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn detects_peer_latency() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(2, RELAXED)?;
     let peers = cluster.peers();

@@ -32,6 +32,7 @@ fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyho
 
 /// With the words of docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();
@@ -101,6 +102,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
 
 /// As an operator does it, with the words of docs/SECURITY.md; and the leader dies between two agents.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();

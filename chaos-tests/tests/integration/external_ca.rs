@@ -86,6 +86,7 @@ impl Company {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs OpenSSL"]
 async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());

@@ -113,6 +113,7 @@ fn change_of(result: &QueryResult) -> anyhow::Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_leader() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?.with_timeout(PATIENCE).with_user("dba");
@@ -279,6 +280,7 @@ async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?.with_timeout(PATIENCE);
@@ -321,6 +323,7 @@ async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 300\n").await?;
     let client = cluster.client_of_all()?.with_timeout(PATIENCE);
@@ -422,6 +425,7 @@ async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyh
 
 /// A secret is planted wherever a node has one, and looked for wherever somebody could see it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
     const CANARIES: [&str; 8] = [
         "canary-file",

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, until};
 use unum_client::{Change, Client, DataType, Error, NodeKey, Table};
 
@@ -27,6 +28,7 @@ fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
@@ -135,6 +137,7 @@ async fn of_others_statements_nobody_sees_or_ends_any() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow::Result<()> {
     const PASSWORD: &str = "correct-horse-Battery9";
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
@@ -164,7 +167,7 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
     let is_over = async || matches!(carl.query("SELECT 1").await, Err(Error::NotPermitted(_))).then_some(());
     until("the token of the password before is over", is_over).await?;
     // Typed without quotes it does not parse, and is told of without it.
-    assert!(root.query("CREATE USER x IDENTIFIED BY unquoted9secret").await.is_err());
+    assert_fails(root.query("CREATE USER x IDENTIFIED BY unquoted9secret").await, "Expected: a password in quotes");
     all(&client("another-1")?, &["SELECT 1", "ALTER USER CURRENT_USER() IDENTIFIED BY 'his-own-2'"]).await?;
 
     // On no disk, and in no log.
@@ -194,6 +197,7 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;

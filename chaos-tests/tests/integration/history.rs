@@ -21,6 +21,7 @@ fn disk_bytes(cluster: &Cluster, replica: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Result<()> {
     // A joining replica gets a Raft snapshot, so it cannot write the earlier samples itself.
     let config = "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0";
@@ -58,6 +59,7 @@ async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_timer_continues_under_a_new_leader() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
@@ -88,6 +90,7 @@ async fn concurrent_statements_lose_no_samples() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut model = Model::new(&cluster).await?;
@@ -116,6 +119,7 @@ async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_purge_deletes_what_a_drop_leaves() -> anyhow::Result<()> {
     const PAYLOAD_BYTES: usize = 60_000;
     let cluster = Cluster::start(2).await?;
@@ -143,6 +147,7 @@ async fn a_purge_deletes_what_a_drop_leaves() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100").await?;
     let mut model = Model::new(&cluster).await?;
@@ -178,6 +183,7 @@ async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() -> anyhow::Result<()> {
     let cluster = Cluster::start(2).await?;
     let mut model = Model::new(&cluster).await?;
@@ -202,6 +208,7 @@ async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { encrypted: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;

@@ -67,6 +67,7 @@ fn df(namespace: &Namespace, path: &Path) -> anyhow::Result<[u64; 3]> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
     let root_is_disk = std::fs::read_to_string("/proc/self/mounts")?
         .lines()
@@ -131,6 +132,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
 
 /// Where a file of the kernel cannot be read, there is nothing to say: 0 would be a lie.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable()) {
         return Ok(());
@@ -194,6 +196,7 @@ impl Drop for Group {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
     const LIMIT: u64 = 512 << 20;
     let limit = LIMIT.to_string();
@@ -244,6 +247,7 @@ async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
 /// What goes through a bridge and a container's device goes through the card, too; and the address is the one that the default
 /// route has now.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root and socat"]
 async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable().or_else(|| missing(true, &["ip", "socat"]))) {
         return Ok(());
@@ -297,6 +301,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
 
 /// As in a container whose first process is the agent: nobody else waits for what a hook leaves behind.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs root"]
 async fn an_agent_that_is_the_first_process_reaps_what_it_inherits() -> anyhow::Result<()> {
     if unavailable(missing(true, &["unshare", "ps"])) {
         return Ok(());

@@ -36,6 +36,7 @@ fn http(cluster: &Cluster, query: &str, accept: &str, sql: &str) -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_bad_cell_is_reported_with_its_node_until_it_is_gone() -> anyhow::Result<()> {
     const MAX: &str = "SELECT MAX(ms) AS ms FROM cluster_lat";
     let cluster = Cluster::start(1).await?;

@@ -23,7 +23,7 @@ fn push(cluster: &Cluster, table: &str, file: &Path, more: &[&str]) -> anyhow::R
     let (file, state) = (file.display().to_string(), state.display().to_string());
     let args =
         ["push", "--endpoints", &endpoints, "--node-type", "db", "--id", "one", "--table", table, "--file", &file];
-    run(&binary("unum")?, &[&args[..], &["--state-dir", &state], more].concat(), "")
+    run(&binary("unum")?, &[&args[..], &["--state-dir", &state, "--timeout", "60s"], more].concat(), "")
 }
 
 async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<(String, i64)>> {
@@ -33,6 +33,7 @@ async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<(String, i64)>> 
 
 /// Thirty parts. Whoever reads meanwhile sees all rows of one push, at one revision, and none of another.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_large_table_is_seen_whole_or_not_at_all() -> anyhow::Result<()> {
     const ROWS: usize = 60_000;
     const GENERATIONS: &str =
@@ -201,6 +202,7 @@ async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Re
 
 /// `statements_summary` has over 100 columns, so padding makes three of them many times larger.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn narrow_push_of_a_built_in_table_succeeds_on_a_follower() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let follower = cluster.client(cluster.leader(1).await? % 3 + 1)?;

@@ -264,6 +264,7 @@ fn map_ports(script: &str, first: u16) -> Result<String> {
 }
 
 #[test]
+#[ignore = "slow tier: needs bash"]
 fn tutorial_runs_in_order() -> Result<()> {
     if !is_there("bash") {
         skip("the tutorial needs bash");
@@ -327,6 +328,7 @@ fn broken_links(root: &Path) -> Result<Vec<String>> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn links_resolve() -> Result<()> {
     let broken = broken_links(&root()?)?;
     ensure!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, free_address, run, until, until_in};
 use unum_client::{Change, Client, Error};
 
@@ -20,6 +21,7 @@ async fn role(cluster: &Cluster, id: u64) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyhow::Result<()> {
     // The log begins after the newcomer's own time: it catches up by a raft snapshot that does not know it yet.
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
@@ -92,6 +94,7 @@ async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_leader_that_was_a_follower_forgets_a_removed_member() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client(1)?;
@@ -143,6 +146,7 @@ async fn the_lead_moves_where_it_is_told() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -204,7 +208,7 @@ async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it()
         let asked = cluster.client(leader).ok()?.with_timeout(Duration::from_secs(1));
         let interrupted = asked.change(Change::PromoteMember { id: 3.into(), force: true }).await;
         cluster.signal(3 - leader, "CONT").ok()?;
-        assert!(interrupted.is_err(), "{interrupted:?}");
+        assert_unanswered(interrupted);
         // Where the leader had resigned before it was asked, there is nothing to finish.
         until_in(Duration::from_secs(8), "nobody asks again", async || {
             (role(&cluster, 3).await? != "learner").then_some(())
@@ -288,6 +292,7 @@ async fn an_unknown_outcome_is_told_apart_from_nothing_done() -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -310,6 +315,7 @@ async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -363,6 +369,7 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
 
 /// By a reserve that no disk has.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn leader_with_a_full_disk_transfers_leadership_every_time() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -403,6 +410,7 @@ async fn until_settings_are_published(client: &Client, replicas: usize) -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     cluster.make_leader(1).await?;
@@ -418,6 +426,7 @@ async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn joining_survives_a_leader_that_hangs() -> anyhow::Result<()> {
     // The election starts only after replica 1 has forwarded the request.
     let config = "[raft]\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 2000\n";

@@ -41,6 +41,7 @@ async fn a_silent_node_keeps_its_rows_marked_through_a_change_of_leader() -> any
 
 /// What says nothing new costs no log entries, but that the node was heard of now and then; its rows are there all the time.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_table_that_does_not_change_is_there_and_heard_of() -> anyhow::Result<()> {
     const PUSHES: u32 = 200;
     let mut cluster = Cluster::start(3).await?;
@@ -71,6 +72,7 @@ async fn a_table_that_does_not_change_is_there_and_heard_of() -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_removed_node_comes_back_with_a_new_epoch_only() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
@@ -205,6 +207,7 @@ async fn an_agent_that_was_killed_has_its_name_back_when_it_is_started_again() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_session_never_goes_back_and_a_stale_read_needs_no_majority() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -335,6 +338,7 @@ async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
 
 /// A table a day, by nodes that come and go.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_nobody_has_anything_in_goes_after_a_time() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;

@@ -25,6 +25,7 @@ fn steady(text: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs tmux"]
 async fn the_prompt_does_what_is_typed() -> anyhow::Result<()> {
     if Terminal::is_missing() {
         return Ok(());

@@ -64,6 +64,7 @@ async fn the_first_word_between_two_replicas_may_be_a_kill() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_ran_is_in_the_tables_of_every_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let at_1 = cluster.client(1)?.with_user("dba");
@@ -118,6 +119,7 @@ const ENDLESS_JOINS: [&str; 2] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn endless_joins_leave_the_threads_to_others() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -156,6 +158,7 @@ async fn endless_joins_leave_the_threads_to_others() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_query_ends_though_its_caller_does_not_read() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -185,6 +188,7 @@ async fn a_query_ends_though_its_caller_does_not_read() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_that_runs_many_long_statements_publishes_itself() -> anyhow::Result<()> {
     const MANY: i64 = 160;
     let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 200\n").await?;

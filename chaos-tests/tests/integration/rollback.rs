@@ -26,6 +26,7 @@ async fn followers(cluster: &Cluster) -> anyhow::Result<(u64, u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (leader, past, other) = followers(&cluster).await?;
@@ -88,6 +89,7 @@ async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
 
 /// The only one that has what was acknowledged is away: with a copied directory there is no majority without it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
     copy_back(&cluster, past, &saved)?;
@@ -112,6 +114,7 @@ async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Res
 /// Nobody can know that a machine was put back while the only one that has the rest is away. When that one returns, it does not answer with what the
 /// group never had.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
     cluster.roll_back(past, &saved)?;

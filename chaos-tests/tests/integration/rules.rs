@@ -18,6 +18,7 @@ async fn status(client: &Client, rule: &str) -> anyhow::Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_finding_survives_failover_and_restarts_and_its_sample_proves_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0").await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -62,6 +63,7 @@ async fn a_finding_survives_failover_and_restarts_and_its_sample_proves_it() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn errors_and_stale_nodes_never_resolve_a_finding() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -109,6 +111,7 @@ async fn errors_and_stale_nodes_never_resolve_a_finding() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn rules_run_at_the_sample_time_within_limits() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -156,6 +159,7 @@ async fn rules_run_at_the_sample_time_within_limits() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn builtin_rules_run_on_a_new_cluster_and_can_be_restored() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client_of_all()?;

@@ -55,6 +55,7 @@ async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "slow tier: needs systemd-analyze"]
 fn units_are_unprivileged_and_hardened() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let out = dir.path().join("cluster");

@@ -54,6 +54,7 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_raft_snapshot_goes_on_where_it_broke_off() -> anyhow::Result<()> {
     let config = "[raft]\nraft_snapshot_entries = 10\nraft_log_entries_kept = 5\n";
     // What encrypts holds back what a link does not take at once.

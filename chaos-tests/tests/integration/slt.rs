@@ -29,6 +29,7 @@ impl AsyncDB for Session {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_sql_tests_pass_on_three_replicas() -> anyhow::Result<()> {
     // On a busy host a query of these tests would be a row of slow_query.
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 3600000\n").await?;

@@ -100,6 +100,6 @@ mod tests {
     async fn stopping_ends_tasks_that_would_run_forever() {
         let group = TaskGroup::default();
         group.spawn("forever", std::future::pending());
-        group.stop().await;
+        tokio::time::timeout(std::time::Duration::from_secs(60), group.stop()).await.expect("the task was not stopped");
     }
 }

@@ -5,6 +5,7 @@ use std::process::{Child, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
 use unum_chaos_tests::harness::databases::{Database, Kind, unavailable};
 use unum_chaos_tests::harness::host::skip;
@@ -225,7 +226,7 @@ fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
         }
     }
     for _ in 0..3 {
-        assert!(servers[0].ask("INSERT INTO orders VALUES (1, 1, 1)").is_err());
+        assert_fails(servers[0].ask("INSERT INTO orders VALUES (1, 1, 1)"), "Duplicate entry");
     }
     Ok(ledger)
 }
@@ -233,8 +234,14 @@ fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
 /// Returns the report.
 fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<serde_json::Value> {
     let report = reporter.json()?;
-    for part in ["findings", "changes", "caveats"] {
+    for part in ["findings", "caveats"] {
         assert!(list(&report[part]).is_empty(), "{part}: {:#}", without_sql(&report[part]));
+    }
+    // The test redirects MariaDB's slow log, and the agent may or may not read the settings during this period.
+    for change in list(&report["changes"]) {
+        let own =
+            ["slow_query_log_file", "log_output", "long_query_time", "log_slow_query_file", "log_slow_query_time"];
+        assert!(own.iter().any(|key| has(&change["text"], &format!("Setting {key} was changed"))), "{change:#}");
     }
     for section in list(&report["sections"]) {
         for part in list(&section["tables"]).iter().chain(list(&section["charts"])) {

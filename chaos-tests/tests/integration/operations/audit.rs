@@ -8,6 +8,7 @@ use super::count;
 const ROLES: &str = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'CREATE ROLE%' AND outcome = 'done'";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (client, removed) = (cluster.client(1)?, cluster.client(3)?);

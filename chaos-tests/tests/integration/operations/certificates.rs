@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_client::{Certificates, Client, Consistency, Error, Newcomer};
@@ -17,6 +18,7 @@ fn client(cluster: &Cluster, certificates: Certificates) -> anyhow::Result<Clien
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs faketime"]
 async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews() -> anyhow::Result<()> {
     if let Some(why) = Setup::clocks_unavailable() {
         skip(&why);
@@ -56,6 +58,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs faketime"]
 async fn a_client_certificate_outside_its_validity_exits_with_4() -> anyhow::Result<()> {
     if skip_unless(&["faketime", "-f", "+0", "true"]) {
         return Ok(());
@@ -122,6 +125,7 @@ async fn a_dropped_users_certificate_does_not_authenticate_a_namesake() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs curl"]
 async fn a_password_user_can_investigate_an_outage() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = cluster.client(1)?;
@@ -147,12 +151,13 @@ async fn a_password_user_can_investigate_an_outage() -> anyhow::Result<()> {
     }
     let brief = Duration::from_secs(2);
     assert_eq!(count(&user.with_timeout(brief), "SELECT 1 FROM replicas").await, None);
-    assert!(builder.password("u", "wrong").timeout(brief).build()?.status().await.is_err());
+    assert_unanswered(builder.password("u", "wrong").timeout(brief).build()?.status().await);
     Ok(())
 }
 
 /// Follows docs/SECURITY.md. Restarts force new handshakes at every step.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn the_ca_is_rotated_one_replica_at_a_time() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let [old, new] = ["authority", "new"].map(|name| cluster.dir().join(name).display().to_string());
@@ -178,6 +183,6 @@ async fn the_ca_is_rotated_one_replica_at_a_time() -> anyhow::Result<()> {
         issue("user/root");
     }
     cluster.client_of_all()?.query("CREATE ROLE rotated").await?;
-    assert!(client(&cluster, not_reissued)?.with_timeout(Duration::from_secs(2)).status().await.is_err());
+    assert_unanswered(client(&cluster, not_reissued)?.with_timeout(Duration::from_secs(2)).status().await);
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Many publishers, and members that change under running agents.
 
 use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
 use unum_client::Change;
 use unum_client::config::ConfigOutcome;
@@ -8,6 +9,7 @@ use unum_client::config::ConfigOutcome;
 use super::count;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn one_client_carries_2000_publishers_with_subscriptions() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(PATIENCE);
@@ -43,6 +45,7 @@ async fn a_new_member_inherits_only_cluster_wide_settings() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn an_agent_survives_signals_and_the_replacement_of_its_only_endpoint() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let args = format!("agent --node-type=test --id=a --endpoints={}", cluster.member(1).addr);
@@ -72,6 +75,6 @@ async fn a_transfer_to_a_frozen_replica_fails() -> anyhow::Result<()> {
     cluster.make_leader(1).await?;
     cluster.signal(2, "STOP")?;
     let reply = cluster.client(1)?.change(Change::TransferLeader { to: Some(2.into()) }).await;
-    assert!(reply.is_err(), "{reply:?}");
+    assert_fails(reply, "did not");
     Ok(())
 }

@@ -107,6 +107,7 @@ async fn columns_that_come_together_are_counted_together() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_was_put_in_can_be_taken_out_and_is_written_down() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client_of_all()?.with_user("alice");

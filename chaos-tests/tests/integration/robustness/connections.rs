@@ -36,6 +36,7 @@ async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs a high limit on open files"]
 async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result<()> {
     const SILENT: usize = 1_100;
     if let Some(why) = too_few_files(FILES) {
@@ -65,6 +66,7 @@ async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result
 
 /// At the port of the replicas, too, which is none of the agents'.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs a high limit on open files"]
 async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<()> {
     const OF_EACH: usize = 80;
     if let Some(why) = too_few_files(FILES) {
@@ -117,7 +119,7 @@ async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<St
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "it takes minutes; docs/RELIABILITY.md has what it found"]
+#[ignore = "by command: takes several minutes"]
 async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
     const AGENTS: usize = 5_000;
     if let Some(why) = too_few_files(3 * AGENTS as u64) {
@@ -133,6 +135,7 @@ async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
     let (cluster, mut secured) =
         (Cluster::start(1).await?, Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?);

@@ -126,7 +126,7 @@ async fn a_statement_that_kills_is_not_carried_to_all() -> anyhow::Result<()> {
 
 /// What operators of the library take without asking: gigabytes in a second or two.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "it takes gigabytes where it fails; docs/RELIABILITY.md has its figures"]
+#[ignore = "by command: needs gigabytes of memory if it fails"]
 async fn queries_together_take_no_more_memory_than_they_may() -> anyhow::Result<()> {
     const BYTES_MAX: f64 = 2.0 * 1024.0 * 1024.0 * 1024.0;
     let cluster = Cluster::start_with(1, "[sql]\nqueries_memory_bytes_max = 536870912\n").await?;

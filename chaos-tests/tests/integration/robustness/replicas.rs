@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use unum_chaos_tests::byzantine::{Append, Candidacy, Lies, Member, Payload, Vote, encoded, snapshot_head};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::Cluster;
 
 /// Terms that honest replicas come to within a test.
@@ -27,6 +28,7 @@ async fn is_well(cluster: &mut Cluster, value: i64) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -34,14 +36,15 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
         // A stranger, and a member.
         for from in [9, member.id, 1 + to % 3] {
             let mut liar = member.speak(&cluster, from, to).await?;
+            let why = if from == 9 { "not a known cluster member" } else { "exceeds the highest possible term" };
             for term in [u64::MAX, u64::MAX - 1, 1 << 48, 1 << 40, 1 << 30] {
                 let vote = Vote { term, replica: from, leads: true };
-                assert!(liar.append(encoded(&Append::heartbeat(vote))).await.is_err(), "term {term} was taken");
+                assert_fails(liar.append(encoded(&Append::heartbeat(vote))).await, why);
                 let candidacy =
                     Candidacy { vote: Vote { leads: false, ..vote }, last: Some((term, 1 << 40)), transfer: true };
-                assert!(liar.vote(encoded(&candidacy)).await.is_err(), "term {term} was taken");
-                assert!(liar.pre_vote(encoded(&candidacy)).await.is_err());
-                assert!(liar.snapshot(Some(snapshot_head(vote, (term, 1 << 40), &[from])), Vec::new()).await.is_err());
+                assert_fails(liar.vote(encoded(&candidacy)).await, why);
+                assert_fails(liar.pre_vote(encoded(&candidacy)).await, why);
+                assert_fails(liar.snapshot(Some(snapshot_head(vote, (term, 1 << 40), &[from])), Vec::new()).await, why);
             }
         }
     }
@@ -56,6 +59,7 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
 
 /// Term by term, as a member that was elected would have it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(3).await?;
@@ -95,6 +99,7 @@ async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn one_word_ends_no_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -105,7 +110,7 @@ async fn one_word_ends_no_replica() -> anyhow::Result<()> {
         // The receiver has another data directory, says one.
         liar.to_store = 5;
         let vote = Vote { term: 1, replica: from, leads: true };
-        assert!(liar.append(encoded(&Append::heartbeat(vote))).await.is_err());
+        assert_fails(liar.append(encoded(&Append::heartbeat(vote))).await, "registered with another data directory");
         // It has another state, says the same one, at any revision of late.
         let revision = cluster.client(to)?.status().await?.revision;
         for revision in revision.saturating_sub(20)..=revision {
@@ -133,8 +138,8 @@ async fn a_raft_snapshot_takes_no_more_than_it_may() -> anyhow::Result<()> {
     let head = snapshot_head(vote, (term, 1 << 40), &[1, 2, 3]);
     // 8 GiB of zeros, and their version in front.
     let bomb = bomb()?;
-    assert!(liar.snapshot(Some(head.clone()), vec![bomb.clone()]).await.is_err());
-    assert!(liar.snapshot(None, vec![bomb]).await.is_err());
+    assert_fails(liar.snapshot(Some(head.clone()), vec![bomb.clone()]).await, "unknown record kind");
+    assert_fails(liar.snapshot(None, vec![bomb]).await, "the first chunk has no header");
     let memory = cluster.metric(follower, "process_resident_memory_bytes");
     assert!(memory.is_some_and(|bytes| bytes < f64::from(1 << 30)), "{memory:?} bytes");
     is_well(&mut cluster, 1).await
@@ -162,13 +167,15 @@ fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;
     let mut liar = member.speak(&cluster, 1 + leader % 3, leader).await?;
     for garbage in [&[][..], &[1, 0], &[1, 0, 99], &[200, 0, 1], &[3, 0, 1, 2, 3], &[3, 1, 0x28, 0xb5, 0x2f, 0xfd]] {
-        assert!(liar.propose(garbage.to_vec()).await.is_err(), "{garbage:?}");
+        let why = if garbage.first() == Some(&200) { "format version 200" } else { "malformed command" };
+        assert_fails(liar.propose(garbage.to_vec()).await, why);
     }
     // These can be read, and are in the log of all.
     for (node, values) in [("wide", &[1, 2, 3][..]), ("narrow", &[]), ("other type", &[1]), ("UPPER", &[1])] {
@@ -186,6 +193,7 @@ async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -207,17 +215,18 @@ async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
     ] {
         let append = Append { vote, after, entries: vec![(entry, Payload::Blank)], committed: Some((term, last)) };
         let answer = liar.append(encoded(&append)).await;
-        assert!(answer.is_err(), "{after:?} {entry:?}");
+        assert_fails(answer, "invalid peer message: log entry");
     }
     // What this version cannot read stays out of the log: it would be there at each start.
     let newer = Payload::Command(vec![200, 0, 1]);
     let append = Append { vote, after: Some((term, last)), entries: vec![((term, last + 1), newer)], committed: None };
-    assert!(liar.append(encoded(&append)).await.is_err());
+    assert_fails(liar.append(encoded(&append)).await, "format version 200");
     is_well(&mut cluster, 1).await
 }
 
 /// Whatever comes to its mind, while the leader dies.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_group_outlives_a_member_that_lies() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(4).await?;

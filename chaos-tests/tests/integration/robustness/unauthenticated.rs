@@ -97,6 +97,7 @@ fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs faketime"]
 async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;

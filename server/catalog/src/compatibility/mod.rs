@@ -99,6 +99,7 @@ fn released_logs_replay_to_the_same_hashes() {
 }
 
 #[test]
+#[ignore = "slow tier: replays 100,000 nodes and 10,000,000 rows"]
 fn released_logs_reach_the_same_size_limits() {
     let workloads =
         [pushes::LARGE_WORKLOADS, history::LARGE_WORKLOADS, rules::LARGE_WORKLOADS, statements::LARGE_WORKLOADS];

@@ -171,8 +171,11 @@ impl wire::replica_server::Replica for ReplicaApi {
         let (_, wire::RelayRequest { cluster_id, pushes, .. }) = heard_from(request, |request| request.from)?;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let mut schemas = SchemasSeen::default();
-        let pushes: Vec<DeltaPush> =
-            pushes.into_iter().map(|push| schemas.relayed_push(push)).collect::<Result<_, _>>().map_err(from_invalid)?;
+        let pushes: Vec<DeltaPush> = pushes
+            .into_iter()
+            .map(|push| schemas.relayed_push(push))
+            .collect::<Result<_, _>>()
+            .map_err(from_invalid)?;
         let sequences: Vec<u64> = pushes.iter().map(|push| push.push.sequence).collect();
         let outcomes = self.ingest.relayed(pushes).await.map_err(from_propose)?;
         let replies = sequences.into_iter().zip(outcomes).map(|(seq, outcome)| wire::PushReply::new(seq, outcome));
