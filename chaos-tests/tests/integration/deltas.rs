@@ -56,7 +56,8 @@ async fn a_push_costs_what_changed_across_failover_and_restart() -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_push_is_resent_in_full_when_its_base_is_gone_and_appends_once() -> anyhow::Result<()> {
-    let cluster = Cluster::start(1).await?;
+    // The replica's own deltas can fall back too, and would be counted.
+    let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 60000").await?;
     let client = cluster.client(1)?;
     let mut node = publisher(&client, "a");
     let event =

@@ -323,7 +323,8 @@ async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
         refused.contains("Text(\"x\") of node db/1 in cluster_metrics.a cannot be converted to BIGINT"),
         "{refused}"
     );
-    publisher.push_whole(vec![table("a,b,c\n7,8,\n")?]).await?;
+    // Without a string in `c`, the leader would narrow it again within a second.
+    publisher.push_whole(vec![table("a,b,c\n7,8,text\n")?]).await?;
     client.query("ALTER TABLE cluster_metrics MODIFY a BIGINT").await?;
     client.query("ALTER TABLE cluster_metrics DROP COLUMN b").await?;
     assert_eq!(shown(client.query(types).await?)?, "BIGINT,TEXT");

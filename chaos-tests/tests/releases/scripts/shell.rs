@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
-use unum_chaos_tests::harness::cluster::{Cluster, binary};
+use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
 
 use super::transcript::{Step, escaped};
 use super::{fields, http};
@@ -54,6 +54,10 @@ impl Shell {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let config = format!("[alertmanager]\nurls = ['http://{}']\n", listener.local_addr()?);
         let cluster = Cluster::start_with(1, &config).await?;
+        let client = cluster.client(1)?;
+        let rules =
+            async || client.query("SELECT name FROM inspection.rules").await.ok().filter(|rules| rules.row_count() > 0);
+        until("the built-in rules are installed", rules).await?;
         let dir = cluster.dir().join("scripts");
         std::fs::create_dir(&dir)?;
         let closed = TcpSocket::new_v4()?;
