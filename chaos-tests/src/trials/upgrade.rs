@@ -39,10 +39,11 @@ const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept 
 const WORKLOAD: Workload =
     Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
 
-fn fixture_with(release: &str, bug: Option<&str>) -> anyhow::Result<Fixture> {
+/// A level-1 directory. The bugs need a refusal that is stored as text, and no stored initial level.
+fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
     let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
-    Fixture::open_with(release, "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
+    Fixture::open_with("99fde63", "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
 }
 
 fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
@@ -53,15 +54,14 @@ fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()
 }
 
 async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
-    // Only level 1 stores the text of a refusal.
-    fixture_with("99fde63", None)?.verify_hashes()?;
-    fails_with(fixture_with("99fde63", Some("reword-refusal"))?.verify_hashes(), "state hashes")
+    fixture_with(None)?.verify_hashes()?;
+    fails_with(fixture_with(Some("reword-refusal"))?.verify_hashes(), "state hashes")
 }
 
 async fn ungated_command_is_found(_: u64) -> anyhow::Result<()> {
-    fixture_with("6fbfcfe", None)?.verify_rollback_is_possible(PREVIOUS_LEVEL).await?;
-    let mut planted = fixture_with("6fbfcfe", Some("ungated-command"))?;
-    fails_with(planted.verify_rollback_is_possible(PREVIOUS_LEVEL).await, "without finalizing")
+    fixture_with(None)?.verify_rollback_is_possible(FeatureLevel::V1).await?;
+    let mut planted = fixture_with(Some("ungated-command"))?;
+    fails_with(planted.verify_rollback_is_possible(FeatureLevel::V1).await, "without finalizing")
 }
 
 async fn rolling(seed: u64) -> anyhow::Result<()> {
