@@ -9,9 +9,12 @@ use tokio::net::{TcpListener, TcpStream};
 use unum_chaos_tests::counter::{counter_with, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
 
-/// What the link carries towards the replica, in milliseconds and bytes each.
+/// The link carries `TURN_BYTES` per `TURN`, so it breaks after at least 3 s. The sender keeps its snapshot for a resumption
+/// only if the transfer lasted 2 s; a shorter one may start again.
 const TURN: Duration = Duration::from_millis(20);
-const TURN_BYTES: usize = 64 * 1024;
+const TURN_BYTES: usize = 16 * 1024;
+
+const SNAPSHOT_ENTRIES: i64 = 50;
 
 const NODES: usize = 80;
 const NODE_BYTES: usize = 60 * 1024;
@@ -55,10 +58,10 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_raft_snapshot_goes_on_where_it_broke_off() -> anyhow::Result<()> {
-    let config = "[raft]\nraft_snapshot_entries = 10\nraft_log_entries_kept = 5\n";
+async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
+    let config = format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 5\n");
     // What encrypts holds back what a link does not take at once.
-    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, config) })?;
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, &config) })?;
     cluster.start_all().await?;
     let authority = cluster.authority.clone().expect("it has one");
     let certs = authority.issue("replica/2")?.display().to_string();
@@ -105,6 +108,12 @@ async fn a_raft_snapshot_goes_on_where_it_broke_off() -> anyhow::Result<()> {
     ];
     let args: Vec<String> = args.into_iter().chain(joins).map(str::to_owned).collect();
     let mut joiner = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("2.log"))?;
+
+    // Make the next snapshot due during the transfer. It must not replace the one that is being sent.
+    until("the transfer has begun", async || (carried.load(Ordering::Relaxed) > bytes / 20).then_some(())).await?;
+    for step in 1..=SNAPSHOT_ENTRIES {
+        small.push(counter_with(value + step, 0)).await?;
+    }
 
     let client = unum_client::Client::builder([own]).timeout(Duration::from_secs(2));
     let client = client.certificates(Some(authority.operator()?)).build()?;
