@@ -4,7 +4,6 @@ verify:
 
 # Run the CI checks and every trial case, including planted bugs.
 verify-all: verify
-    cargo build --workspace --features unum-server/planted-bugs --bin unumd-planted
     cargo build --workspace --bins
     trial="${CARGO_TARGET_DIR:-target}/debug/unum-trial"; \
         for name in $($trial list | grep -oE '^\S+'); do $trial run "$name" || exit 1; done

@@ -1,7 +1,7 @@
 //! Planted server bugs and the scenario that must detect each.
 //!
-//! The bugs are defined in `unum_common::fault_injection`. Build the server that contains them with
-//! `cargo build --workspace --features unum-server/planted-bugs --bin unumd-planted`.
+//! The bugs are defined in `unum_common::fault_injection`. A debug build of `unumd` contains them; a release
+//! build needs the separate binary `unumd-planted`.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ use crate::checker::INVALID;
 use crate::harness::cluster::binary;
 use crate::violation::BROKEN;
 
-/// The build of the server.
-pub const UNUMD: &str = "unumd-planted";
+/// The server binary that contains the bugs.
+pub const UNUMD: &str = if cfg!(debug_assertions) { "unumd" } else { "unumd-planted" };
 
 /// The variable that names the bug to the server.
 pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
@@ -90,7 +90,7 @@ impl Planted {
     /// Why it cannot be looked for here, if it cannot.
     pub fn unavailable(&self) -> Option<String> {
         if binary(UNUMD).is_err() {
-            let build = "cargo build --workspace --features unum-server/planted-bugs --bin unumd-planted";
+            let build = "cargo build --release --workspace --features unum-server/planted-bugs --bin unumd-planted";
             return Some(format!("{UNUMD} is not built: {build}"));
         }
         self.scenario().unavailable()

@@ -186,13 +186,13 @@ pub const NODES_MAX: usize = 100_000;
 pub const TABLES_MAX: usize = 1_000;
 
 /// Pushes that the rows of one table on one node came by.
-pub const PIECES_MAX: usize = 100_000;
+pub(crate) const PIECES_MAX: usize = 100_000;
 
 /// Tables of one node whose last part has not come.
-pub const UNFINISHED_MAX: usize = limits::PUSH_TABLES_MAX;
+pub(crate) const UNFINISHED_MAX: usize = limits::PUSH_TABLES_MAX;
 
 /// Tables that one node has rows in. A push has fewer, and they add up: only DROP TABLE takes one away again.
-pub const TABLES_PER_NODE_MAX: usize = 256;
+pub(crate) const TABLES_PER_NODE_MAX: usize = 256;
 
 impl Table {
     /// A table without rows.
@@ -262,7 +262,7 @@ impl State {
     }
 
     /// A bug that is planted: rows that an older state had and this one has not stay.
-    #[cfg(feature = "planted-bugs")]
+    #[cfg(any(debug_assertions, feature = "planted-bugs"))]
     pub fn keep_rows_of(&mut self, older: &Self) {
         for (name, of_older) in &older.tables {
             let Some(mut table) = self.tables.get(name).map(|table| Table::clone(table)) else { continue };

@@ -1,7 +1,7 @@
 //! Fault injection: deliberate bugs that the chaos tests must detect.
 //!
-//! They are compiled in only with the Cargo feature `planted-bugs`. `UNUM_PLANTED_BUG` then selects one bug for the
-//! process. Each bug is a plausible one-line mistake.
+//! They are compiled into debug builds, and into release builds only with the Cargo feature `planted-bugs`.
+//! `UNUM_PLANTED_BUG` then enables one bug for the process. Each bug is a plausible one-line mistake.
 
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,10 +47,10 @@ pub enum Bug {
 }
 
 /// The variable that names the bug.
-#[cfg(feature = "planted-bugs")]
+#[cfg(any(debug_assertions, feature = "planted-bugs"))]
 pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
-#[cfg(feature = "planted-bugs")]
+#[cfg(any(debug_assertions, feature = "planted-bugs"))]
 impl Bug {
     const ALL: [(&'static str, Self); 19] = [
         ("skip-barrier", Self::SkipBarrier),
@@ -76,7 +76,7 @@ impl Bug {
 }
 
 /// Whether this process has the bug.
-#[cfg(feature = "planted-bugs")]
+#[cfg(any(debug_assertions, feature = "planted-bugs"))]
 pub fn planted(bug: Bug) -> bool {
     static PLANTED: std::sync::OnceLock<Option<Bug>> = std::sync::OnceLock::new();
     let planted = PLANTED.get_or_init(|| {
@@ -88,7 +88,7 @@ pub fn planted(bug: Bug) -> bool {
 }
 
 /// Whether this process has the bug: never.
-#[cfg(not(feature = "planted-bugs"))]
+#[cfg(not(any(debug_assertions, feature = "planted-bugs")))]
 pub const fn planted(_: Bug) -> bool {
     false
 }

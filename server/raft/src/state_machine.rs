@@ -13,7 +13,7 @@ use openraft::{EntryPayload, OptionalSend};
 use unum_catalog::{Outcome, State};
 use unum_proto::model::{NodeKey, ReplicaId};
 use unum_storage::{Batch, Store, Tree, keys};
-#[cfg(feature = "planted-bugs")]
+#[cfg(any(debug_assertions, feature = "planted-bugs"))]
 use {unum_common::fault_injection::Bug, unum_common::fault_injection::planted};
 
 use crate::applied_state::AppliedState;
@@ -24,11 +24,11 @@ use crate::snapshot::store::{Builder, SavedSnapshot};
 use crate::types::{LogId, Reply, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// The replica's Raft.
-pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// openraft's state machine over the catalog.
 #[derive(Debug)]
-pub struct StateMachine {
+pub(crate) struct StateMachine {
     store: Store,
     /// Whose wanted settings the next start needs before it has applied anything.
     own_node: NodeKey,
@@ -48,7 +48,7 @@ const ENTRIES_PER_RUN_MAX: usize = 64;
 
 impl StateMachine {
     /// The state of the raft snapshot that the store of this replica has. Files of raft snapshots are in `scratch`.
-    pub fn open(me: ReplicaId, store: Store, scratch: PathBuf) -> Result<Self, unum_storage::Error> {
+    pub(crate) fn open(me: ReplicaId, store: Store, scratch: PathBuf) -> Result<Self, unum_storage::Error> {
         let saved = SavedSnapshot::open(store.clone(), &scratch)?;
         let (state, SnapshotMeta { last_log_id: applied, last_membership: membership }) = match saved.newest() {
             Some(snapshot) => {
@@ -63,17 +63,17 @@ impl StateMachine {
     }
 
     /// Where the newest raft snapshot is kept.
-    pub fn saved(&self) -> SavedSnapshot {
+    pub(crate) fn saved(&self) -> SavedSnapshot {
         self.saved.clone()
     }
 
     /// The last entry that was applied.
-    pub fn applied(&self) -> Option<LogId> {
+    pub(crate) fn applied(&self) -> Option<LogId> {
         self.applied
     }
 
     /// Where readers find the newest state.
-    pub fn newest(&self) -> Arc<AppliedState> {
+    pub(crate) fn newest(&self) -> Arc<AppliedState> {
         Arc::clone(&self.newest)
     }
 
@@ -183,7 +183,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let content = Arc::clone(&snapshot.content);
         let mut state = tokio::task::spawn_blocking(move || content.state()).await.map_err(io::Error::other)??;
         state.revision = meta.last_log_id.map_or(0, |log_id| log_id.index);
-        #[cfg(feature = "planted-bugs")]
+        #[cfg(any(debug_assertions, feature = "planted-bugs"))]
         if planted(Bug::Resurrect) {
             state.keep_rows_of(&self.state);
         }
