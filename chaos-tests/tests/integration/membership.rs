@@ -398,8 +398,14 @@ async fn setting_of_one_replica_warns_if_an_unpublished_member_will_inherit_it()
     let client = cluster.client(1)?;
     until_settings_are_published(&client, 1).await?;
     client.change(Change::add_member(2.into(), &free_address()?)?).await?;
-    let warnings = client.query("SET CONFIG 'unum_1' storage.disk_reserve_bytes = 0").await?.warnings;
-    assert!(warnings.iter().any(|warning| warning.contains("will inherit this change: unum_2;")), "{warnings:?}");
+    for sql in [
+        "SET CONFIG 'unum_1' storage.disk_reserve_bytes = 0",
+        "UPDATE cluster_config SET value = '1' WHERE node_id = 'unum_1' AND `key` = 'storage.disk_reserve_bytes'",
+    ] {
+        let warnings = client.query(sql).await?.warnings;
+        let is_warned = warnings.iter().any(|warning| warning.contains("will inherit this change: unum_2;"));
+        assert!(is_warned, "{sql}: {warnings:?}");
+    }
     Ok(())
 }
 

@@ -139,7 +139,8 @@ async fn proposal(
         What::Update { condition, value } => {
             let read = Read::from(settings_read(condition.as_deref())?);
             let assignments = settings_by_key(reader.read_all(Arc::clone(state), read).await?, value)?;
-            (set(configure, assignments, state), Vec::new())
+            let warnings = Vec::from_iter(inheritance_warning(author.group, state, &assignments));
+            (set(configure, assignments, state), warnings)
         }
     };
     let sealer = Sealer { state, may_be_plain: author.asker.who == Principal::Anybody };
