@@ -128,7 +128,7 @@ async fn one_word_ends_no_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_raft_snapshot_takes_no_more_than_it_may() -> anyhow::Result<()> {
+async fn a_snapshot_decompression_bomb_is_rejected_in_bounded_memory() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;
@@ -136,22 +136,26 @@ async fn a_raft_snapshot_takes_no_more_than_it_may() -> anyhow::Result<()> {
     let mut liar = member.speak(&cluster, leader, follower).await?;
     let vote = Vote { term, replica: leader, leads: true };
     let head = snapshot_head(vote, (term, 1 << 40), &[1, 2, 3]);
-    // 8 GiB of zeros, and their version in front.
     let bomb = bomb()?;
-    assert_fails(liar.snapshot(Some(head.clone()), vec![bomb.clone()]).await, "unknown record kind");
+    assert_fails(
+        liar.snapshot(Some(head.clone()), vec![bomb.clone()]).await,
+        "a record of 8589934592 bytes; the limit",
+    );
     assert_fails(liar.snapshot(None, vec![bomb]).await, "the first chunk has no header");
     let memory = cluster.metric(follower, "process_resident_memory_bytes");
     assert!(memory.is_some_and(|bytes| bytes < f64::from(1 << 30)), "{memory:?} bytes");
     is_well(&mut cluster, 1).await
 }
 
-/// A piece of a raft snapshot: some hundred kilobytes that are gigabytes when they are read.
+/// A snapshot of a few hundred kilobytes whose first record is 8 GiB of zeros.
 fn bomb() -> anyhow::Result<Vec<u8>> {
     const ZEROS: usize = 64 << 20;
     const GIGABYTES: usize = 8;
     // Frames that follow each other are one stream.
     let frame = zstd::stream::encode_all(&vec![0; ZEROS][..], 1)?;
-    Ok([vec![3], frame.repeat((GIGABYTES << 30) / ZEROS)].concat())
+    // The revision, the state hash and the record's length.
+    let head = postcard::to_extend(&(0_u64, 0_u64, GIGABYTES << 30), Vec::new())?;
+    Ok([vec![3], zstd::stream::encode_all(&head[..], 1)?, frame.repeat((GIGABYTES << 30) / ZEROS)].concat())
 }
 
 /// A push whose only row has so many values, in a table of one column, as the log has it.
