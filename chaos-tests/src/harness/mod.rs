@@ -15,9 +15,17 @@ use unum_client::Error;
 /// Asserts that `result` is an error whose message contains `expected`.
 #[track_caller]
 pub fn assert_fails<T>(result: Result<T, impl std::fmt::Display>, expected: &str) {
-    let Err(error) = result else { panic!("succeeded instead of failing with {expected:?}") };
+    if let Err(mismatch) = fails_with(result, expected) {
+        panic!("{mismatch}");
+    }
+}
+
+/// Like [`assert_fails`], but returns the mismatch as an error, as trials require.
+pub(crate) fn fails_with<T>(result: Result<T, impl std::fmt::Display>, expected: &str) -> anyhow::Result<()> {
+    let Err(error) = result else { anyhow::bail!("succeeded instead of failing with {expected:?}") };
     let message = format!("{error:#}");
-    assert!(message.contains(expected), "failed with {message:?} instead of {expected:?}");
+    anyhow::ensure!(message.contains(expected), "failed with {message:?} instead of {expected:?}");
+    Ok(())
 }
 
 /// Asserts that a request ended without an answer, as opposed to a result or a refusal.

@@ -11,6 +11,7 @@ use unum_client::FeatureLevel;
 use super::trial::{Trial, cannot_run, case};
 use crate::checker::{Verdict, check};
 use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
+use crate::harness::fails_with;
 use crate::harness::host::tell;
 use crate::harness::release::{Fixture, connection_flags, succeed};
 use crate::report::Covered;
@@ -44,13 +45,6 @@ fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
     let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
     Fixture::open_with("99fde63", "plain", Setup { unumd: planted::UNUMD.into(), env, ..Setup::plain(1, "") })
-}
-
-fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
-    let error =
-        format!("{:#}", result.err().with_context(|| format!("succeeded instead of failing with {expected:?}"))?);
-    ensure!(error.contains(expected), "{error}; expected {expected:?}");
-    Ok(())
 }
 
 async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
