@@ -184,7 +184,9 @@ impl Group {
         self.change_membership(change).await
     }
 
-    /// A voter whose disk is well, and that can take the lead at once: the one that is furthest of those that are there and lack little.
+    /// The healthy voter with the longest log.
+    #[doc(hidden)]
+    #[deprecated(since = "0.3.0", note = "internal to Unum")]
     pub fn fitter(&self) -> Option<ReplicaId> {
         self.healthy_followers().first().copied()
     }
