@@ -25,7 +25,7 @@ const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What a replica publishes besides `node_info`.
 #[derive(Debug)]
-pub struct OwnTables {
+pub(crate) struct OwnTables {
     group: Group,
     /// A replica that is started again over its directory is the same publisher.
     store: StoreId,
@@ -36,13 +36,13 @@ pub struct OwnTables {
 
 impl OwnTables {
     /// The tables of a replica.
-    pub fn new(group: Group, store: StoreId, (log, audit): (QueryLog, AuditLog), settings: Settings) -> Self {
+    pub(crate) fn new(group: Group, store: StoreId, (log, audit): (QueryLog, AuditLog), settings: Settings) -> Self {
         Self { group, store, log, audit, settings }
     }
 }
 
 /// Publishes every interval, as long as the replica runs.
-pub async fn run(options: Options, addr: SocketAddr, own: OwnTables, program: Program) {
+pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, program: Program) {
     let mut host = HostTables::new(&program, 0);
     let mut node = NodeDescription::new(options.own_node());
     let follows_route = addr.ip().is_unspecified();

@@ -96,7 +96,7 @@ pub fn encoded(message: &impl Serialize) -> Vec<u8> {
 }
 
 /// What bytes say that an honest replica sent.
-pub fn decoded<T: for<'de> Deserialize<'de>>(body: &[u8]) -> Option<T> {
+pub(super) fn decoded<T: for<'de> Deserialize<'de>>(body: &[u8]) -> Option<T> {
     postcard::from_bytes(body.strip_prefix(&[VERSION])?).ok()
 }
 

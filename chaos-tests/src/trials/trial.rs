@@ -20,7 +20,7 @@ pub struct Trial {
 }
 
 /// What comes of a case.
-pub type Ran = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
+pub(super) type Ran = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 /// One thing that is tried.
 pub struct Case {

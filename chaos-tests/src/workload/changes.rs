@@ -20,7 +20,7 @@ const SETTING: &str = "log.level";
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Is the node, until it is told to stop. Says when the cluster knows it.
-pub async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
+pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
     let key = NodeKey::parse(NODE_TYPE, NODE).expect("a legal key");
     let table = || config_table([ConfigEntry::new(SETTING, "0", ConfigType::Text)]).expect("a legal table");
     loop {
@@ -41,7 +41,7 @@ pub async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut context:
 }
 
 /// Changes the setting of the node that the cluster knows until it is told to stop.
-pub async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
+pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
     let mut client = endpoints.client();
     while context.goes_on().await {
         if context.is_new_cluster() {

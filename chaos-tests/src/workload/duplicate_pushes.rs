@@ -30,7 +30,7 @@ const LATE_MAX: Duration = Duration::from_millis(300);
 const LATE_COPIES_MAX: usize = 16;
 
 /// Pushes the node's next value until it is told to stop.
-pub async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut context: Context) {
+pub(super) async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut context: Context) {
     let mut late = JoinSet::new();
     let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
     while context.goes_on().await {

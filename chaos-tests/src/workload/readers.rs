@@ -15,7 +15,7 @@ const STRANGER_ONE_IN: u32 = 4;
 
 /// A reader's client of one replica: a session that spans several would hide one that is behind.
 #[derive(Debug)]
-pub struct At {
+pub(super) struct At {
     replica: u64,
     addr: String,
     user: Option<User>,
@@ -27,7 +27,7 @@ impl At {
     ///
     /// # Errors
     /// When the address is none.
-    pub fn new(replica: u64, addr: &str, user: Option<&User>) -> Result<Self, Error> {
+    pub(super) fn new(replica: u64, addr: &str, user: Option<&User>) -> Result<Self, Error> {
         let client = client_of(vec![addr.to_owned()], user)?;
         Ok(Self { replica, addr: addr.to_owned(), user: user.cloned(), client })
     }
@@ -40,7 +40,7 @@ impl At {
 }
 
 /// Reads until it is told to stop.
-pub async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU32]>, mut context: Context) {
+pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU32]>, mut context: Context) {
     while context.goes_on().await {
         let chosen = context.random.random_range(0..replicas.len());
         if context.is_new_cluster() {

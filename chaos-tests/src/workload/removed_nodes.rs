@@ -14,7 +14,7 @@ const REST_MAX: Duration = Duration::from_millis(2500);
 
 /// Pushes and is removed until it is told to stop. `nodes[number]` is who it is: after an operation of unknown
 /// outcome it is somebody else.
-pub async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: usize, mut context: Context) {
+pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: usize, mut context: Context) {
     let (mut client, mut epochs) = (endpoints.client(), 0);
     while context.goes_on().await {
         if context.is_new_cluster() {

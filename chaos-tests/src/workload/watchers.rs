@@ -16,7 +16,7 @@ const LAG_MAX: Duration = Duration::from_millis(300);
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Watches until the workload stops. After an error it resumes the same watch, unless the cluster was recreated.
-pub async fn run(endpoints: Endpoints, mut context: Context) {
+pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
     // A push writes the same row to both tables, so every row of the result has two copies.
     let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
     let sql = format!("{} UNION ALL {}", select("a"), select("b"));

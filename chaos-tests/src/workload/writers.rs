@@ -30,7 +30,7 @@ const CANCEL_MAX: Duration = Duration::from_millis(10);
 const ALTERED_ONE_IN: u32 = 200;
 
 /// Pushes the node's next value until it is told to stop.
-pub async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Context) {
+pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Context) {
     let mut client = endpoints.client();
     let mut publisher = agent(&client, node);
     let (mut value, mut epoch, mut begins_epoch) = (0, 1, true);

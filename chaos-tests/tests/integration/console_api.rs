@@ -19,20 +19,20 @@ const MINUTE_US: i64 = 60_000_000;
 
 /// A plaintext HTTP client that sends the same headers with each request.
 #[derive(Clone)]
-pub struct Http {
+pub(crate) struct Http {
     address: String,
     headers: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug)]
-pub struct Response {
+pub(crate) struct Response {
     pub status: u16,
     head: String,
     body: Vec<u8>,
 }
 
 impl Http {
-    pub fn new(address: &str) -> Self {
+    pub(crate) fn new(address: &str) -> Self {
         Self { address: address.to_owned(), headers: vec![("Host", address.to_owned())] }
     }
 
@@ -59,7 +59,7 @@ impl Http {
         Ok(stream)
     }
 
-    pub fn send(&self, method_and_path: &str, body: &str) -> Result<Response> {
+    pub(crate) fn send(&self, method_and_path: &str, body: &str) -> Result<Response> {
         let mut bytes = Vec::new();
         self.start(method_and_path, body)?.read_to_end(&mut bytes)?;
         Response::parse(&bytes)
@@ -85,11 +85,11 @@ impl Response {
         })
     }
 
-    pub fn header(&self, name: &str) -> Option<&str> {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
 
-    pub fn json(&self) -> Result<Json> {
+    pub(crate) fn json(&self) -> Result<Json> {
         serde_json::from_slice(&self.body).with_context(|| self.text())
     }
 

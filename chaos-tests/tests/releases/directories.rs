@@ -21,7 +21,7 @@ async fn verify(kind: &str) -> anyhow::Result<()> {
 }
 
 /// Replaces the stopped replica's directory with a restored backup.
-pub fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()> {
+pub(crate) fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()> {
     fixture.cluster.wipe(1)?;
     let (backup, dir, members) = (fixture.path(backup), fixture.path("1"), fixture.cluster.initial_cluster());
     let args = [

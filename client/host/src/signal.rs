@@ -79,21 +79,21 @@ mod unix {
     use tokio::signal::unix::{Signal, SignalKind, signal};
 
     /// A signal, and its name.
-    pub type Named = (fn() -> SignalKind, &'static str);
+    pub(super) type Named = (fn() -> SignalKind, &'static str);
 
-    pub const INTERRUPT: Named = (SignalKind::interrupt, "SIGINT");
-    pub const TERMINATE: Named = (SignalKind::terminate, "SIGTERM");
-    pub const HANGUP: Named = (SignalKind::hangup, "SIGHUP");
-    pub const USER_1: Named = (SignalKind::user_defined1, "SIGUSR1");
-    pub const USER_2: Named = (SignalKind::user_defined2, "SIGUSR2");
+    pub(super) const INTERRUPT: Named = (SignalKind::interrupt, "SIGINT");
+    pub(super) const TERMINATE: Named = (SignalKind::terminate, "SIGTERM");
+    pub(super) const HANGUP: Named = (SignalKind::hangup, "SIGHUP");
+    pub(super) const USER_1: Named = (SignalKind::user_defined1, "SIGUSR1");
+    pub(super) const USER_2: Named = (SignalKind::user_defined2, "SIGUSR2");
 
     /// They are handled from this call on; the future returns at the first of them, with its name.
-    pub fn first_of<const N: usize>(signals: [Named; N]) -> impl Future<Output = &'static str> + Send {
+    pub(super) fn first_of<const N: usize>(signals: [Named; N]) -> impl Future<Output = &'static str> + Send {
         let received = signals.map(|named| received(register(named), named.1).boxed());
         async { select_all(received).await.0 }
     }
 
-    pub fn register((kind, name): Named) -> Option<Signal> {
+    pub(super) fn register((kind, name): Named) -> Option<Signal> {
         signal(kind()).inspect_err(|error| tracing::warn!(%error, "cannot install the {name} handler")).ok()
     }
 

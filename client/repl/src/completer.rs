@@ -99,7 +99,7 @@ const BEFORE_TABLE: [&str; 6] = ["from", "join", "desc", "describe", "table", "\
 const SUGGESTIONS_MAX: usize = 200;
 
 /// Completes from the live catalog.
-pub struct LiveCompleter(pub LiveNames);
+pub(crate) struct LiveCompleter(pub LiveNames);
 
 impl Completer for LiveCompleter {
     fn complete(&mut self, line: &str, cursor: usize) -> CompletionResult {
@@ -119,7 +119,7 @@ fn is_name(c: char) -> bool {
 }
 
 /// Where the word at the cursor begins, and what it could become.
-pub fn candidates(line: &str, cursor: usize, names: &Names) -> (usize, Vec<String>) {
+pub(crate) fn candidates(line: &str, cursor: usize, names: &Names) -> (usize, Vec<String>) {
     let before = &line[..line.floor_char_boundary(cursor)];
     let word_start =
         before.rfind(|c| !is_name(c)).map_or(0, |at| at + before[at..].chars().next().map_or(1, char::len_utf8));

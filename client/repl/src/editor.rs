@@ -6,7 +6,7 @@ use std::process::Command;
 use unum_sdk::Error;
 
 /// What the user made of a text in `$VISUAL`, `$EDITOR` or vi.
-pub fn edit(text: &str) -> Result<String, Error> {
+pub(crate) fn edit(text: &str) -> Result<String, Error> {
     let failed = |what: &str, e: &dyn std::fmt::Display| Error::Refused(format!("{what}: {e}"));
     let chosen = ["VISUAL", "EDITOR"].iter().filter_map(|name| std::env::var(name).ok()).find(|e| !e.trim().is_empty());
     let editor = chosen.unwrap_or_else(|| "vi".to_owned());

@@ -82,7 +82,7 @@ impl From<Format> for OutputFormat {
 const NULL: &str = "NULL";
 
 /// Writes a result; people also see how long it took, if that is to be shown.
-pub fn write(
+pub(crate) fn write(
     result: &QueryResult,
     took: Option<Duration>,
     format: OutputFormat,
@@ -103,7 +103,7 @@ pub fn write(
 }
 
 /// Writes rows without a footer. CSV and TSV omit their header line unless `is_first` is set.
-pub fn write_rows(
+pub(crate) fn write_rows(
     result: &QueryResult,
     format: OutputFormat,
     is_first: bool,
@@ -126,12 +126,12 @@ pub fn write_rows(
 }
 
 /// `1 row` or `2 rows`.
-pub fn row_count(rows: u64) -> String {
+pub(crate) fn row_count(rows: u64) -> String {
     format!("{rows} row{}", if rows == 1 { "" } else { "s" })
 }
 
 /// ` in 2.1 ms · replica 2 · revision 118 · 3 of 3 nodes up`, and how many warnings there are, if any
-pub fn footer(result: &QueryResult, took: Option<Duration>) -> String {
+pub(crate) fn footer(result: &QueryResult, took: Option<Duration>) -> String {
     let mut footer = took.map_or_else(String::new, |took| format!(" in {:.1} ms", took.as_secs_f64() * 1000.0));
     footer.push_str(&format!(" · replica {} · revision {}", result.replica, result.revision));
     if result.nodes_total > 0 {

@@ -7,7 +7,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
 
 /// Keywords, strings, numbers and comments, each in its colour.
-pub struct SqlHighlighter;
+pub(crate) struct SqlHighlighter;
 
 impl Highlighter for SqlHighlighter {
     fn highlight(&self, line: &str, _: usize) -> StyledText {

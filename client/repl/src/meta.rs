@@ -10,7 +10,7 @@ use crate::OutputFormat;
 
 /// A meta command.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Meta {
+pub(crate) enum Meta {
     /// A statement in a shorter spelling.
     Sql(String),
     /// The schema of a table as a statement that would make it.
@@ -40,7 +40,7 @@ pub enum Meta {
 }
 
 /// How each is written, for help and completion.
-pub const COMMANDS: &[(&str, &str)] = &[
+pub(crate) const COMMANDS: &[(&str, &str)] = &[
     ("\\d [TABLE|PATTERN]", "describe a table, or list tables; * and % are wildcards (also \\dt, .tables)"),
     ("\\l", "list schemas"),
     ("\\u SCHEMA", "change the current schema"),
@@ -83,13 +83,13 @@ const WATCH_DEFAULT: Duration = Duration::from_secs(2);
 const WATCH_MIN: Duration = Duration::from_millis(100);
 
 /// The names of all commands, other spellings included.
-pub fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     let first_word = |(written, _): &(&'static str, &str)| written.split(' ').next().unwrap_or_default();
     COMMANDS.iter().map(first_word).chain(SPELLINGS.iter().map(|(name, _)| *name))
 }
 
 /// The command that a line stands for.
-pub fn parse(line: &str) -> Result<Meta, Error> {
+pub(crate) fn parse(line: &str) -> Result<Meta, Error> {
     let (typed, argument) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let argument = argument.trim();
     let some = || (!argument.is_empty()).then(|| argument.to_owned());
@@ -257,7 +257,7 @@ fn unknown(typed: &str) -> Error {
 }
 
 /// What `\?` shows.
-pub fn help() -> String {
+pub(crate) fn help() -> String {
     let lines = COMMANDS.iter().map(|(written, what)| format!("  {written:<18} {what}"));
     let head = "End a statement with ; or \\g, or with \\G for expanded display. Tab completes, Ctrl-R searches the \
      history,\nand Ctrl-C cancels the running query. WATCH [EVERY 5s] SELECT … prints changes until Ctrl-C.";

@@ -18,7 +18,7 @@ const COLUMNS_MAX: usize = 50_000;
 
 /// Schemas, tables and columns, all in lower case, and what else may be typed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Names {
+pub(crate) struct Names {
     /// Columns by table, tables by schema.
     pub schemas: BTreeMap<String, BTreeMap<String, Vec<String>>>,
     /// Words of SQL, in upper case, without functions.
@@ -27,24 +27,24 @@ pub struct Names {
 
 /// The names as they are known now. Clones share them.
 #[derive(Debug, Clone)]
-pub struct LiveNames {
+pub(crate) struct LiveNames {
     client: Client,
     known: Arc<Mutex<(Arc<Names>, Option<Instant>)>>,
 }
 
 impl LiveNames {
     /// Names that are not known yet.
-    pub fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client) -> Self {
         Self { client: client.with_timeout(TIMEOUT), known: Arc::default() }
     }
 
     /// What is known.
-    pub fn get(&self) -> Arc<Names> {
+    pub(crate) fn get(&self) -> Arc<Names> {
         Arc::clone(&self.known.lock().0)
     }
 
     /// Asks for the names if they are old. Without an answer the old ones stay: completion is a help, no promise.
-    pub async fn refresh(&self) {
+    pub(crate) async fn refresh(&self) {
         let fresh = |asked: &Instant| asked.elapsed() < FRESH_FOR;
         {
             let mut known = self.known.lock();

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 /// What shows a result that does not fit the terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Pager {
+pub(crate) enum Pager {
     /// Nothing: it scrolls by.
     Off,
     /// A command of the shell.
@@ -17,7 +17,7 @@ const DEFAULT: &str = "less -SRFX";
 
 impl Pager {
     /// `$PAGER`, or less.
-    pub fn from_environment() -> Self {
+    pub(crate) fn from_environment() -> Self {
         match std::env::var("PAGER") {
             Ok(command) if !command.trim().is_empty() => Self::Command(command),
             _ => Self::Command(DEFAULT.to_owned()),
@@ -25,7 +25,7 @@ impl Pager {
     }
 
     /// A command, `off`, or without either what the environment says.
-    pub fn new(command: Option<String>) -> Self {
+    pub(crate) fn new(command: Option<String>) -> Self {
         match command {
             None => Self::from_environment(),
             Some(off) if off == "off" => Self::Off,
@@ -34,7 +34,7 @@ impl Pager {
     }
 
     /// Writes a text to `out`, or shows it with the pager if it is larger than the terminal.
-    pub fn show(&self, text: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
+    pub(crate) fn show(&self, text: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
         if let Self::Command(command) = self
             && let Ok((columns, lines)) = crossterm::terminal::size()
             && !fits(text, columns.into(), lines.into())

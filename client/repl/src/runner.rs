@@ -18,7 +18,7 @@ const READS_NESTED_MAX: usize = 16;
 
 /// Whether to go on after a part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flow {
+pub(crate) enum Flow {
     /// With the next one.
     Continue,
     /// No more.
@@ -26,7 +26,7 @@ pub enum Flow {
 }
 
 /// Runs parts and shows their results.
-pub struct Runner<'a> {
+pub(crate) struct Runner<'a> {
     client: &'a Client,
     out: &'a mut (dyn Write + Send),
     format: OutputFormat,
@@ -53,7 +53,7 @@ struct Statement {
 
 impl<'a> Runner<'a> {
     /// A runner of scripts.
-    pub fn of_script(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
+    pub(crate) fn of_script(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self {
             client,
             out,
@@ -70,19 +70,19 @@ impl<'a> Runner<'a> {
     }
 
     /// A runner of what is typed.
-    pub fn of_prompt(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
+    pub(crate) fn of_prompt(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
 
     /// Results go to this file from now on.
-    pub fn write_to(&mut self, path: &str) -> Result<(), Error> {
+    pub(crate) fn write_to(&mut self, path: &str) -> Result<(), Error> {
         self.file =
             Some(File::create(path).map_err(|e| Error::Refused(format!("the file {path} cannot be written: {e}")))?);
         Ok(())
     }
 
     /// Does one part.
-    pub async fn run(&mut self, part: Part) -> Result<Flow, Error> {
+    pub(crate) async fn run(&mut self, part: Part) -> Result<Flow, Error> {
         match part {
             Part::Statement { sql, vertical } => {
                 let statement = Statement { sql, values: std::mem::take(&mut self.bound), is_metadata: false };

@@ -4,7 +4,7 @@
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub(crate) enum Part {
     /// A statement, without what ended it.
     Statement {
         /// The SQL.
@@ -25,7 +25,7 @@ pub enum Part {
 
 /// What a text is made of, and whether its last part has an end.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Split {
+pub(crate) struct Split {
     /// In order. What is only comments is left out.
     pub parts: Vec<Part>,
     /// The line, from 1, that each begins on.
@@ -45,7 +45,7 @@ enum Within {
 }
 
 /// Splits a text, ignoring a byte order mark.
-pub fn split(text: &str) -> Split {
+pub(crate) fn split(text: &str) -> Split {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // The same text with LF for each lone CR outside quotes: a replica would let a line comment run past a CR.
     let mut with_lf = text.to_owned();

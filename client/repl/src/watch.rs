@@ -18,13 +18,13 @@ const DIFF: &str = "watch_diff";
 
 /// A parsed `WATCH` statement. The replica validates both parts.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Statement<'a> {
+pub(crate) struct Statement<'a> {
     pub interval: Duration,
     pub select: &'a str,
 }
 
 /// Returns `None` for any other statement.
-pub fn parse(sql: &str) -> Result<Option<Statement<'_>>, Error> {
+pub(crate) fn parse(sql: &str) -> Result<Option<Statement<'_>>, Error> {
     let Some(rest) = after_keyword(sql, "WATCH") else { return Ok(None) };
     let Some(rest) = after_keyword(rest, "EVERY") else {
         return Ok(Some(Statement { interval: Watch::DEFAULT_INTERVAL, select: rest.trim_start() }));
@@ -72,19 +72,19 @@ fn skip_comments(mut text: &str) -> &str {
 
 /// Formats the batches of one watch.
 #[derive(Debug)]
-pub struct Printer {
+pub(crate) struct Printer {
     format: OutputFormat,
     /// The node counts and warnings of the previous batch.
     previous: Option<(u32, u32, Vec<String>)>,
 }
 
 impl Printer {
-    pub fn new(format: OutputFormat) -> Self {
+    pub(crate) fn new(format: OutputFormat) -> Self {
         Self { format, previous: None }
     }
 
     /// Returns the text for a batch, which is empty if nothing changed, and the warnings that are new.
-    pub fn print(&mut self, batch: &WatchBatch) -> Result<(Vec<u8>, Vec<String>), ArrowError> {
+    pub(crate) fn print(&mut self, batch: &WatchBatch) -> Result<(Vec<u8>, Vec<String>), ArrowError> {
         let QueryResult { nodes_up, nodes_total, warnings, .. } = &batch.rows;
         let previous = self.previous.replace((*nodes_up, *nodes_total, warnings.clone()));
         let is_new = |warning: &&String| previous.as_ref().is_none_or(|(.., known)| !known.contains(warning));

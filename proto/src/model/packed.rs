@@ -478,11 +478,11 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub fn config() -> ProptestConfig {
+    pub(crate) fn config() -> ProptestConfig {
         ProptestConfig { rng_seed: RngSeed::Fixed(58), failure_persistence: None, ..ProptestConfig::default() }
     }
 
-    pub fn value() -> impl Strategy<Value = Value> {
+    pub(crate) fn value() -> impl Strategy<Value = Value> {
         prop_oneof![
             8 => Just(Value::Null),
             1 => any::<bool>().prop_map(Value::Bool),

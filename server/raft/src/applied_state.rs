@@ -12,7 +12,7 @@ use crate::types::StoredMembership;
 
 /// The newest applied state, and word of every newer one.
 #[derive(Debug)]
-pub struct AppliedState {
+pub(crate) struct AppliedState {
     state: ArcSwap<State>,
     applied: watch::Sender<u64>,
     config: watch::Sender<()>,
@@ -38,34 +38,34 @@ impl AppliedState {
     }
 
     /// The newest applied state of this replica; nothing is said about other replicas.
-    pub fn state(&self) -> Arc<State> {
+    pub(crate) fn state(&self) -> Arc<State> {
         self.state.load_full()
     }
 
     /// The newest membership that is decided here: no later leader takes it back.
-    pub fn membership(&self) -> Arc<StoredMembership> {
+    pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         self.membership.load_full()
     }
 
     /// How far all replicas are.
-    pub fn progress(&self) -> &ProgressTable {
+    pub(crate) fn progress(&self) -> &ProgressTable {
         &self.progress
     }
 
     /// The applied samples that have not been written yet. A sample is queued before its state is published.
-    pub fn samples(&self) -> &PendingSamples {
+    pub(crate) fn samples(&self) -> &PendingSamples {
         &self.samples
     }
 
     /// Returns once entry `index` is applied here.
-    pub async fn wait_for(&self, index: u64) -> Arc<State> {
+    pub(crate) async fn wait_for(&self, index: u64) -> Arc<State> {
         // The sender lives as long as self: the wait cannot fail.
         let _ = self.applied.subscribe().wait_for(|applied| *applied >= index).await;
         self.state()
     }
 
     /// Changes whenever something else is wanted of the configuration of some node.
-    pub fn config_updates(&self) -> watch::Receiver<()> {
+    pub(crate) fn config_updates(&self) -> watch::Receiver<()> {
         self.config.subscribe()
     }
 

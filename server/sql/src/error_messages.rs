@@ -1,17 +1,17 @@
 //! Rewrites DataFusion error messages in SQL terms, without DataFusion's types, operators and hints.
 
 /// What follows the name of a table that is called otherwise in the plan. Nobody sees it.
-pub const RENAMED: char = '\u{200b}';
+pub(crate) const RENAMED: char = '\u{200b}';
 
 /// What operators and functions say of a result that its type has not.
-pub const OUT_OF_RANGE: &str = " value is out of range";
+pub(crate) const OUT_OF_RANGE: &str = " value is out of range";
 
 /// The error for a sort key that DISTINCT has removed.
-pub const UNDISTINCT: &str =
+pub(crate) const UNDISTINCT: &str =
     "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
 
 /// The error for a column that grouping has removed.
-pub fn ungrouped(column: &str) -> String {
+pub(crate) fn ungrouped(column: &str) -> String {
     let column = column.replace(RENAMED, "");
     format!("column {column} is neither in GROUP BY nor in an aggregate; add it to GROUP BY or use ANY_VALUE({column})")
 }
@@ -64,7 +64,7 @@ const INSIDE: [&str; 27] = [
 ];
 
 /// The message in words of SQL; none if it has no such words.
-pub fn in_sql(message: &str) -> Option<String> {
+pub(crate) fn in_sql(message: &str) -> Option<String> {
     let plain = without_prefixes(first_sentence(message));
     if let Some(node) = plain.strip_prefix("Unsupported ast node ") {
         let name: String = node.chars().take_while(char::is_ascii_alphanumeric).collect();
@@ -75,7 +75,7 @@ pub fn in_sql(message: &str) -> Option<String> {
 }
 
 /// Without what follows for developers.
-pub fn first_sentence(message: &str) -> &str {
+pub(crate) fn first_sentence(message: &str) -> &str {
     let end = ADVICE.iter().filter_map(|advice| message.find(advice)).min().unwrap_or(message.len());
     message[..end].trim_end_matches(['.', '\n', ' '])
 }
@@ -119,7 +119,7 @@ fn with_plain_literals(message: &str) -> String {
 }
 
 /// Where the parenthesis is closed, outside of quotes.
-pub fn closing(text: &str, quote: char) -> Option<usize> {
+pub(crate) fn closing(text: &str, quote: char) -> Option<usize> {
     let (mut depth, mut quoted) = (0_usize, false);
     for (at, letter) in text.char_indices() {
         match letter {

@@ -8,7 +8,7 @@ use std::fmt::{self, Debug};
 use std::ops::Deref;
 
 /// Dereferences to its content.
-pub struct Opaque<T>(Box<dyn Holder<T>>);
+pub(crate) struct Opaque<T>(Box<dyn Holder<T>>);
 
 trait Holder<T>: Send + Sync {
     fn get(&self) -> &T;

@@ -14,7 +14,7 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 }
 
 /// The error for a name that is not known: the nearest one, or else what lists them.
-pub fn unknown(what: Named, name: &str, near: Option<&str>, list: &str) -> Error {
+pub(crate) fn unknown(what: Named, name: &str, near: Option<&str>, list: &str) -> Error {
     let remedy = near.map_or_else(|| format!("see {list}"), |near| format!("did you mean {near}?"));
     Error::Unknown(what, format!("unknown {what} {name}; {remedy}"))
 }

@@ -128,23 +128,23 @@ pub const IN_TRANSACTION: &str = "in_transaction";
 /// The revision that the session's snapshot transaction reads, or 0.
 pub const SNAPSHOT_REVISION: &str = "snapshot_revision";
 /// Rows that a SELECT of the session has at most.
-pub const SQL_SELECT_LIMIT: &str = "sql_select_limit";
+pub(crate) const SQL_SELECT_LIMIT: &str = "sql_select_limit";
 /// How long its connection may be silent, in seconds.
 pub const WAIT_TIMEOUT: &str = "wait_timeout";
 /// Which of his roles the user makes use of.
-pub const ACTIVE_ROLES: &str = "active_roles";
+pub(crate) const ACTIVE_ROLES: &str = "active_roles";
 /// How fresh the answers of the session have to be.
 pub const CONSISTENCY: &str = "consistency";
 /// The deadline of a statement in milliseconds; 0 for the client's own.
 pub const MAX_EXECUTION_TIME: &str = "max_execution_time";
 /// The limits of a statement: lower than the replica's or equal to them.
-pub const QUERY_MEMORY_BYTES_MAX: &str = "query_memory_bytes_max";
+pub(crate) const QUERY_MEMORY_BYTES_MAX: &str = "query_memory_bytes_max";
 /// See [`QUERY_MEMORY_BYTES_MAX`].
-pub const RESULT_ROWS_MAX: &str = "result_rows_max";
+pub(crate) const RESULT_ROWS_MAX: &str = "result_rows_max";
 /// The zone that times are shown, read and cut in.
-pub const TIME_ZONE: &str = "time_zone";
+pub(crate) const TIME_ZONE: &str = "time_zone";
 /// See [`QUERY_MEMORY_BYTES_MAX`].
-pub const RESULT_BYTES_MAX: &str = "result_bytes_max";
+pub(crate) const RESULT_BYTES_MAX: &str = "result_bytes_max";
 
 fn consistency(value: &str) -> Result<(), String> {
     value.parse::<Consistency>().map(drop).map_err(|invalid| invalid.remedy)
@@ -297,7 +297,7 @@ fn find(name: &str) -> Result<&'static Variable, Error> {
 
 /// The value of a variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Setting {
+pub(crate) enum Setting {
     /// Of a user's variable that was not SET, or SET to it.
     Null,
     /// As it was typed.
@@ -311,7 +311,7 @@ const TEXT_MARK: char = '\'';
 
 impl Setting {
     /// Without its type: as a system variable is checked and kept.
-    pub fn into_plain(self) -> String {
+    pub(crate) fn into_plain(self) -> String {
         match self {
             Self::Null => String::new(),
             Self::Number(value) | Self::Text(value) => value,
@@ -319,7 +319,7 @@ impl Setting {
     }
 
     /// As the session keeps it under a name.
-    pub fn into_kept(self, name: &str) -> String {
+    pub(crate) fn into_kept(self, name: &str) -> String {
         match self {
             Self::Text(value) if name.starts_with('@') => format!("{TEXT_MARK}{value}"),
             other => other.into_plain(),
@@ -341,7 +341,7 @@ impl Setting {
 }
 
 /// The value of a variable.
-pub fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
+pub(crate) fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
     if let Some(set) = context.session().variables.get(name) {
         return Ok(Setting::kept(name, set));
     }
@@ -352,7 +352,7 @@ pub fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
 }
 
 /// What a variable of the server is before it is SET.
-pub fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
+pub(crate) fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
     Ok(match find(name)?.first {
         First::Null => Setting::Null,
         First::Text(text) => Setting::Text(text.to_owned()),
@@ -362,7 +362,7 @@ pub fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
 }
 
 /// All variables but the user's, by name, as SHOW VARIABLES has them.
-pub fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
+pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
     let value = |variable: &Variable| {
         let value = match context.session().variables.get(variable.name) {
             Some(set) => set.clone(),
@@ -378,7 +378,7 @@ pub fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
 }
 
 /// A value as a session keeps it under the name of a variable, if that may be SET to it.
-pub fn kept(name: &str, value: Setting) -> Result<String, Error> {
+pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
     if name.starts_with('@') {
         return Ok(value.into_kept(name));
     }
@@ -408,16 +408,16 @@ pub fn kept(name: &str, value: Setting) -> Result<String, Error> {
 const UTC: &str = "UTC";
 
 /// The time zone of a session: one that there is, or UTC.
-pub fn time_zone(session: &SqlSession) -> &str {
+pub(crate) fn time_zone(session: &SqlSession) -> &str {
     session.variables.get(TIME_ZONE).map_or(UTC, String::as_str)
 }
 
 /// Rows that a SELECT without LIMIT has at most, if that was SET.
-pub fn select_limit(session: &SqlSession) -> Option<u64> {
+pub(crate) fn select_limit(session: &SqlSession) -> Option<u64> {
     session.variables.get(SQL_SELECT_LIMIT)?.parse().ok().filter(|limit| *limit < u64::MAX)
 }
 
 /// A limit of the session, if one was SET.
-pub fn limit(session: &SqlSession, name: &str) -> Option<usize> {
+pub(crate) fn limit(session: &SqlSession, name: &str) -> Option<usize> {
     session.variables.get(name)?.parse().ok()
 }

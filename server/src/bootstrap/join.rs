@@ -19,14 +19,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A replica of the group, and what this one shows it.
 #[derive(Debug, Clone, Copy)]
-pub struct Door<'a> {
+pub(crate) struct Door<'a> {
     endpoint: &'a Address,
     certificates: Option<&'a Certificates>,
 }
 
 impl<'a> Door<'a> {
     /// That replica, for one with these options.
-    pub fn new(endpoint: &'a Address, options: &'a Options) -> Self {
+    pub(crate) fn new(endpoint: &'a Address, options: &'a Options) -> Self {
         Self { endpoint, certificates: options.certificates.as_ref() }
     }
 
@@ -37,7 +37,7 @@ impl<'a> Door<'a> {
 }
 
 /// Has the certificates of a replica made that has none, or none that count any more.
-pub async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyhow::Result<()> {
+pub(crate) async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyhow::Result<()> {
     let Enrolment { replica, token, dir, hosts, .. } = enrolment;
     let endpoints: Vec<_> = endpoints.iter().map(Address::to_string).collect();
     let listed = endpoints.join(", ");
@@ -48,7 +48,7 @@ pub async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyhow::Resu
 
 /// Makes a joining replica use the first of several `--join` addresses that has a cluster, preferring one that knows a
 /// leader. If none responds, the first stays: a replica that has joined before must start without them.
-pub async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> anyhow::Result<()> {
+pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> anyhow::Result<()> {
     let (Entry::Joiner { endpoint, .. }, [_, _, ..]) = (&mut options.entry, endpoints) else { return Ok(()) };
     let client = Client::builder(endpoints.iter().map(Address::to_string)).timeout(ASK_AGAIN_TIMEOUT);
     let statuses = client.certificates(options.certificates.clone()).build()?.statuses().await;
@@ -64,7 +64,7 @@ pub async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> an
 const ASK_AGAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster that the replica there belongs to, and its members.
-pub async fn group_at(door: Door<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+pub(crate) async fn group_at(door: Door<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
     members_at(door.client()?, door.endpoint).await
 }
 
@@ -84,7 +84,7 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
 }
 
 /// Joins, unless the group has taken this replica in before.
-pub async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow::Result<()> {
+pub(crate) async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow::Result<()> {
     let (replica, endpoint) = (group.replica(), door.endpoint);
     // Its log may lack those that came while it was away, or not have begun: it would take them for strangers.
     match members_at(door.client()?.with_timeout(ASK_AGAIN_TIMEOUT), endpoint).await {

@@ -14,7 +14,7 @@ use super::simulation::{Fleet, Poll};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2500);
 
-pub struct Agent {
+pub(super) struct Agent {
     id: String,
     publisher: Publisher,
     fleet: Arc<Mutex<Fleet>>,
@@ -22,14 +22,18 @@ pub struct Agent {
 
 impl Agent {
     /// Makes the node's first push.
-    pub async fn start(client: &Client, node: NodeDescription, fleet: Arc<Mutex<Fleet>>) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        client: &Client,
+        node: NodeDescription,
+        fleet: Arc<Mutex<Fleet>>,
+    ) -> anyhow::Result<Self> {
         let mut agent = Self { id: node.key.id.to_string(), publisher: client.publisher(node), fleet };
         agent.push().await.with_context(|| format!("the simulated node {} cannot push", agent.id))?;
         Ok(agent)
     }
 
     /// Runs until it is dropped.
-    pub async fn run(mut self) {
+    pub(super) async fn run(mut self) {
         let (requester, mut requests) = push_requests();
         let (id, fleet) = (self.id.clone(), Arc::clone(&self.fleet));
         let _subscription = self.publisher.on_config(move |request| {

@@ -31,7 +31,7 @@ const BLOCKED_NODE: &str = "sim_shop_1";
 const FAILING_NODE: &str = "sim_catalog_2";
 
 /// The simulated databases and their agents, which stop when this is dropped.
-pub struct Incident {
+pub(super) struct Incident {
     client: Client,
     fleet: Arc<Mutex<Fleet>>,
     _agents: JoinSet<()>,
@@ -39,7 +39,7 @@ pub struct Incident {
 
 impl Incident {
     /// Starts the agents and fast sampling. Returns when every node has pushed.
-    pub async fn prepare(client: &Client) -> anyhow::Result<Self> {
+    pub(super) async fn prepare(client: &Client) -> anyhow::Result<Self> {
         let client = client.clone().with_timeout(START_TIMEOUT).with_user(USER);
         // This returns once the new cluster has its initial feature level, which history and KILL need.
         client.upgrade_status().await.context("cannot read the feature level")?;
@@ -60,7 +60,7 @@ impl Incident {
     }
 
     /// Plays the steps. Returns when a sample contains the effects of the last one, which then persist.
-    pub async fn unfold(&self, announce: fn(&str)) -> anyhow::Result<()> {
+    pub(super) async fn unfold(&self, announce: fn(&str)) -> anyhow::Result<()> {
         let first = self.sample().await?;
         sleep(CALM).await;
         let last = self.sample().await?;

@@ -23,17 +23,17 @@ fn peers() -> usize {
 }
 
 /// Of the other replicas.
-pub fn of_peers() -> Bounds {
+pub(super) fn of_peers() -> Bounds {
     Bounds::of(peers())
 }
 
 /// Of clients over gRPC.
-pub fn of_clients() -> Bounds {
+pub(super) fn of_clients() -> Bounds {
     let others = OTHERS + peers() + OF_MEMBERS + files() / SHARE_OF_MYSQL;
     Bounds::of(files().saturating_sub(others).max(files() / 2))
 }
 
 /// Of MySQL's clients.
-pub fn of_mysql() -> Bounds {
+pub(super) fn of_mysql() -> Bounds {
     Bounds::of(files() / SHARE_OF_MYSQL)
 }

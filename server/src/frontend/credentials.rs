@@ -11,7 +11,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// Who somebody says that he is.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Claim {
+pub(super) enum Claim {
     /// Nobody in particular.
     Nothing,
     /// A user, and his password.
@@ -23,14 +23,14 @@ pub enum Claim {
 /// The header says it in another way.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid Authorization header; use Basic with a user and password, or Bearer with a token")]
-pub struct Unknown;
+pub(super) struct Unknown;
 
 impl Claim {
     /// Reads the value of the header `Authorization`, if there is one.
     ///
     /// # Errors
     /// When it says neither.
-    pub fn of(header: Option<&[u8]>) -> Result<Self, Unknown> {
+    pub(super) fn of(header: Option<&[u8]>) -> Result<Self, Unknown> {
         let Some(header) = header else { return Ok(Self::Nothing) };
         let (scheme, said) = str::from_utf8(header).ok().and_then(|header| header.split_once(' ')).ok_or(Unknown)?;
         if scheme.eq_ignore_ascii_case("bearer") {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 /// The same columns: all times are of UTC, and say so. Rows are written as they are, for only a schema says types.
-pub fn in_utc(schema: &Schema) -> SchemaRef {
+pub(super) fn in_utc(schema: &Schema) -> SchemaRef {
     let field = |field: &Arc<Field>| match field.data_type() {
         DataType::Timestamp(unit, None) => {
             Arc::new(field.as_ref().clone().with_data_type(DataType::Timestamp(*unit, Some("UTC".into()))))

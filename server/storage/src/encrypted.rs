@@ -20,7 +20,7 @@ const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
 /// By so much a value is longer than what is in it.
-pub const ADDED_BYTES: usize = SALT_BYTES + NONCE_LEN + TAG_BYTES;
+pub(crate) const ADDED_BYTES: usize = SALT_BYTES + NONCE_LEN + TAG_BYTES;
 
 /// Values that one key encrypts: each has a nonce that was drawn, and of so many no two are the same.
 const VALUES_A_KEY: u32 = 1 << 30;
@@ -30,7 +30,7 @@ const KEYS_MAX: usize = 256;
 
 /// An engine that writes to another one.
 #[derive(Debug)]
-pub struct EncryptedEngine<E> {
+pub(crate) struct EncryptedEngine<E> {
     inner: E,
     store_key: StoreKey,
     random: SystemRandom,
@@ -65,7 +65,7 @@ fn place(tree: Tree, key: &[u8]) -> Aad<Vec<u8>> {
 
 impl<E: Engine> EncryptedEngine<E> {
     /// An engine over another one that has nothing else.
-    pub fn new(inner: E, store_key: StoreKey) -> Self {
+    pub(crate) fn new(inner: E, store_key: StoreKey) -> Self {
         let current = ArcSwap::from_pointee(ValueKey::drawn(&store_key));
         Self { inner, store_key, random: SystemRandom::new(), current, known: Mutex::default() }
     }

@@ -16,7 +16,7 @@ pub enum Tree {
 pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// One write: a value for a key, or none to remove it.
-pub type Write = (Vec<u8>, Option<Vec<u8>>);
+pub(crate) type Write = (Vec<u8>, Option<Vec<u8>>);
 
 /// Why the store did not do what it was asked.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -33,7 +33,7 @@ const HEADER_BYTES: usize = 18;
 
 /// The mark of one store.
 #[derive(Debug)]
-pub struct HighWaterFile(Mutex<Open>);
+pub(crate) struct HighWaterFile(Mutex<Open>);
 
 #[derive(Debug)]
 struct Open {
@@ -45,7 +45,7 @@ struct Open {
 
 impl HighWaterFile {
     /// Opens or makes the file.
-    pub fn open(path: &Path) -> Result<Self, Error> {
+    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
         let io = |e: std::io::Error| Error::Io(format!("{}: {e}", path.display()));
         let mut file = File::options().create(true).truncate(false).read(true).write(true).open(path).map_err(io)?;
         let mut bytes = Vec::new();
@@ -59,12 +59,12 @@ impl HighWaterFile {
     }
 
     /// The mark, if one was ever written.
-    pub fn read(&self) -> Option<Vec<u8>> {
+    pub(crate) fn read(&self) -> Option<Vec<u8>> {
         self.lock().payload.clone()
     }
 
     /// Writes a mark; on the medium at once if `durable`.
-    pub fn write(&self, payload: &[u8], durable: bool) -> Result<(), Error> {
+    pub(crate) fn write(&self, payload: &[u8], durable: bool) -> Result<(), Error> {
         let mut open = self.lock();
         open.generation += 1;
         let slot = (open.generation % 2) as usize * SLOT_BYTES;
@@ -79,7 +79,7 @@ impl HighWaterFile {
     }
 
     /// Returns when the newest mark is on the medium.
-    pub fn sync(&self) -> Result<(), Error> {
+    pub(crate) fn sync(&self) -> Result<(), Error> {
         self.lock().sync()
     }
 

@@ -9,7 +9,7 @@ use crate::{Error, Pairs};
 
 /// Bytes of payload in one part, with room for its encryption. sled writes pages above about 128 KiB to blob files that it
 /// never syncs. Leaves split above 16 keys, so 6 KiB values keep pages below that size.
-pub const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTES;
+pub(crate) const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTES;
 
 const HEADER_BYTES: usize = 6;
 const SUFFIX_BYTES: usize = 2;
@@ -19,15 +19,15 @@ const SUFFIX_BYTES: usize = 2;
 const PARTS_MAX: usize = 0x2000;
 
 /// The largest record.
-pub const RECORD_BYTES_MAX: usize = PARTS_MAX * PAYLOAD_BYTES_MAX;
+pub(crate) const RECORD_BYTES_MAX: usize = PARTS_MAX * PAYLOAD_BYTES_MAX;
 
 /// The engine key of one part.
-pub fn part_key(key: &[u8], part: u16) -> Vec<u8> {
+pub(crate) fn part_key(key: &[u8], part: u16) -> Vec<u8> {
     [key, &part.to_be_bytes()].concat()
 }
 
 /// The first key past every part of the record, and before every record whose key begins with all of this one.
-pub fn end_key(key: &[u8]) -> Vec<u8> {
+pub(crate) fn end_key(key: &[u8]) -> Vec<u8> {
     part_key(key, PARTS_MAX as u16)
 }
 
@@ -35,7 +35,7 @@ pub fn end_key(key: &[u8]) -> Vec<u8> {
 ///
 /// # Panics
 /// On a record over [`RECORD_BYTES_MAX`]: limits far below it stand at the edge.
-pub fn split(key: &[u8], value: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+pub(crate) fn split(key: &[u8], value: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
     assert!(value.len() <= RECORD_BYTES_MAX, "a record of {} bytes is over {RECORD_BYTES_MAX}", value.len());
     let payloads: Vec<&[u8]> = match value.is_empty() {
         true => vec![&[]],
@@ -60,7 +60,7 @@ fn checksum(key: &[u8], following: u16, payload: &[u8]) -> u32 {
 }
 
 /// Puts records together again from parts in key order, whole records only.
-pub fn join(parts: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Pairs, Error> {
+pub(crate) fn join(parts: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Pairs, Error> {
     let mut records = Vec::new();
     let mut open: Option<(Vec<u8>, Vec<u8>, u16, u16)> = None; // key, value so far, next part, parts that follow
     for (part_key, bytes) in parts {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 /// Of one writer. Times are in milliseconds, and one more: 0 is none.
 #[derive(Debug)]
-pub struct WriteLatency {
+pub(crate) struct WriteLatency {
     first: Instant,
     /// When the round began that goes on.
     began: AtomicU64,
@@ -14,7 +14,7 @@ pub struct WriteLatency {
 }
 
 impl WriteLatency {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { first: Instant::now(), began: AtomicU64::new(0), longest: AtomicU64::new(0) }
     }
 
@@ -22,17 +22,17 @@ impl WriteLatency {
         self.first.elapsed().as_millis() as u64 + 1
     }
 
-    pub fn begin(&self) {
+    pub(crate) fn begin(&self) {
         self.began.store(self.now(), Ordering::Relaxed);
     }
 
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         let began = self.began.swap(0, Ordering::Relaxed);
         self.longest.fetch_max(self.now() - began + 1, Ordering::Relaxed);
     }
 
     /// The longest round since the last look, one that still goes on included; none if there was none.
-    pub fn look(&self) -> Option<Duration> {
+    pub(crate) fn look(&self) -> Option<Duration> {
         let ended = self.longest.swap(0, Ordering::Relaxed).checked_sub(1);
         let goes_on = match self.began.load(Ordering::Relaxed) {
             0 => None,

@@ -23,7 +23,7 @@ use unum_sql::{
 use super::harness;
 
 /// As generous as the server's own.
-pub const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };
+pub(crate) const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };
 
 #[derive(Debug)]
 struct OneReplica(Option<unum_history::Store>);
@@ -69,7 +69,7 @@ impl Live for OneReplica {
 }
 
 /// A session on the state of the fixture.
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub state: Arc<State>,
     /// The history files of the replica.
     pub store: Option<unum_history::Store>,
@@ -83,7 +83,7 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    pub fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         let mut nodes = harness::nodes();
         // The answering replica is a node, too.
         let mut own = nodes.iter().find(|(node, _)| node.key.id.as_str() == "tikv_1").unwrap().clone();
@@ -101,7 +101,7 @@ impl Fixture {
     }
 
     /// A session on another state.
-    pub fn of(state: State, limits: Limits) -> Self {
+    pub(crate) fn of(state: State, limits: Limits) -> Self {
         let engine = Engine::new(Tunable::new(limits));
         Self {
             state: Arc::new(state),
@@ -115,7 +115,7 @@ impl Fixture {
     }
 
     /// Changes the catalog as a statement does that nobody forbids.
-    pub fn change(&mut self, sql: &str) {
+    pub(crate) fn change(&mut self, sql: &str) {
         let own = "unum/unum_1";
         let request = Request { sql, parameters: &[], session: &self.session, own, user: "root", query_id: 7.into() };
         let prepared = self.engine.prepare(&request).unwrap_or_else(|e| panic!("{sql}: {e}"));
@@ -130,14 +130,14 @@ impl Fixture {
     }
 
     /// From now on it is this user who asks, and with these roles of his.
-    pub fn ask_as(&mut self, user: &str, roles: &ActiveRoles) {
+    pub(crate) fn ask_as(&mut self, user: &str, roles: &ActiveRoles) {
         let who = Principal::Known(Who::User(user.parse().unwrap()));
         self.rights = self.state.rights(&who, roles).unwrap();
         user.clone_into(&mut self.user);
     }
 
     /// A node falls silent.
-    pub fn silence(&mut self, node_type: &str, id: &str) {
+    pub(crate) fn silence(&mut self, node_type: &str, id: &str) {
         let node = NodeKey::parse(node_type, id).unwrap();
         let silences = vec![Silence { node, epoch: EPOCH, sequence: 1, status: NodeStatus::Down }];
         let mut state = State::clone(&self.state);
@@ -146,24 +146,24 @@ impl Fixture {
     }
 
     /// A node that is new has a column more in a table.
-    pub fn grow(&mut self, table: &str, column: &str) {
+    pub(crate) fn grow(&mut self, table: &str, column: &str) {
         let rows = Table::new(table, &[(column, DataType::Int64, "")]).unwrap().row([1i64.into()]).snapshot();
         self.push("tikv", "tikv_new", rows);
     }
 
     /// A node that is new has a setting.
-    pub fn configure(&mut self, node_type: &str, key: &str, value: &str) {
+    pub(crate) fn configure(&mut self, node_type: &str, key: &str, value: &str) {
         let row = [key.into(), value.into(), "text".into(), Value::Null, true.into(), false.into(), "".into()];
         self.push(node_type, "configured", Table::new(CONFIG_TABLE, CONFIG_COLUMNS).unwrap().row(row).snapshot());
     }
 
     /// The warnings from the last statement.
-    pub fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[String] {
         &self.session.warnings
     }
 
     /// Pushes a table as a node.
-    pub fn push(&mut self, node_type: &str, id: &str, table: TableSnapshot) {
+    pub(crate) fn push(&mut self, node_type: &str, id: &str, table: TableSnapshot) {
         let node = NodeDescription::new(NodeKey::parse(node_type, id).unwrap());
         let sequence = self.state.nodes.get(&node.key).map_or(1, |known| known.sequence + 1);
         let push = StampedPush::new(Push::new(node, EPOCH, sequence, vec![table]).unwrap());
@@ -174,12 +174,12 @@ impl Fixture {
 
     /// The answer of one statement; none for one that has no rows. What is answered by a new plan is asked again: the plan
     /// that was kept must answer the same.
-    pub async fn answer(&mut self, sql: &str) -> Result<Option<Answer>, Error> {
+    pub(crate) async fn answer(&mut self, sql: &str) -> Result<Option<Answer>, Error> {
         self.answer_with(sql, &[]).await
     }
 
     /// The same with values for its parameters.
-    pub async fn answer_with(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
+    pub(crate) async fn answer_with(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
         let Some(answer) = self.answer_once(sql, parameters).await? else { return Ok(None) };
         if !answer.was_kept
             && let Some(again) = self.answer_once(sql, parameters).await?
@@ -227,7 +227,7 @@ impl Fixture {
     }
 
     /// The answer, prepared and executed once. What can be looked up is: it must be the same.
-    pub async fn answer_once(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
+    pub(crate) async fn answer_once(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
         let own = "unum/unum_1";
         let request = Request { sql, parameters, session: &self.session, own, user: &self.user, query_id: 7.into() };
         let was_kept = self.engine.kept(sql, parameters, &self.session).is_some();
@@ -318,7 +318,7 @@ impl Fixture {
 
 /// What a statement is answered with.
 #[derive(Clone)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// Its rows, in one batch at least.
     pub batches: Vec<RecordBatch>,
     /// Nodes that are up, of how many.
@@ -331,7 +331,7 @@ pub struct Answer {
 
 impl Answer {
     /// Its rows as text, in the order in which they came.
-    pub fn lines(&self) -> String {
+    pub(crate) fn lines(&self) -> String {
         let mut csv = Vec::new();
         let mut writer = arrow::csv::WriterBuilder::new().with_header(false).build(&mut csv);
         self.batches.iter().for_each(|batch| writer.write(batch).unwrap());

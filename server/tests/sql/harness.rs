@@ -16,7 +16,7 @@ use unum_client::rows::{self, Columns, Format};
 use unum_client::{NodeDescription, NodeKey, TableSnapshot};
 
 /// Where the SQL tests are.
-pub fn dir() -> PathBuf {
+pub(crate) fn dir() -> PathBuf {
     // Not where it was built: checkouts may share a target directory.
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it")).join(match env!("CARGO_PKG_NAME") {
         "unum-server" => "tests/slt",
@@ -36,12 +36,12 @@ fn name(path: &Path) -> &str {
 }
 
 /// All SQL test files, by name.
-pub fn files() -> Vec<PathBuf> {
+pub(crate) fn files() -> Vec<PathBuf> {
     entries(&dir()).into_iter().filter(|path| path.extension().is_some_and(|extension| extension == "slt")).collect()
 }
 
 /// Every node of the fixture and the tables that it pushes.
-pub fn nodes() -> Vec<(NodeDescription, Vec<TableSnapshot>)> {
+pub(crate) fn nodes() -> Vec<(NodeDescription, Vec<TableSnapshot>)> {
     let fixture = dir().join("fixture");
     let mut nodes = Vec::new();
     for node_type in entries(&fixture).iter().filter(|path| path.is_dir()) {
@@ -74,7 +74,7 @@ fn node(fixture: &Path, key: NodeKey, dir: &Path) -> (NodeDescription, Vec<Table
 }
 
 /// A result as the test files write it.
-pub fn output(schema: &Schema, batches: &[RecordBatch]) -> DBOutput<DefaultColumnType> {
+pub(crate) fn output(schema: &Schema, batches: &[RecordBatch]) -> DBOutput<DefaultColumnType> {
     let of_time = Some("%Y-%m-%d %H:%M:%S%.f");
     let options =
         FormatOptions::default().with_null("NULL").with_timestamp_format(of_time).with_timestamp_tz_format(of_time);

@@ -7,7 +7,7 @@ use unum_sql::{Error, Limits};
 use crate::fixture::{Answer, Fixture, LIMITS};
 
 /// The answer as CSV, with its headings and how many nodes are up.
-pub fn show(answer: Result<Option<Answer>, Error>) -> String {
+pub(crate) fn show(answer: Result<Option<Answer>, Error>) -> String {
     let answer = match answer {
         Ok(Some(answer)) => answer,
         Ok(None) => return "ok\n".into(),

@@ -5,7 +5,7 @@ const DATABASE: &str = "mysql";
 
 /// One record.
 #[derive(Debug, Clone)]
-pub enum Record {
+pub(super) enum Record {
     /// A statement that writes.
     Write(String),
     /// A query, with what it gives.
@@ -14,7 +14,7 @@ pub enum Record {
 
 /// A query, with what it gives.
 #[derive(Debug, Clone)]
-pub struct Query {
+pub(super) struct Query {
     /// Where it begins.
     pub line: usize,
     /// What is asked.
@@ -29,7 +29,7 @@ pub struct Query {
 
 /// What a query gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Expected {
+pub(super) enum Expected {
     /// These values.
     Values(Vec<String>),
     /// So many values, of this hash.
@@ -42,7 +42,7 @@ pub enum Expected {
 }
 
 /// The records of a file that are for MySQL, up to where it halts.
-pub fn parse(text: &str) -> Vec<Record> {
+pub(super) fn parse(text: &str) -> Vec<Record> {
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     let mut records = Vec::new();
     let mut at = 0;

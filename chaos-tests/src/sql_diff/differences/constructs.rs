@@ -17,13 +17,13 @@ const INTERVALS: &[&str] =
     &["INTERVAL +", "INTERVAL composite", "ADDDATE", "DATE_ADD", "SUBDATE", "DATE_SUB", "TIMESTAMPADD"];
 
 /// What moves a time.
-pub const MOVES: &[&str] = &joined::<9>(INTERVALS, &["ADDTIME", "SUBTIME"]);
+pub(super) const MOVES: &[&str] = &joined::<9>(INTERVALS, &["ADDTIME", "SUBTIME"]);
 
 /// What has digits of a second.
-pub const SECONDS: &[&str] = &joined::<12>(MOVES, &["FROM_UNIXTIME", "MAKETIME", "SEC_TO_TIME"]);
+pub(super) const SECONDS: &[&str] = &joined::<12>(MOVES, &["FROM_UNIXTIME", "MAKETIME", "SEC_TO_TIME"]);
 
 /// What reads a text as a time of day.
-pub const TEXT_CLOCKS: &[&str] = &[
+pub(super) const TEXT_CLOCKS: &[&str] = &[
     "HOUR",
     "MINUTE",
     "SECOND",
@@ -39,7 +39,7 @@ pub const TEXT_CLOCKS: &[&str] = &[
 ];
 
 /// What compares.
-pub const COMPARES: &[&str] = &[
+pub(super) const COMPARES: &[&str] = &[
     "=",
     "<>",
     "<",
@@ -58,11 +58,11 @@ pub const COMPARES: &[&str] = &[
 ];
 
 /// What gives a time of day.
-pub const TIMES: &[&str] =
+pub(super) const TIMES: &[&str] =
     &["TIME", "MAKETIME", "TIMEDIFF", "ADDTIME", "SUBTIME", "SEC_TO_TIME", "CAST", "STR_TO_DATE"];
 
 /// What reads or gives a date.
-pub const DATES: &[&str] = &[
+pub(super) const DATES: &[&str] = &[
     "DATE",
     "DATE_FORMAT",
     "DAY",
@@ -94,7 +94,7 @@ pub const DATES: &[&str] = &[
 ];
 
 /// What works on bits or whole numbers.
-pub const BITS: &[&str] = &[
+pub(super) const BITS: &[&str] = &[
     "&",
     "|",
     "^",
@@ -114,11 +114,11 @@ pub const BITS: &[&str] = &[
 ];
 
 /// What takes a count of something.
-pub const COUNTED: &[&str] =
+pub(super) const COUNTED: &[&str] =
     &joined::<14>(INTERVALS, &["LEFT", "RIGHT", "LOCATE", "SUBSTRING", "SUBSTRING_INDEX", "TRUNCATE", "ROUND"]);
 
 /// Windows.
-pub const WINDOWS: &[&str] = &[
+pub(super) const WINDOWS: &[&str] = &[
     "COUNT OVER",
     "SUM OVER",
     "MAX OVER",
@@ -137,7 +137,7 @@ pub const WINDOWS: &[&str] = &[
 ];
 
 /// Subqueries in conditions.
-pub const SUBQUERIES: &[&str] = &[
+pub(super) const SUBQUERIES: &[&str] = &[
     "IN (subquery)",
     "NOT IN (subquery)",
     "ANY and ALL",
@@ -149,10 +149,10 @@ pub const SUBQUERIES: &[&str] = &[
 ];
 
 /// Any JSON.
-pub const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
+pub(super) const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
 
 /// Whether a construct is of that name, or begins as one that ends in `*`.
-pub fn is_of(construct: &str, name: &str) -> bool {
+pub(super) fn is_of(construct: &str, name: &str) -> bool {
     match name.strip_suffix('*') {
         Some(beginning) if !beginning.is_empty() && name != "JSON path **" => construct.starts_with(beginning),
         _ => construct == name,

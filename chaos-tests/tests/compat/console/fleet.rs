@@ -21,7 +21,7 @@ use unum_client::kill::{KillOutcome, SessionKill};
 use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
 /// A spreadsheet formula, markup, and the quotes of SQL and CSV.
-pub const HOSTILE: &str = r#"=1+1,"<img src=x onerror=alert(1)>'); -- \' ?"#;
+pub(super) const HOSTILE: &str = r#"=1+1,"<img src=x onerror=alert(1)>'); -- \' ?"#;
 
 /// The session at the head of the lock chain. JavaScript's numbers cannot represent its ID.
 const HOLDER: u64 = 18_446_744_073_709_551_000;
@@ -164,7 +164,7 @@ async fn simulate(mut publisher: Publisher, database: Arc<Mutex<Database>>) {
 }
 
 /// Starts the nodes and records their history, with the baseline `calm`. They push until the result is dropped.
-pub async fn start(client: &Client) -> Result<JoinSet<()>> {
+pub(super) async fn start(client: &Client) -> Result<JoinSet<()>> {
     publisher(client, "redis", "archive", 500)?.push(vec![node_info("redis", "archive")]).await?;
     let mut tasks = JoinSet::new();
     let mut databases = Vec::new();

@@ -6,22 +6,22 @@ use anyhow::{Context, ensure};
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::run;
 
-pub const NAMESPACE: &str = "monitoring";
-pub const NODE_NAME: &str = "node-a.example.internal";
+pub(super) const NAMESPACE: &str = "monitoring";
+pub(super) const NODE_NAME: &str = "node-a.example.internal";
 
 /// All objects of all manifests.
-pub struct Manifests(Vec<Json>);
+pub(super) struct Manifests(Vec<Json>);
 
-pub fn text(value: &Json) -> &str {
+pub(super) fn text(value: &Json) -> &str {
     value.as_str().unwrap_or_else(|| panic!("expected a string in the manifest, found {value}"))
 }
 
-pub fn items(value: &Json) -> impl Iterator<Item = &Json> {
+pub(super) fn items(value: &Json) -> impl Iterator<Item = &Json> {
     value.as_array().into_iter().flatten()
 }
 
 impl Manifests {
-    pub fn read() -> anyhow::Result<Self> {
+    pub(super) fn read() -> anyhow::Result<Self> {
         let directory = format!("{}/../deploy/kubernetes", std::env::var("CARGO_MANIFEST_DIR")?);
         let script = "import json, pathlib, sys, yaml; files = pathlib.Path(sys.argv[1]).glob('*.yaml'); \
             print(json.dumps([item for file in files for item in yaml.safe_load_all(file.read_text())]))";
@@ -30,16 +30,16 @@ impl Manifests {
         Ok(Self(serde_json::from_str(&output.stdout)?))
     }
 
-    pub fn all(&self, kind: &str) -> impl Iterator<Item = &Json> {
+    pub(super) fn all(&self, kind: &str) -> impl Iterator<Item = &Json> {
         self.0.iter().filter(move |object| object["kind"] == kind)
     }
 
-    pub fn first(&self, kind: &str) -> &Json {
+    pub(super) fn first(&self, kind: &str) -> &Json {
         self.all(kind).next().unwrap_or_else(|| panic!("the manifests have no {kind}"))
     }
 
     /// The DNS names that resolve to a pod of the StatefulSet, whether or not it is ready.
-    pub fn dns_names(&self, pod: &str) -> Vec<String> {
+    pub(super) fn dns_names(&self, pod: &str) -> Vec<String> {
         let set = &self.first("StatefulSet")["spec"];
         let name = |service: &Json| {
             let (name, spec) = (&service["metadata"]["name"], &service["spec"]);
@@ -54,7 +54,7 @@ impl Manifests {
     }
 
     /// The container's environment as `NAME=value`, followed by its command.
-    pub fn command_line(&self, container: &Json, pod: &str, node_ip: &str) -> anyhow::Result<Vec<String>> {
+    pub(super) fn command_line(&self, container: &Json, pod: &str, node_ip: &str) -> anyhow::Result<Vec<String>> {
         let mut variables = vec![("PATH".to_owned(), "/usr/local/bin:/usr/bin".to_owned())];
         for service in self.all("Service").filter(|service| service["spec"]["clusterIP"] != "None") {
             let prefix = text(&service["metadata"]["name"]).to_uppercase().replace('-', "_");
@@ -88,7 +88,7 @@ fn expand(template: &str, variables: &[(String, String)]) -> anyhow::Result<Stri
 }
 
 /// The URL that a probe of `container` requests.
-pub fn probe_url(container: &Json, probe: &str, ip: &str) -> anyhow::Result<String> {
+pub(super) fn probe_url(container: &Json, probe: &str, ip: &str) -> anyhow::Result<String> {
     let request = &container[probe]["httpGet"];
     let port = items(&container["ports"]).find(|port| port["name"] == request["port"]).context("unknown port")?;
     Ok(format!("http://{ip}:{}{}", port["containerPort"], text(&request["path"])))

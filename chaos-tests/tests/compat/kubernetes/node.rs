@@ -48,7 +48,7 @@ struct Pod {
     network: Option<(Namespace, String)>,
 }
 
-pub struct Node {
+pub(super) struct Node {
     pods: BTreeMap<String, Pod>,
     pub manifests: Manifests,
     network: Namespace,
@@ -62,7 +62,7 @@ fn string(path: &Path) -> String {
 
 impl Node {
     /// Returns `None` after reporting a skip.
-    pub fn new() -> anyhow::Result<Option<Self>> {
+    pub(super) fn new() -> anyhow::Result<Option<Self>> {
         if let Some(why) = Namespace::unavailable().or_else(|| missing(true, &["ip", "chroot", "curl"])) {
             skip(&why);
             return Ok(None);
@@ -83,21 +83,21 @@ impl Node {
     }
 
     /// A path in the test's directory. A Secret is the directory with its name.
-    pub fn path(&self, name: &str) -> String {
+    pub(super) fn path(&self, name: &str) -> String {
         string(&self.directory.path().join(name))
     }
 
     /// The persistent volume of a pod.
-    pub fn volume(&self, pod: &str) -> PathBuf {
+    pub(super) fn volume(&self, pod: &str) -> PathBuf {
         self.path(&format!("{pod}.claim")).into()
     }
 
-    pub fn log(&self, pod: &str) -> String {
+    pub(super) fn log(&self, pod: &str) -> String {
         self.pods[pod].process.log()
     }
 
     /// Creates a pod from the template of the StatefulSet or DaemonSet.
-    pub fn create(&mut self, kind: &str, pod: &str) -> anyhow::Result<()> {
+    pub(super) fn create(&mut self, kind: &str, pod: &str) -> anyhow::Result<()> {
         let workload = self.manifests.first(kind)["spec"].clone();
         let spec = &workload["template"]["spec"];
         let network = if spec["hostNetwork"] == true { None } else { Some(self.attach()?) };
@@ -188,20 +188,20 @@ impl Node {
     }
 
     /// Deletes a pod and keeps its persistent volume.
-    pub fn delete(&mut self, pod: &str) -> anyhow::Result<()> {
+    pub(super) fn delete(&mut self, pod: &str) -> anyhow::Result<()> {
         let Pod { process, log, network: _network, .. } = self.pods.remove(pod).context("no such pod")?;
         ensure!(process.terminate(PATIENCE)? == Some(0), "{pod} did not stop cleanly:\n{}", fs::read_to_string(log)?);
         self.publish_names()
     }
 
     /// Kills a pod and keeps its persistent volume.
-    pub fn kill(&mut self, pod: &str) -> anyhow::Result<()> {
+    pub(super) fn kill(&mut self, pod: &str) -> anyhow::Result<()> {
         self.pods.remove(pod).context("no such pod")?.process.kill()?;
         self.publish_names()
     }
 
     /// Runs the client on the node as `root`, with the addresses of all pods.
-    pub fn unum(&self, args: &[&str], input: &str) -> anyhow::Result<Finished> {
+    pub(super) fn unum(&self, args: &[&str], input: &str) -> anyhow::Result<Finished> {
         let endpoints: Vec<_> = self.addresses().map(|(_, ip)| format!("{ip}:7400")).collect();
         let mut command = self.network.enter().split_off(1);
         command.extend(["env".to_owned(), format!("UNUM_ENDPOINTS={}", endpoints.join(","))]);
@@ -211,14 +211,14 @@ impl Node {
     }
 
     /// Whether a probe of a StatefulSet pod succeeds.
-    pub fn probe(&self, pod: &str, probe: &str) -> bool {
+    pub(super) fn probe(&self, pod: &str, probe: &str) -> bool {
         let container = &self.manifests.first("StatefulSet")["spec"]["template"]["spec"]["containers"][0];
         let url = probe_url(container, probe, &self.pods[pod].network.as_ref().unwrap().1).unwrap();
         self.network.sh(&["curl", "--silent", "--fail", "--noproxy", "*", "--max-time", "2", &url]).is_ok()
     }
 
     /// Waits until `look` finds something, and restarts exited containers meanwhile.
-    pub async fn until<T>(&mut self, what: &str, look: impl Fn(&Self) -> Option<T>) -> anyhow::Result<T> {
+    pub(super) async fn until<T>(&mut self, what: &str, look: impl Fn(&Self) -> Option<T>) -> anyhow::Result<T> {
         let poll = async || {
             let found = self.restart_exited().map(|()| look(self)).transpose();
             if found.is_none() {

@@ -189,7 +189,7 @@ async fn who_takes_no_answers_holds_up_nobody() -> anyhow::Result<()> {
 
 /// Messages as they are.
 #[derive(Debug, Clone, Copy)]
-pub struct Raw;
+pub(super) struct Raw;
 
 impl Codec for Raw {
     type Encode = Vec<u8>;

@@ -10,7 +10,7 @@ const FIELDS_BY_ID: [&str; 3] = ["id", "columns", "rows"];
 /// Describes a sequence of documents. Fields named in `value_keys` are listed with their values.
 ///
 /// Each path is also listed alone, and `null` has no type, so a field that was null may get a value in a later release.
-pub fn describe(json: &str, value_keys: &[String]) -> anyhow::Result<Vec<String>> {
+pub(super) fn describe(json: &str, value_keys: &[String]) -> anyhow::Result<Vec<String>> {
     let mut lines = BTreeSet::new();
     for document in serde_json::Deserializer::from_str(json).into_iter() {
         add(&document?, "", value_keys, &mut lines);

@@ -10,7 +10,7 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-pub struct Response {
+pub(super) struct Response {
     /// The status code and the content type.
     pub head: String,
     /// For Arrow, the decoded columns. For server-sent events, the first event.
@@ -18,7 +18,7 @@ pub struct Response {
 }
 
 /// Sends `METHOD PATH [BODY]`.
-pub async fn send(address: &str, request: &str) -> anyhow::Result<Response> {
+pub(super) async fn send(address: &str, request: &str) -> anyhow::Result<Response> {
     let (method, rest) = request.split_once(' ').context("a request needs a method and a path")?;
     let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
     let mut stream = BufReader::new(TcpStream::connect(address).await?);
@@ -37,7 +37,7 @@ pub async fn send(address: &str, request: &str) -> anyhow::Result<Response> {
 }
 
 /// Appends each alert that it receives to a file, as a line of JSON. Returns only after an error.
-pub async fn receive_alerts(listener: TcpListener, file: PathBuf) -> anyhow::Result<()> {
+pub(super) async fn receive_alerts(listener: TcpListener, file: PathBuf) -> anyhow::Result<()> {
     loop {
         receive_request(listener.accept().await?.0, &file).await?;
     }

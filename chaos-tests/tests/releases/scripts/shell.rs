@@ -24,7 +24,7 @@ use super::{fields, http};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 
-pub struct Shell {
+pub(super) struct Shell {
     cluster: Cluster,
     dir: PathBuf,
     /// Bound, so that no other test gets its port, but not listening.
@@ -33,7 +33,7 @@ pub struct Shell {
 }
 
 #[derive(Debug)]
-pub struct StepResult {
+pub(super) struct StepResult {
     /// `exit CODE`, followed by the output in the form of [`Step::expected`].
     pub lines: Vec<String>,
     pub stderr: String,
@@ -50,7 +50,7 @@ impl Drop for ProcessGroup {
 }
 
 impl Shell {
-    pub async fn start() -> anyhow::Result<Self> {
+    pub(super) async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let config = format!("[alertmanager]\nurls = ['http://{}']\n", listener.local_addr()?);
         let cluster = Cluster::start_with(1, &config).await?;
@@ -67,7 +67,7 @@ impl Shell {
         Ok(Self { cluster, dir, closed, alert_listener })
     }
 
-    pub async fn run(&self, step: &Step) -> anyhow::Result<StepResult> {
+    pub(super) async fn run(&self, step: &Step) -> anyhow::Result<StepResult> {
         tokio::time::timeout(STEP_TIMEOUT, self.run_untimed(step)).await.context("the step timed out")?
     }
 

@@ -25,7 +25,7 @@ use anyhow::{Context, bail};
 const DIFFERENCES_MAX: usize = 20;
 
 #[derive(Debug, Default)]
-pub struct Step {
+pub(super) struct Step {
     pub name: String,
     directives: Vec<String>,
     pub exit_code: i32,
@@ -37,7 +37,7 @@ pub struct Step {
     pub expected: Vec<String>,
 }
 
-pub fn parse(text: &str) -> anyhow::Result<Vec<Step>> {
+pub(super) fn parse(text: &str) -> anyhow::Result<Vec<Step>> {
     text.split("\n== ").skip(1).map(Step::parse).collect()
 }
 
@@ -66,7 +66,7 @@ impl Step {
     }
 
     /// Applies the `@mask` directives.
-    pub fn masked(&self, line: String) -> String {
+    pub(super) fn masked(&self, line: String) -> String {
         self.masks.iter().fold(line, |line, mask| {
             let mut pieces = line.split(mask);
             let first = pieces.next().unwrap_or_default().to_owned();
@@ -80,7 +80,7 @@ impl Step {
     }
 
     /// Compares the exit code and output of a run with the expected ones. Empty if they are compatible.
-    pub fn differences(&self, actual: &[String]) -> Vec<String> {
+    pub(super) fn differences(&self, actual: &[String]) -> Vec<String> {
         let expected = [&[format!("exit {}", self.exit_code)], &self.expected[..]].concat();
         let is_addition = |line: &String| {
             self.additions.as_ref().is_some_and(|prefix| line.starts_with(prefix)) && !expected.contains(line)
@@ -109,7 +109,7 @@ impl fmt::Display for Step {
 }
 
 /// Splits text into lines, and escapes backslashes and invisible characters, including each line's ending.
-pub fn escaped(text: &str) -> Vec<String> {
+pub(super) fn escaped(text: &str) -> Vec<String> {
     let escape = |c: char| match c {
         '\\' | '\0'..='\u{1f}' | '\u{7f}'..='\u{a0}' | '\u{2000}'..='\u{206f}' | '\u{feff}' => {
             c.escape_default().to_string()

@@ -22,7 +22,7 @@ use crate::sources;
 
 /// What nodes have in common.
 #[derive(Clone)]
-pub struct Common {
+pub(super) struct Common {
     pub client: Client,
     pub program: Program,
     pub state_dir: Option<PathBuf>,
@@ -35,7 +35,7 @@ pub struct Common {
 
 /// What is a cluster's and no node's is published under the cluster's name, as long as the source of it has it: as long as its member
 /// leads. Then the name is given back, and whoever reads the next leader takes it.
-pub async fn publish(
+pub(super) async fn publish(
     mut clusters: mpsc::Receiver<(usize, Option<sources::Cluster>)>,
     sources: Vec<Numbered>,
     common: Common,

@@ -38,7 +38,7 @@ pub struct Outage {
 
 /// News on their way to their node.
 #[derive(Debug)]
-pub struct Delivery {
+pub(super) struct Delivery {
     pub news: News,
     /// Told whether it is in the catalog.
     pub told: oneshot::Sender<bool>,
@@ -56,7 +56,7 @@ pub struct Feeder {
 pub struct Again(watch::Sender<u64>);
 
 /// Both sides of a node's feeds.
-pub fn feeds(again: &Again) -> (Feeder, mpsc::Receiver<Delivery>) {
+pub(super) fn feeds(again: &Again) -> (Feeder, mpsc::Receiver<Delivery>) {
     // Whoever has news waits until they are taken: there is never more than one of each feed.
     let (sender, deliveries) = mpsc::channel(1);
     (Feeder { deliveries: sender, again: again.0.subscribe() }, deliveries)

@@ -11,7 +11,7 @@ use super::push_loop::Node;
 use crate::sources::kill::{kill, open};
 
 /// Answers kill requests once the agent holds the node's lease. Without the opt-in, it answers with a refusal.
-pub fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {
+pub(super) fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {
     // At most one source of a node publishes `processlist`.
     let Some(source) = spec.sources.iter().find(|source| source.has_sessions()) else { return Ok(()) };
     let database = Arc::new(if source.allow_kill { open(&source.spec, program)? } else { None });

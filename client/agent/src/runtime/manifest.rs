@@ -17,12 +17,12 @@ use crate::sources;
 use crate::sources::Wanted;
 
 /// Bytes of the file.
-pub const FILE_BYTES_MAX: u64 = 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// What the file says.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct File {
+pub(super) struct File {
     /// Replicas to push to; `--endpoints` if there are none.
     #[serde(default)]
     pub endpoints: Vec<String>,
@@ -37,7 +37,7 @@ pub struct File {
 /// A node.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct NodeSpec {
+pub(super) struct NodeSpec {
     #[serde(rename = "type")]
     pub node_type: String,
     pub id: String,
@@ -62,7 +62,7 @@ pub struct NodeSpec {
     pub sources: Vec<SourceEntry>,
 }
 
-pub fn interval() -> Duration {
+pub(super) fn interval() -> Duration {
     Duration::from_secs(5)
 }
 
@@ -71,7 +71,7 @@ fn ttl<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D
 }
 
 impl File {
-    pub fn parse(text: &[u8]) -> Result<Self, String> {
+    pub(super) fn parse(text: &[u8]) -> Result<Self, String> {
         let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}"))?;
         let file: Self = toml::from_str(text).map_err(|e| mistake(text, &e))?;
         let mut keys = Vec::new();
@@ -116,12 +116,12 @@ fn mistake(text: &str, error: &toml::de::Error) -> String {
 }
 
 impl NodeSpec {
-    pub fn key(&self) -> Result<NodeKey, String> {
+    pub(super) fn key(&self) -> Result<NodeKey, String> {
         NodeKey::parse(&self.node_type, &self.id).map_err(|e| e.to_string())
     }
 
     /// Its sources; with a program, such that can be read. Two that fill the same table are told.
-    pub fn numbered(&self, program: Option<&Program>) -> Result<Vec<Numbered>, String> {
+    pub(super) fn numbered(&self, program: Option<&Program>) -> Result<Vec<Numbered>, String> {
         let key = self.key()?;
         // What the agent has of the node itself.
         let own = ["sources", "node_info"].iter().copied();

@@ -14,10 +14,10 @@ use super::source::Shared;
 use crate::sources::ProcessWatch;
 
 /// The host as it was read last; none if it was not yet.
-pub type HostInfo = watch::Receiver<Option<TableSnapshot>>;
+pub(super) type HostInfo = watch::Receiver<Option<TableSnapshot>>;
 
 /// Reads the host every interval, for whoever wants to know.
-pub fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output = ()> + use<>) {
+pub(super) fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output = ()> + use<>) {
     let (sender, receiver) = watch::channel(None);
     let mut tables = HostTables::new(program, 0);
     let read = async move {
@@ -38,7 +38,7 @@ pub fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output
 }
 
 /// Publishes what is known of a node's process, and of this host if it runs here.
-pub async fn feed(
+pub(super) async fn feed(
     mut node: NodeDescription,
     host: Option<HostInfo>,
     follows_route: bool,

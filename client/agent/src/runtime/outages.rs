@@ -15,19 +15,19 @@ const WHOLE_NODE: &str = "";
 
 /// The current outages of one source.
 #[derive(Debug, Default)]
-pub struct Outages {
+pub(super) struct Outages {
     /// Tables that were read at least once.
     known: BTreeSet<String>,
     current: BTreeMap<String, Outage>,
 }
 
 impl Outages {
-    pub fn all(&self) -> Vec<Outage> {
+    pub(super) fn all(&self) -> Vec<Outage> {
         self.current.values().cloned().collect()
     }
 
     /// Records a poll that failed entirely.
-    pub fn failed(&mut self, spec: &SourceSpec, wanted: &Wanted, began: Instant) {
+    pub(super) fn failed(&mut self, spec: &SourceSpec, wanted: &Wanted, began: Instant) {
         let mut tables: Vec<String> = match self.known.is_empty() {
             true => wanted
                 .names()
@@ -46,7 +46,7 @@ impl Outages {
     }
 
     /// Records a successful poll. Adds an empty table for each one that was never readable, so that queries of it warn.
-    pub fn succeeded(&mut self, kind: Kind, wanted: &Wanted, reading: &mut Reading, began: Instant) {
+    pub(super) fn succeeded(&mut self, kind: Kind, wanted: &Wanted, reading: &mut Reading, began: Instant) {
         let names = reading.tables.iter().map(|table| table.schema.name.as_str());
         let read: BTreeSet<String> = names
             .chain(reading.config.is_some().then_some(CONFIG_TABLE))

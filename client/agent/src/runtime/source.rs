@@ -27,7 +27,7 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 
 /// What the sources of a node know together. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Shared(Arc<Mutex<Known>>);
+pub(super) struct Shared(Arc<Mutex<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -60,14 +60,14 @@ struct State {
 
 impl Shared {
     /// What all sources say of the node's process, and the version of the first that tells one.
-    pub async fn process(&self) -> (ProcessFacts, Option<String>) {
+    pub(super) async fn process(&self) -> (ProcessFacts, Option<String>) {
         let known = self.0.lock().await;
         let facts = known.process.values().cloned().fold(ProcessFacts::default(), ProcessFacts::or);
         (facts, known.versions.values().next().cloned())
     }
 
     /// The node's settings: of a key that several sources have, the first one's. And whose each is.
-    pub async fn config(&self) -> BTreeMap<String, (usize, ConfigEntry)> {
+    pub(super) async fn config(&self) -> BTreeMap<String, (usize, ConfigEntry)> {
         let mut merged = BTreeMap::new();
         for (source, entries) in &self.0.lock().await.config {
             for entry in entries {
@@ -78,12 +78,12 @@ impl Shared {
     }
 
     /// A source's settings, as it says now.
-    pub async fn set_config(&self, source: usize, entries: Vec<ConfigEntry>) {
+    pub(super) async fn set_config(&self, source: usize, entries: Vec<ConfigEntry>) {
         self.0.lock().await.config.insert(source, entries);
     }
 
     /// Something that is to be known of a source's settings; none: no more.
-    pub async fn note(&self, source: usize, note: Option<String>) {
+    pub(super) async fn note(&self, source: usize, note: Option<String>) {
         let mut known = self.0.lock().await;
         match note {
             Some(note) => drop(known.notes.insert(source, note)),
@@ -132,7 +132,7 @@ impl State {
 
 /// A source of a node, and its number among them.
 #[derive(Debug, Clone)]
-pub struct Numbered {
+pub(super) struct Numbered {
     pub number: usize,
     /// Whose it is.
     pub node: NodeKey,
@@ -151,10 +151,10 @@ impl Numbered {
 }
 
 /// What a source has of its cluster, by the source's number; none while it has nothing.
-pub type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
+pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
 /// Polls a source once. A timeout or panic is a failure; the next poll uses a new connection.
-pub async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
+pub(super) async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
     supervised(source, source.source.read(wanted)).await?
 }
 
@@ -166,7 +166,7 @@ async fn supervised<T>(source: &Numbered, call: impl Future<Output = T>) -> Resu
 }
 
 /// Polls and samples a source until the future is dropped.
-pub async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
+pub(super) async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
     tokio::join!(sample(source.clone()), poll(source, shared, feeder, clusters));
 }
 

@@ -13,7 +13,7 @@ use unum_proto::schemas::processlist;
 use crate::sources::{SourceSpec, Wanted};
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct SourceEntry {
+pub(super) struct SourceEntry {
     pub spec: SourceSpec,
     /// Whether `KILL … ON NODE` may kill the database's sessions.
     pub allow_kill: bool,
@@ -21,7 +21,7 @@ pub struct SourceEntry {
 
 impl SourceEntry {
     /// Whether the source publishes `processlist`.
-    pub fn has_sessions(&self) -> bool {
+    pub(super) fn has_sessions(&self) -> bool {
         Wanted::of(self.spec.kind, self.spec.tables.as_deref()).is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
     }
 }

@@ -9,7 +9,7 @@ use unum_sdk::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
-pub enum MemberCommand {
+pub(crate) enum MemberCommand {
     /// List the replicas with their roles and replication progress.
     List(Connection),
     /// Add a replica as a learner. Start it with --join afterwards.
@@ -69,7 +69,7 @@ pub enum MemberCommand {
 }
 
 #[derive(Debug, Subcommand)]
-pub enum NodeCommand {
+pub(crate) enum NodeCommand {
     /// List the nodes and their status.
     List(Connection),
     /// Remove a node and its rows, or all nodes that have been down for a given time. To publish a removed node again,
@@ -94,13 +94,13 @@ pub enum NodeCommand {
 
 /// What nodes have to be for all of them to be removed at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Gone {
+pub(crate) enum Gone {
     /// No push received for three times the node's TTL.
     Down,
 }
 
 #[derive(Debug, Subcommand)]
-pub enum LeaderCommand {
+pub(crate) enum LeaderCommand {
     /// Transfer leadership to another voter.
     Transfer {
         /// ID of the new leader. Default: the most up-to-date voter.
@@ -111,11 +111,11 @@ pub enum LeaderCommand {
     },
 }
 
-pub async fn init(connection: Connection) -> Result<(), Error> {
+pub(crate) async fn init(connection: Connection) -> Result<(), Error> {
     print(&connection.builder()?.build()?.init().await?)
 }
 
-pub async fn status(connection: Connection) -> Result<(), Error> {
+pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
     let client = connection.builder()?.build()?;
     // Each says what it knows of all.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
@@ -179,7 +179,7 @@ async fn change(connection: Connection, change: Change) -> Result<(), Error> {
 }
 
 /// Who asks, as far as the system says.
-pub fn user() -> String {
+pub(crate) fn user() -> String {
     std::env::var("USER").unwrap_or_default()
 }
 
@@ -195,7 +195,7 @@ async fn table(connection: Connection, sql: &str) -> Result<(), Error> {
     unum_repl::show(&connection.open().await?, sql, &mut std::io::stdout().lock()).await
 }
 
-pub async fn member(command: MemberCommand) -> Result<(), Error> {
+pub(crate) async fn member(command: MemberCommand) -> Result<(), Error> {
     match command {
         MemberCommand::List(connection) => table(connection, "SELECT * FROM replicas ORDER BY id").await,
         MemberCommand::Add { member, connection } => change(connection, added(&member)?.1).await,
@@ -216,7 +216,7 @@ pub async fn member(command: MemberCommand) -> Result<(), Error> {
     }
 }
 
-pub async fn node(command: NodeCommand) -> Result<(), Error> {
+pub(crate) async fn node(command: NodeCommand) -> Result<(), Error> {
     match command {
         NodeCommand::List(connection) => {
             let columns = "node_type, id, status, status_since, ip, version, epoch, sequence, received_at";
@@ -235,7 +235,7 @@ pub async fn node(command: NodeCommand) -> Result<(), Error> {
     }
 }
 
-pub async fn leader(command: LeaderCommand) -> Result<(), Error> {
+pub(crate) async fn leader(command: LeaderCommand) -> Result<(), Error> {
     let LeaderCommand::Transfer { to, connection } = command;
     change(connection, Change::TransferLeader { to }).await
 }

@@ -24,7 +24,7 @@ use crate::identity::Identity;
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
-pub struct AgentArgs {
+pub(crate) struct AgentArgs {
     #[command(flatten)]
     connection: Named,
     /// Agent configuration file that defines this host's nodes and their database sources (see docs/SOURCES.md). It is
@@ -83,7 +83,7 @@ async fn enroll(token: &EnrolmentToken, connection: &Connection, node: NodeKey) 
     }
 }
 
-pub async fn run(args: AgentArgs, program: &Program) -> Result<(), Error> {
+pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error> {
     let connection = Connection::from(args.connection);
     if let Some(path) = args.config {
         return match args.check {

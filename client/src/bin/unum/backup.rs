@@ -11,7 +11,7 @@ use unum_sdk::{Client, Error};
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
-pub enum BackupCommand {
+pub(crate) enum BackupCommand {
     /// Save a consistent snapshot of the catalog from a running replica. Restore it with `unumd restore`.
     Save {
         /// Output file, or - for standard output.
@@ -44,7 +44,7 @@ fn described(header: &Header) -> String {
     )
 }
 
-pub async fn run(command: BackupCommand) -> Result<(), Error> {
+pub(crate) async fn run(command: BackupCommand) -> Result<(), Error> {
     match command {
         BackupCommand::Save { file, stale, history, connection } => save(&file, stale, history, &connection).await,
         BackupCommand::Inspect { file } => {

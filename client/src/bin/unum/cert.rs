@@ -16,7 +16,7 @@ use x509_cert::der::Decode;
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
-pub enum CertCommand {
+pub(crate) enum CertCommand {
     /// Create the certificate authority (CA) for a new cluster. It signs replica, node and user certificates. Do not
     /// store it on a replica's host.
     Init {
@@ -77,7 +77,7 @@ pub enum CertCommand {
     },
 }
 
-pub async fn run(command: CertCommand) -> Result<(), Error> {
+pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
     let done = match command {
         CertCommand::Revoke { who, force, connection } => {
             let force = if force { " FORCE" } else { "" };
@@ -100,12 +100,12 @@ pub async fn run(command: CertCommand) -> Result<(), Error> {
 }
 
 /// Makes the authority of a new cluster.
-pub fn init(dir: &Path) -> Result<String, String> {
+pub(crate) fn init(dir: &Path) -> Result<String, String> {
     authority::create(dir, AuthorityId::from(rand::random::<u64>()))
 }
 
 /// Issues or renews a certificate, and describes it.
-pub fn issue(who: Who, out: &Path, hosts: Vec<String>, dir: &Path, days: u16) -> Result<String, String> {
+pub(crate) fn issue(who: Who, out: &Path, hosts: Vec<String>, dir: &Path, days: u16) -> Result<String, String> {
     authority::issue(who, out, hosts, dir, days)?;
     show(out)
 }

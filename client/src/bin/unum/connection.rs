@@ -15,13 +15,13 @@ use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error};
 /// What is asked where nothing is said.
 const ENDPOINT: &str = "127.0.0.1:7400";
 /// The profile that is taken where none is named, if it is there.
-pub const DEFAULT_PROFILE: &str = "default";
+pub(crate) const DEFAULT_PROFILE: &str = "default";
 /// What a profile says, beside its certificates.
-pub const PROFILE_FILE: &str = "profile.toml";
+pub(crate) const PROFILE_FILE: &str = "profile.toml";
 
 /// Which replicas to ask, and as whom.
 #[derive(Debug, Clone)]
-pub struct Connection {
+pub(crate) struct Connection {
     /// Replicas, any of them.
     pub endpoints: Vec<String>,
     /// How long one statement or push may take, failovers included.
@@ -36,7 +36,7 @@ pub struct Connection {
 
 /// Connection flags. Agents use only these and ignore the profiles of the user who starts them.
 #[derive(Debug, Args)]
-pub struct Named {
+pub(crate) struct Named {
     /// Comma-separated client (gRPC) addresses of one or more replicas, as host:port. Default: 127.0.0.1:7400.
     #[arg(long, env = "UNUM_ENDPOINTS", value_delimiter = ',')]
     endpoints: Vec<String>,
@@ -68,7 +68,7 @@ struct WithProfile {
 /// One cluster, as its user comes to it. His certificates lie beside it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Profile {
+pub(crate) struct Profile {
     /// Its replicas.
     pub endpoints: Vec<String>,
     /// Who logs in by a password, if he has no certificate.
@@ -77,7 +77,7 @@ pub struct Profile {
 }
 
 /// Where a profile is.
-pub fn profile_directory(name: &str) -> Result<PathBuf, String> {
+pub(crate) fn profile_directory(name: &str) -> Result<PathBuf, String> {
     if Path::new(name).file_name() != Some(OsStr::new(name)) {
         return Err(format!("invalid profile name {name:?}; use letters and digits"));
     }
@@ -158,7 +158,7 @@ impl Args for Connection {
 
 impl Connection {
     /// A client in the making: every command's begins here.
-    pub fn builder(&self) -> Result<ClientBuilder, Error> {
+    pub(crate) fn builder(&self) -> Result<ClientBuilder, Error> {
         let certificates = self.certificates()?;
         let valid = certificates.iter().try_for_each(Certificates::check_validity);
         valid.map_err(|invalid| Error::NotPermitted(invalid.to_string()))?;
@@ -166,7 +166,7 @@ impl Connection {
     }
 
     /// A client that goes on for long: it reloads its certificates and follows membership changes.
-    pub fn lasting(&self) -> Result<Client, Error> {
+    pub(crate) fn lasting(&self) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
             tokio::spawn(unum_sdk::keep_up(certificates));
@@ -181,7 +181,10 @@ impl Connection {
     }
 
     /// Returns a function that prepares a client of the given endpoints. The password is requested only once.
-    pub fn builders(&self, certificates: Option<Certificates>) -> Result<impl Fn(Vec<String>) -> ClientBuilder, Error> {
+    pub(crate) fn builders(
+        &self,
+        certificates: Option<Certificates>,
+    ) -> Result<impl Fn(Vec<String>) -> ClientBuilder, Error> {
         let login = match &self.user {
             Some(user) => Some((user.clone(), password_of(user)?)),
             None => None,
@@ -198,13 +201,13 @@ impl Connection {
     }
 
     /// What the caller shows: nothing of his own, if he has a password.
-    pub fn certificates(&self) -> Result<Option<Certificates>, Error> {
+    pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
         let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)
     }
 
     /// A client of which one replica is reachable now.
-    pub async fn open(&self) -> Result<Client, Error> {
+    pub(crate) async fn open(&self) -> Result<Client, Error> {
         self.builder()?.connect().await
     }
 }

@@ -7,14 +7,14 @@ use clap::Command;
 use clap_complete::Shell;
 use unum_sdk::Error;
 
-pub fn completions(mut command: Command, shell: Shell) -> Result<(), Error> {
+pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Error> {
     // clap_complete panics if its writer fails, as a closed pipe does.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "unum", &mut script);
     std::io::stdout().write_all(&script).map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }
 
-pub fn man_pages(command: Command, dir: &Path) -> Result<(), Error> {
+pub(crate) fn man_pages(command: Command, dir: &Path) -> Result<(), Error> {
     let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
     written.map_err(|e| Error::Refused(format!("cannot write the man pages to {}: {e}", dir.display())))
 }

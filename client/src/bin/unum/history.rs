@@ -23,7 +23,7 @@ use crate::{Connection, print};
 const S3_RETRIES_MAX: usize = 5;
 
 #[derive(Debug, Subcommand)]
-pub enum HistoryCommand {
+pub(crate) enum HistoryCommand {
     /// Export the history as Parquet files, for DuckDB or Spark. Requires the BACKUP privilege.
     ///
     /// Run it regularly: it skips blocks of 60 samples that the destination already has. Several clusters can share a
@@ -36,7 +36,7 @@ pub enum HistoryCommand {
     },
 }
 
-pub async fn run(command: HistoryCommand) -> Result<(), Error> {
+pub(crate) async fn run(command: HistoryCommand) -> Result<(), Error> {
     let HistoryCommand::Export { destination, connection } = command;
     let client = connection.builder()?.connect().await?;
     let blocks = client.history_blocks().await?;

@@ -10,7 +10,7 @@ use unum_agent::runtime::lease::{Kind, publisher};
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
 
 #[derive(Debug, Args)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// Node type, for example tikv.
     #[arg(long)]
     node_type: Option<String>,
@@ -44,17 +44,17 @@ fn parse_label(text: &str) -> Result<(String, String), String> {
 
 impl Identity {
     /// Whether no address is named.
-    pub fn finds_ip(&self) -> bool {
+    pub(crate) fn finds_ip(&self) -> bool {
         self.ip.is_none()
     }
 
     /// Where the ids of publishers are kept, if somebody says so.
-    pub fn state_dir(&self) -> Option<&Path> {
+    pub(crate) fn state_dir(&self) -> Option<&Path> {
         self.state_dir.as_deref()
     }
 
     /// The node.
-    pub fn node(&self) -> Result<NodeKey, Error> {
+    pub(crate) fn node(&self) -> Result<NodeKey, Error> {
         let (Some(node_type), Some(id)) = (&self.node_type, &self.id) else {
             let why = "--node-type and --id are required\n\nFor more information, try '--help'.\n";
             clap::Error::raw(ErrorKind::MissingRequiredArgument, why).exit();
@@ -63,7 +63,13 @@ impl Identity {
     }
 
     /// The publisher of the node, under the found address if none is named.
-    pub fn publisher(self, client: &Client, kind: Kind, found: IpAddr, ttl: Duration) -> Result<Publisher, Error> {
+    pub(crate) fn publisher(
+        self,
+        client: &Client,
+        kind: Kind,
+        found: IpAddr,
+        ttl: Duration,
+    ) -> Result<Publisher, Error> {
         let (state_dir, take_over) = (self.state_dir.clone(), self.take_over);
         let publisher = publisher(client, self.describe(found, ttl)?, kind, state_dir.as_deref())?;
         Ok(if take_over { publisher.taking_over() } else { publisher })

@@ -14,12 +14,12 @@ use tokio::signal::unix::{SignalKind, signal};
 const SIGNALED: i32 = 128;
 
 /// Whether this process is the first one.
-pub fn is_first() -> bool {
+pub(crate) fn is_first() -> bool {
     std::process::id() == 1
 }
 
 /// Runs the agent as a child, to its end.
-pub async fn run() -> std::io::Result<ExitCode> {
+pub(crate) async fn run() -> std::io::Result<ExitCode> {
     // Before the child starts: it may end at once.
     let mut ended = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;

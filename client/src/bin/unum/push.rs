@@ -35,7 +35,7 @@ use crate::{Connection, print};
 /// A node has one publisher at a time. A push for a node whose agent is running is rejected, unless you pass
 /// --take-over, which makes the agent exit.
 #[derive(Debug, Args)]
-pub struct PushArgs {
+pub(crate) struct PushArgs {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -89,7 +89,7 @@ const HEARTBEATS_PER_TTL: u32 = 3;
 /// The longest time between two pushes, also after a failed one.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(60);
 
-pub async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
+pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
     let PushArgs {
         connection,
         identity,

@@ -21,7 +21,7 @@ struct Limits {
 const DEFAULT_LIMITS: Limits = Limits { rows: 1_000_000, bytes: 64 * 1024 * 1024 };
 
 /// An input and how to parse it.
-pub struct Input {
+pub(crate) struct Input {
     table: TableName,
     /// `None` for standard input.
     file: Option<SharedFile>,
@@ -37,7 +37,7 @@ pub struct Input {
 }
 
 impl Input {
-    pub fn new(
+    pub(crate) fn new(
         table: TableName,
         file: Option<SharedFile>,
         reading: Reading,
@@ -47,16 +47,16 @@ impl Input {
         Self { table, file, reading, options, limits: DEFAULT_LIMITS, known: None, schema: None, log }
     }
 
-    pub fn table(&self) -> &TableName {
+    pub(crate) fn table(&self) -> &TableName {
         &self.table
     }
 
-    pub fn log(&self) -> Option<&Log> {
+    pub(crate) fn log(&self) -> Option<&Log> {
         self.log.as_ref()
     }
 
     /// Describes how the input is parsed, with up to `rows_max` rows.
-    pub async fn preview(&mut self, rows_max: usize) -> Result<Vec<String>, Error> {
+    pub(crate) async fn preview(&mut self, rows_max: usize) -> Result<Vec<String>, Error> {
         let bytes = self.read().await?.unwrap_or_default();
         match self.parse(&bytes) {
             Ok(parsed) => Ok(parsed.preview(rows_max)),
@@ -67,7 +67,7 @@ impl Input {
 
     /// Returns the tables to push, or `None` if the file has not changed. There is no table if the input has no columns
     /// and the cluster does not know them either.
-    pub async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
+    pub(crate) async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
         let Some(bytes) = self.read().await? else { return Ok(None) };
         let mut parsed = self.parse(&bytes);
         if matches!(parsed, Err(ParseError::TooLarge(_))) {

@@ -8,7 +8,7 @@ use clap::Args;
 use unum_sdk::{Kept, TableSnapshot};
 
 #[derive(Debug, Args)]
-pub struct LogArgs {
+pub(crate) struct LogArgs {
     /// Append to the node's rows instead of replacing them. With --watch, only the new rows of a growing file are
     /// pushed.
     #[arg(long)]
@@ -21,7 +21,7 @@ pub struct LogArgs {
 
 /// One bound of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keep {
+pub(crate) enum Keep {
     Rows(u64),
     Age(Duration),
 }
@@ -44,7 +44,7 @@ impl FromStr for Keep {
 
 /// A table that rows are added to.
 #[derive(Debug)]
-pub struct Log {
+pub(crate) struct Log {
     kept: Kept,
     /// The file as its rows were last added: how long it was, the hash of that, and how many rows it had.
     known: Option<(usize, u64, usize)>,
@@ -52,7 +52,7 @@ pub struct Log {
 
 impl LogArgs {
     /// None if rows are to be replaced.
-    pub fn log(&self) -> Option<Log> {
+    pub(crate) fn log(&self) -> Option<Log> {
         let bound = |kept: Kept, keep: &Keep| match *keep {
             Keep::Rows(rows) => Kept { rows: kept.rows.min(rows), ..kept },
             Keep::Age(age) => {
@@ -66,7 +66,7 @@ impl LogArgs {
 
 impl Log {
     /// Of the rows that a text has, those that are new: behind the ones of last time, if the text goes on from there.
-    pub fn news(&mut self, text: &[u8], mut rows: TableSnapshot) -> TableSnapshot {
+    pub(crate) fn news(&mut self, text: &[u8], mut rows: TableSnapshot) -> TableSnapshot {
         let (length, count) = (text.len(), rows.rows.len());
         let known = self.known.filter(|(bytes, hash, _)| text.get(..*bytes).is_some_and(|text| hash_of(text) == *hash));
         if let Some((_, _, known)) = known {
@@ -77,12 +77,12 @@ impl Log {
     }
 
     /// The rows and bytes of the file that were already appended.
-    pub fn appended(&self) -> (u64, u64) {
+    pub(crate) fn appended(&self) -> (u64, u64) {
         self.known.map_or((0, 0), |(bytes, _, rows)| (rows as u64, bytes as u64))
     }
 
     /// No more rows: the node stays up, and what is too old goes.
-    pub fn nothing(&self, rows: &TableSnapshot) -> TableSnapshot {
+    pub(crate) fn nothing(&self, rows: &TableSnapshot) -> TableSnapshot {
         TableSnapshot::new(rows.schema.clone(), Vec::new(), rows.collected_at_us).added(self.kept)
     }
 }

@@ -28,7 +28,7 @@ const CLEAR_LINE: &str = "\r\x1b[K";
 /// Exits with 1 if a query failed. The report is still written, and marks what is missing.
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("2m")))]
-pub struct ReportArgs {
+pub(crate) struct ReportArgs {
     /// Start of the range. Default: an hour before its end.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<When>,
@@ -106,7 +106,7 @@ fn say(text: &str) {
     let _ = write!(std::io::stderr(), "{text}");
 }
 
-pub async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
+pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
     let client = args.connection.open().await?;
     let is_interactive = std::io::stderr().is_terminal();

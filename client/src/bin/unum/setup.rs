@@ -36,7 +36,7 @@ const AGENT_UNIT: &str = include_str!("systemd/unum-agent.service");
 const AGENT_ENVIRONMENT: &str = include_str!("systemd/unum-agent.env");
 
 #[derive(Debug, Args)]
-pub struct SetupArgs {
+pub(crate) struct SetupArgs {
     /// Comma-separated replica hosts. Three replicas tolerate one failure, and five tolerate two. PORT is the client
     /// port (default 7400); HTTP uses PORT+1, peer traffic PORT+2 and MySQL PORT+6. Specify an IPv6-only host by its
     /// address.
@@ -89,7 +89,7 @@ impl Place {
     }
 }
 
-pub fn run(args: &SetupArgs) -> Result<(), Error> {
+pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
     make(args).map_err(Error::Refused)?.iter().try_for_each(|line| print(line))
 }
 

@@ -12,7 +12,7 @@ use unum_sdk::{Consistency, Error, Invalid};
 use crate::Connection;
 
 #[derive(Debug, Args)]
-pub struct SqlArgs {
+pub(crate) struct SqlArgs {
     #[command(flatten)]
     connection: Connection,
     /// Run this SQL and exit. Can be repeated.
@@ -44,11 +44,11 @@ pub struct SqlArgs {
     positional: Vec<String>,
 }
 
-pub fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
+pub(crate) fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
     text.parse()
 }
 
-pub async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
+pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if !args.positional.is_empty() {
         // The argument is not echoed: a statement can contain a password.
         let why = "unexpected positional argument; use -e 'SQL' (in quotes) to run a statement, -f FILE to run a \

@@ -9,7 +9,7 @@ use unum_sdk::{Error, Invalid, NodeKey, ReplicaId};
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
-pub enum TokenCommand {
+pub(crate) enum TokenCommand {
     /// Create an enrollment token, which an agent (`unum agent --enroll`) or a replica (`unumd serve --join … --token`)
     /// exchanges for a certificate.
     #[command(group = ArgGroup::new("whom").required(true))]
@@ -47,7 +47,7 @@ fn node(text: &str) -> Result<NodeKey, String> {
     NodeKey::parse(node_type, id).map_err(|e| e.to_string())
 }
 
-pub async fn run(command: TokenCommand) -> Result<(), Error> {
+pub(crate) async fn run(command: TokenCommand) -> Result<(), Error> {
     let TokenCommand::Create { node, node_type, replica, ttl, uses, connection } = command;
     let replica = replica.map(|id| Newcomers::Replica(ReplicaId::from(id)));
     let whom = node.map(Newcomers::Node).or(node_type).or(replica);

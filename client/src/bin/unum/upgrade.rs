@@ -7,14 +7,14 @@ use crate::admin::user;
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
-pub enum UpgradeCommand {
+pub(crate) enum UpgradeCommand {
     /// Show the cluster's feature level, the version of each replica and the next step.
     Status(Connection),
     /// Raise the feature level after all replicas are upgraded. Replicas cannot be rolled back afterwards.
     Finalize(Connection),
 }
 
-pub async fn run(command: UpgradeCommand) -> Result<(), Error> {
+pub(crate) async fn run(command: UpgradeCommand) -> Result<(), Error> {
     match command {
         UpgradeCommand::Status(connection) => show(&connection.open().await?.upgrade_status().await?),
         UpgradeCommand::Finalize(connection) => {

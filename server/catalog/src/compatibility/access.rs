@@ -11,18 +11,18 @@ use crate::config::{ConfigStep, ConfigWish};
 use crate::rbac::password::Verifier;
 use crate::rbac::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Privilege, Scope, Tables, TokenHash};
 
-pub const WORKLOADS: &[Workload] = &[accounts, authorization, account_limits, tokens];
+pub(super) const WORKLOADS: &[Workload] = &[accounts, authorization, account_limits, tokens];
 
 /// Names that are separated by spaces.
-pub fn names<T: FromIterator<UserName>>(list: &str) -> T {
+pub(super) fn names<T: FromIterator<UserName>>(list: &str) -> T {
     list.split_whitespace().map(|name| name.parse().unwrap()).collect()
 }
 
-pub fn create(kind: Kind, list: &str) -> CatalogChange {
+pub(super) fn create(kind: Kind, list: &str) -> CatalogChange {
     CatalogChange::Account(AccountChange::Create { names: names(list), kind, if_not_exists: false, password: None })
 }
 
-pub fn grant(privileges: &[Privilege], roles: &str, to: &str) -> CatalogChange {
+pub(super) fn grant(privileges: &[Privilege], roles: &str, to: &str) -> CatalogChange {
     let granted = Granted { privileges: privileges.iter().cloned().collect(), roles: names(roles) };
     CatalogChange::Account(AccountChange::Grant { granted, to: names(to) })
 }
@@ -32,7 +32,7 @@ fn set_password(name: &str) -> CatalogChange {
     CatalogChange::Account(AccountChange::SetPassword { name: name.parse().unwrap(), password })
 }
 
-pub fn select(table: &str) -> Privilege {
+pub(super) fn select(table: &str) -> Privilege {
     Privilege::Select(Tables::Named(TableName::of_record(table).unwrap()))
 }
 
@@ -45,7 +45,7 @@ fn create_token(number: u16, whom: Newcomers, uses: u32, until_us: i64, by: &str
     CatalogChange::CreateToken { hash: token(number), grant }
 }
 
-pub fn by(user: &str, command: Command) -> Command {
+pub(super) fn by(user: &str, command: Command) -> Command {
     Command::By { user: user.parse().unwrap(), roles: ActiveRoles::All, command: Box::new(command) }
 }
 

@@ -8,34 +8,34 @@ use crate::Command;
 use crate::change::{CatalogChange, Nodes};
 use crate::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
 
-pub const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
-pub const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings];
+pub(super) const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings];
 
 /// Pushes settings as key, value and type.
-pub fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
+pub(super) fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
     let rows = settings.iter().map(|setting| setting.map(Into::into).into()).collect();
     log.push(id, table("config", &["key", "value", "type"], rows));
 }
 
-pub fn wish(log: &Recorder, ids: &[&str], key: &str, value: &str, if_revision: Option<u64>) -> ConfigWish {
+pub(super) fn wish(log: &Recorder, ids: &[&str], key: &str, value: &str, if_revision: Option<u64>) -> ConfigWish {
     let nodes = ids.iter().map(|id| node(id)).collect();
     let assignments = vec![Assignment { key: key.into(), value: value.into(), nodes }];
     let (canaries, enforce) = ((ids.len() > 1).then_some(1), ids.len() > 1);
     ConfigWish::Set { assignments, seen: log.state.config.version, canaries, if_revision, enforce }
 }
 
-pub fn proposal(log: &Recorder, wish: ConfigWish) -> Command {
+pub(super) fn proposal(log: &Recorder, wish: ConfigWish) -> Command {
     let change_key = log.state.revision.to_string();
     let proposal = ConfigProposal { change_key, who: "dba".into(), host: "host".into(), statement: "SET".into(), wish };
     Command::ProposeConfig { at_us: 0, proposal }
 }
 
-pub fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> ChangeId {
+pub(super) fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> ChangeId {
     log.apply(proposal(log, wish(log, ids, key, value, None)));
     log.state.revision.into()
 }
 
-pub fn roll_back(log: &mut Recorder, of: ChangeId) {
+pub(super) fn roll_back(log: &mut Recorder, of: ChangeId) {
     log.apply(proposal(log, ConfigWish::Rollback { of }));
 }
 

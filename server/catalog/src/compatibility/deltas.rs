@@ -7,7 +7,7 @@ use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
 use crate::{Command, StampedPush};
 
-pub const WORKLOADS: &[Workload] = &[row_operations, declined_deltas, narrowing];
+pub(super) const WORKLOADS: &[Workload] = &[row_operations, declined_deltas, narrowing];
 
 const COLUMNS: [&str; 7] = ["name", "signed", "unsigned", "ratio", "flag", "bytes", "at"];
 

@@ -12,10 +12,10 @@ use super::recorder::{Recorder, Workload};
 use crate::Command;
 use crate::change::CatalogChange;
 
-pub const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry];
-pub const LARGE_WORKLOADS: &[Workload] = &[too_many_baselines];
+pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_baselines];
 
-pub fn statement(change: Change) -> Kind {
+pub(super) fn statement(change: Change) -> Kind {
     Kind::History(HistoryChange { kind: Some(change) })
 }
 
@@ -24,7 +24,7 @@ fn step(log: &mut Recorder, step: Step) {
 }
 
 /// Takes an automatic sample.
-pub fn sample(log: &mut Recorder) {
+pub(super) fn sample(log: &mut Recorder) {
     step(log, Step::SampleAfter(log.state.history.latest_id()));
 }
 

@@ -9,15 +9,15 @@ use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
 use crate::{Abandoned, Command, NodeStatus, Place, Silence, StampedPush};
 
-pub const WORKLOADS: &[Workload] =
+pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
-pub const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
-pub fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
+pub(super) fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
     table(name, &["v"], vec![vec![value.into()]])
 }
 
-pub fn part(mut table: TableSnapshot, number: u32, is_last: bool) -> TableSnapshot {
+pub(super) fn part(mut table: TableSnapshot, number: u32, is_last: bool) -> TableSnapshot {
     table.placement.part = Some(Part { number, is_last });
     table
 }

@@ -12,14 +12,14 @@ use super::history::sample;
 use super::recorder::{Recorder, Workload};
 use crate::Command;
 
-pub const WORKLOADS: &[Workload] = &[definitions, findings, result_limits];
-pub const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings];
+pub(super) const WORKLOADS: &[Workload] = &[definitions, findings, result_limits];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings];
 
-pub fn statement(change: Change) -> Kind {
+pub(super) fn statement(change: Change) -> Kind {
     Kind::Rules(RuleChange { kind: Some(change) })
 }
 
-pub fn rule(name: &str) -> RuleDefinition {
+pub(super) fn rule(name: &str) -> RuleDefinition {
     RuleDefinition {
         name: name.into(),
         severity: Severity::Warning.into(),
@@ -31,7 +31,7 @@ pub fn rule(name: &str) -> RuleDefinition {
     }
 }
 
-pub fn creation(definition: RuleDefinition, or_replace: bool) -> Kind {
+pub(super) fn creation(definition: RuleDefinition, or_replace: bool) -> Kind {
     statement(Change::Create(CreateRule { definition: Some(definition), or_replace }))
 }
 
@@ -40,7 +40,7 @@ fn step(log: &mut Recorder, step: Step) {
 }
 
 /// A result of the rule's current version with one row per item.
-pub fn result(log: &Recorder, rule: &str, status: RuleStatus, items: impl Iterator<Item = u32>) -> RuleResult {
+pub(super) fn result(log: &Recorder, rule: &str, status: RuleStatus, items: impl Iterator<Item = u32>) -> RuleResult {
     let row = |item: u32| RuleRow {
         node_type: "db".into(),
         node_id: "a".into(),
@@ -59,7 +59,7 @@ pub fn result(log: &Recorder, rule: &str, status: RuleStatus, items: impl Iterat
 }
 
 /// Records a result at a new sample.
-pub fn evaluate(log: &mut Recorder, result: RuleResult) {
+pub(super) fn evaluate(log: &mut Recorder, result: RuleResult) {
     sample(log);
     step(log, Step::Results(RuleResults { sample_id: log.state.history.latest_id(), results: vec![result] }));
 }

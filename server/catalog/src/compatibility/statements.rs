@@ -17,8 +17,8 @@ use crate::change::CatalogChange;
 use crate::rbac::{self, AccountChange, ActiveRoles, Privilege};
 use crate::{Command, State};
 
-pub const WORKLOADS: &[Workload] = &[views, kills, audit_log, authorization, upgrade];
-pub const LARGE_WORKLOADS: &[Workload] = &[too_many_views, too_many_kills, audit_retention];
+pub(super) const WORKLOADS: &[Workload] = &[views, kills, audit_log, authorization, upgrade];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_views, too_many_kills, audit_retention];
 
 fn view(name: &str, reads: &str) -> CreateView {
     let view = View {

@@ -36,7 +36,10 @@ pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<Con
 }
 
 /// The keys of rows of such a table. What has no key is left out.
-pub fn parse<'a>(schema: &TableSchema, rows: impl IntoIterator<Item = RowRef<'a>>) -> BTreeMap<&'a str, ConfigRow<'a>> {
+pub(super) fn parse<'a>(
+    schema: &TableSchema,
+    rows: impl IntoIterator<Item = RowRef<'a>>,
+) -> BTreeMap<&'a str, ConfigRow<'a>> {
     let position = |name: &str| schema.position(name);
     let (Some(key), Some(value)) = (position("key"), position("value")) else { return BTreeMap::new() };
     let (data_type, secret) = (position("type"), position("secret"));

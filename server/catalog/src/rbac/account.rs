@@ -84,7 +84,7 @@ const WORDS: [&str; 7] = ["all", "none", "default", "usage", "proxy", "public", 
 ///
 /// # Errors
 /// Says what else has it.
-pub fn check_name(name: &UserName) -> Result<(), String> {
+pub(super) fn check_name(name: &UserName) -> Result<(), String> {
     let is = |other: &str| name.as_str().eq_ignore_ascii_case(other);
     if is(ROOT) {
         return Err(format!(

@@ -13,16 +13,16 @@ use crate::apply::Transition;
 use crate::{Hashed, State};
 
 /// Users and roles of one catalog.
-pub const ACCOUNTS_MAX: usize = 10_000;
+pub(super) const ACCOUNTS_MAX: usize = 10_000;
 
 /// What one account has, its roles counted in.
-pub const GRANTS_MAX: usize = 1_000;
+pub(super) const GRANTS_MAX: usize = 1_000;
 
 /// What all roles have: whoever has one may have them all, and all of it is looked at for each of his statements.
-pub const ROLE_GRANTS_MAX: usize = 5_000;
+pub(super) const ROLE_GRANTS_MAX: usize = 5_000;
 
 /// What all accounts have.
-pub const ALL_GRANTS_MAX: usize = 100_000;
+pub(super) const ALL_GRANTS_MAX: usize = 100_000;
 
 /// What happens to users and roles.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,13 +17,13 @@ use crate::apply::Transition;
 use crate::{Hashed, State};
 
 /// Tokens that there may be at a time …
-pub const TOKENS_MAX: usize = 10_000;
+pub(super) const TOKENS_MAX: usize = 10_000;
 
 /// … of one user.
-pub const OF_USER_MAX: usize = 1_000;
+pub(super) const OF_USER_MAX: usize = 1_000;
 
 /// How often one may be good: its uses are written down.
-pub const USES_MAX: u32 = 1_000;
+pub(super) const USES_MAX: u32 = 1_000;
 
 /// The hash of a token's secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

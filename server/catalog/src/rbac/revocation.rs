@@ -10,7 +10,7 @@ use crate::apply::Transition;
 use crate::{Hashed, State};
 
 /// Those whose certificates were revoked.
-pub const REVOKED_MAX: usize = 100_000;
+pub(super) const REVOKED_MAX: usize = 100_000;
 
 impl State {
     /// Whether a certificate that was made for somebody at that time, in microseconds since the epoch, was revoked since.

@@ -207,14 +207,14 @@ pub(crate) struct Alarms(Arc<Mutex<BTreeSet<Alarm>>>);
 
 impl Alarms {
     /// There are those of this kind from now on, and no others.
-    pub fn set(&self, kind: AlarmKind, values: impl IntoIterator<Item = u64>) {
+    pub(crate) fn set(&self, kind: AlarmKind, values: impl IntoIterator<Item = u64>) {
         let mut alarms = self.lock();
         alarms.retain(|alarm| alarm.kind != kind);
         alarms.extend(values.into_iter().map(|value| Alarm { kind, value }));
     }
 
     /// All that there are.
-    pub fn all(&self) -> Vec<Alarm> {
+    pub(crate) fn all(&self) -> Vec<Alarm> {
         self.lock().iter().copied().collect()
     }
 

@@ -19,12 +19,12 @@ pub(crate) struct Capacity {
 
 impl Capacity {
     /// Bytes that this replica can hold; 0 before it knows.
-    pub fn own(&self) -> u64 {
+    pub(crate) fn own(&self) -> u64 {
         self.own.load(Ordering::Relaxed)
     }
 
     /// Bytes that every voter can hold, where this one can hold so many.
-    pub fn least(&self, own: u64) -> u64 {
+    pub(crate) fn least(&self, own: u64) -> u64 {
         match self.least.load(Ordering::Relaxed) {
             0 => own,
             least => own.min(least),
@@ -32,7 +32,7 @@ impl Capacity {
     }
 
     /// This replica can hold so many bytes, and the other voters those.
-    pub fn set(&self, own: u64, mut others: Vec<u64>) {
+    pub(crate) fn set(&self, own: u64, mut others: Vec<u64>) {
         others.sort_unstable();
         let lies = usize::from(others.len() >= WITNESSES);
         let believed = others.into_iter().skip(lies).filter(|said| *said > own / LEAST_PART);

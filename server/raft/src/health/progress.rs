@@ -38,14 +38,14 @@ pub struct Progress {
 
 /// What one replica knows of all. Reports are as old as the interval between them.
 #[derive(Debug, Default)]
-pub struct ProgressTable {
+pub(crate) struct ProgressTable {
     reports: Mutex<BTreeMap<ReplicaId, Progress>>,
     hashes: Mutex<VecDeque<(u64, u64)>>,
 }
 
 impl ProgressTable {
     /// This replica's state has that hash at that revision.
-    pub fn remember(&self, revision: u64, state_hash: u64) {
+    pub(crate) fn remember(&self, revision: u64, state_hash: u64) {
         let mut hashes = self.hashes.lock();
         if hashes.len() == REMEMBERED_MAX {
             hashes.pop_front();
@@ -57,12 +57,12 @@ impl ProgressTable {
     }
 
     /// Takes a report in.
-    pub fn report(&self, progress: Progress) {
+    pub(crate) fn report(&self, progress: Progress) {
         self.reports.lock().insert(progress.replica, progress);
     }
 
     /// How a replica's state differs from this one's own at the same revision, if that is remembered.
-    pub fn difference(&self, progress: &Progress) -> Option<String> {
+    pub(crate) fn difference(&self, progress: &Progress) -> Option<String> {
         let hashes = self.hashes.lock();
         let position = hashes.binary_search_by_key(&progress.revision, |(revision, _)| *revision).ok()?;
         let (revision, own) = hashes[position];
@@ -75,12 +75,12 @@ impl ProgressTable {
     }
 
     /// Takes over what the leader knows of all.
-    pub fn replace(&self, all: Vec<Progress>) {
+    pub(crate) fn replace(&self, all: Vec<Progress>) {
         *self.reports.lock() = all.into_iter().map(|progress| (progress.replica, progress)).collect();
     }
 
     /// The newest report of each replica.
-    pub fn all(&self) -> Vec<Progress> {
+    pub(crate) fn all(&self) -> Vec<Progress> {
         self.reports.lock().values().cloned().collect()
     }
 }

@@ -25,7 +25,7 @@ const MEMBERSHIP: u8 = 2;
 const HEADER_BYTES: usize = 18;
 
 /// The bytes of a log entry.
-pub fn encode(entry: &Entry) -> Vec<u8> {
+pub(crate) fn encode(entry: &Entry) -> Vec<u8> {
     let (kind, body) = match &entry.payload {
         EntryPayload::Blank => (BLANK, Vec::new()),
         EntryPayload::Normal(CommandBytes(bytes)) => (COMMAND, bytes.to_vec()),
@@ -40,7 +40,7 @@ pub fn encode(entry: &Entry) -> Vec<u8> {
 }
 
 /// Reads what [`encode`] wrote.
-pub fn decode(bytes: &[u8]) -> Result<Entry, Error> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, Error> {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return Err(corrupt("a log entry is too short"));
     };
@@ -63,12 +63,12 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, Error> {
 }
 
 /// Term and index.
-pub fn log_id(term: u64, index: u64) -> LogId {
+pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: openraft::alias::CommittedLeaderIdOf::<TypeConfig>::new(term), index }
 }
 
 /// The term of a log id.
-pub fn term(log_id: &LogId) -> u64 {
+pub(crate) fn term(log_id: &LogId) -> u64 {
     log_id.leader_id.term
 }
 
@@ -78,7 +78,7 @@ fn to_bytes<T: Serialize>(record: &T) -> Vec<u8> {
     [&[VERSION][..], &body].concat()
 }
 
-pub fn from_bytes<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, Error> {
+pub(crate) fn from_bytes<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, Error> {
     match bytes {
         [VERSION, body @ ..] => {
             postcard::from_bytes(body).map_err(|e| corrupt(&format!("cannot decode a {what}: {e}")))
@@ -100,7 +100,7 @@ fn unknown_version(what: &str, version: u8) -> Error {
 
 /// A membership on disk and in the peer protocol.
 #[derive(Serialize, Deserialize)]
-pub struct MembershipRecord {
+pub(crate) struct MembershipRecord {
     configs: Vec<BTreeSet<ReplicaId>>,
     addresses: BTreeMap<ReplicaId, String>,
 }
@@ -116,7 +116,7 @@ impl From<&Membership> for MembershipRecord {
 
 impl MembershipRecord {
     /// The membership, or why it is invalid.
-    pub fn validated(self) -> Result<Membership, String> {
+    pub(crate) fn validated(self) -> Result<Membership, String> {
         if self.configs.is_empty() {
             return Ok(Membership::default());
         }
@@ -127,23 +127,23 @@ impl MembershipRecord {
 }
 
 /// The bytes of the last purged log id and of the chain up to it.
-pub fn encode_purged(log_id: &LogId, chain: u64) -> Vec<u8> {
+pub(crate) fn encode_purged(log_id: &LogId, chain: u64) -> Vec<u8> {
     to_bytes(&(term(log_id), log_id.index, chain))
 }
 
 /// Reads what [`encode_purged`] wrote.
-pub fn decode_purged(bytes: &[u8]) -> Result<(LogId, u64), Error> {
+pub(crate) fn decode_purged(bytes: &[u8]) -> Result<(LogId, u64), Error> {
     let (term, index, chain) = from_bytes("purged log id", bytes)?;
     Ok((log_id(term, index), chain))
 }
 
 /// The bytes of a vote.
-pub fn encode_vote(vote: &Vote) -> Vec<u8> {
+pub(crate) fn encode_vote(vote: &Vote) -> Vec<u8> {
     to_bytes(&(vote.leader_id.term, vote.leader_id.voted_for, vote.committed))
 }
 
 /// Reads what [`encode_vote`] wrote.
-pub fn decode_vote(bytes: &[u8]) -> Result<Vote, Error> {
+pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, Error> {
     let (term, voted_for, committed): VoteParts = from_bytes("vote", bytes)?;
     let leader_id = leader_id_std::LeaderId { term, voted_for };
     Ok(Vote { leader_id, committed })
@@ -151,7 +151,7 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Vote, Error> {
 
 /// The raft snapshot that a store keeps.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Saved {
+pub(crate) struct Saved {
     /// Of which entry, and the membership as of then.
     pub meta: SnapshotMeta,
     /// Where its pieces are.
@@ -161,25 +161,25 @@ pub struct Saved {
 }
 
 /// Term and index of an optional log id.
-pub type Ids = Option<(u64, u64)>;
+pub(crate) type Ids = Option<(u64, u64)>;
 
-pub fn from_ids(ids: Ids) -> Option<LogId> {
+pub(crate) fn from_ids(ids: Ids) -> Option<LogId> {
     ids.map(|(term, index)| log_id(term, index))
 }
 
-pub fn ids(log_id: Option<LogId>) -> Ids {
+pub(crate) fn ids(log_id: Option<LogId>) -> Ids {
     log_id.map(|log_id| (term(&log_id), log_id.index))
 }
 
 /// The bytes of what is said of it.
-pub fn encode_saved(saved: &Saved) -> Vec<u8> {
+pub(crate) fn encode_saved(saved: &Saved) -> Vec<u8> {
     let SnapshotMeta { last_log_id, last_membership } = &saved.meta;
     let membership = MembershipRecord::from(last_membership.membership());
     to_bytes(&(ids(*last_log_id), ids(*last_membership.log_id()), membership, saved.slot, saved.bytes))
 }
 
 /// Reads what [`encode_saved`] wrote.
-pub fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
+pub(crate) fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
     type Parts = (Ids, Ids, MembershipRecord, u8, u64);
     let (last, membership_at, membership, slot, bytes): Parts = from_bytes("raft snapshot record", bytes)?;
     if slot > 1 {
@@ -192,7 +192,7 @@ pub fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
 
 /// What was wanted of a replica's own settings at a revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wanted {
+pub(crate) struct Wanted {
     pub revision: u64,
     /// Each with its value.
     pub settings: Vec<(String, String)>,
@@ -200,7 +200,7 @@ pub struct Wanted {
 
 impl Wanted {
     /// What a state wants of a replica, by its node.
-    pub fn of(state: &State, own_node: &NodeKey) -> Self {
+    pub(crate) fn of(state: &State, own_node: &NodeKey) -> Self {
         let wanted = state.config.plain_desired(own_node);
         let settings = wanted.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         Self { revision: state.revision, settings }
@@ -208,18 +208,18 @@ impl Wanted {
 }
 
 /// The bytes of it.
-pub fn encode_wanted(wanted: &Wanted) -> Vec<u8> {
+pub(crate) fn encode_wanted(wanted: &Wanted) -> Vec<u8> {
     to_bytes(wanted)
 }
 
 /// Reads what [`encode_wanted`] wrote.
-pub fn decode_wanted(bytes: &[u8]) -> Result<Wanted, Error> {
+pub(crate) fn decode_wanted(bytes: &[u8]) -> Result<Wanted, Error> {
     from_bytes("list of setting overrides", bytes)
 }
 
 /// How far the log and the vote were synced: kept outside the store, which may lose its end without a word.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct HighWater {
+pub(crate) struct HighWater {
     /// The last log entry, and the chain up to it.
     pub last: Option<(LogId, u64)>,
     /// The vote.
@@ -231,14 +231,14 @@ pub struct HighWater {
 type VoteParts = (u64, ReplicaId, bool);
 
 /// The bytes of a high-water mark.
-pub fn encode_high_water(mark: &HighWater) -> Vec<u8> {
+pub(crate) fn encode_high_water(mark: &HighWater) -> Vec<u8> {
     let last = mark.last.map(|(log_id, chain)| (term(&log_id), log_id.index, chain));
     let vote: Option<VoteParts> = mark.vote.map(|vote| (vote.leader_id.term, vote.leader_id.voted_for, vote.committed));
     to_bytes(&(last, vote, ids(mark.committed)))
 }
 
 /// Reads what [`encode_high_water`] wrote.
-pub fn decode_high_water(bytes: &[u8]) -> Result<HighWater, Error> {
+pub(crate) fn decode_high_water(bytes: &[u8]) -> Result<HighWater, Error> {
     let (last, vote, committed): (Option<(u64, u64, u64)>, Option<VoteParts>, Ids) =
         from_bytes("high-water mark", bytes)?;
     let vote = vote

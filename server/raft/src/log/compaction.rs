@@ -56,7 +56,7 @@ pub struct Bounds {
 const TRIGGER_RETRY: Duration = Duration::from_secs(30);
 
 /// Runs until Raft has stopped.
-pub async fn run(
+pub(crate) async fn run(
     raft: Raft,
     (log, newest): (LogUsage, Arc<AppliedState>),
     (saved, sending): (SavedSnapshot, LogPins),

@@ -23,13 +23,13 @@ use crate::state_machine::Raft;
 use crate::types::{LogId, Membership, ReadIndex, TypeConfig, Vote};
 
 /// The term that a replica vouches for when it asks: it has promised nothing later. None before its first vote.
-pub fn own_term(stored_vote: &StoredVote) -> Option<u64> {
+pub(crate) fn own_term(stored_vote: &StoredVote) -> Option<u64> {
     stored_vote.vote().map(|vote| vote.leader_id.term)
 }
 
 /// The index that a reader at `asker`, a replica whose stored vote was of that term when it asked, must have applied. None
 /// if replica `me` and the asker cannot tell between them.
-pub async fn read_index(raft: &Raft, me: ReplicaId, asker: ReplicaId, term: u64) -> Option<ReadIndex> {
+pub(crate) async fn read_index(raft: &Raft, me: ReplicaId, asker: ReplicaId, term: u64) -> Option<ReadIndex> {
     let look = move |state: &RaftState<TypeConfig>| {
         let leads = leads_in(state.vote_ref(), state.cluster_committed(), me, term);
         let index = state.cluster_committed().map(|committed| ReadIndex::from(*committed));

@@ -47,14 +47,14 @@ pub enum Route {
 }
 
 /// Who leads, as far as that replica knows.
-pub fn leader(metrics: &Metrics) -> Option<Leader> {
+pub(crate) fn leader(metrics: &Metrics) -> Option<Leader> {
     let replica = metrics.current_leader?;
     let node = metrics.membership_config.membership().get_node(&replica)?;
     Some(Leader { replica, addr: node.addr.clone() })
 }
 
 /// Why the leader could not confirm a read index.
-pub fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> String {
+pub(crate) fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> String {
     match error {
         RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum)) => {
             format!("only {} responded", listed(&quorum.got))
@@ -67,7 +67,7 @@ pub fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfi
 }
 
 /// Rounds of one replica.
-pub struct Rounds {
+pub(crate) struct Rounds {
     /// For when this replica leads.
     pub raft: Raft,
     /// For when another one does.

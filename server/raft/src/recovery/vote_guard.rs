@@ -72,50 +72,50 @@ impl State {
 
 impl VoteGuard {
     /// Of replica `me`, which has just started.
-    pub fn new(me: ReplicaId, part: Part) -> Self {
+    pub(crate) fn new(me: ReplicaId, part: Part) -> Self {
         let state = State { part, is_out: false, is_copied: false, said: BTreeMap::new() };
         Self { me, state: Arc::new(Mutex::new(state)) }
     }
 
     /// The part that it takes.
-    pub fn part(&self) -> Part {
+    pub(crate) fn part(&self) -> Part {
         self.state().part()
     }
 
     /// The group went on without what it has: it has no vote any more.
-    pub fn keep_out(&self) {
+    pub(crate) fn keep_out(&self) {
         self.state().is_out = true;
     }
 
     /// Its directory was copied to where it is.
-    pub fn is_copied(&self) {
+    pub(crate) fn is_copied(&self) {
         self.state().is_copied = true;
     }
 
     /// It takes that part from now on.
-    pub fn take(&self, part: Part) {
+    pub(crate) fn take(&self, part: Part) {
         self.state().part = part;
     }
 
     /// A member, whose last entry is `last`, remembers that this replica, which has `own`, had that.
-    pub fn remembered(&self, by: ReplicaId, had: DurableState, last: (u64, u64), own: DurableState) {
+    pub(crate) fn remembered(&self, by: ReplicaId, had: DurableState, last: (u64, u64), own: DurableState) {
         if had.term <= own.term.saturating_add(TERM_STEP_MAX) {
             self.state().said.insert(by, (had, last));
         }
     }
 
     /// It has all that it had.
-    pub fn is_whole(&self) {
+    pub(crate) fn is_whole(&self) {
         self.state().said.clear();
     }
 
     /// What a replica that has `own` lacks of what it had.
-    pub fn lacks(&self, own: DurableState) -> Option<DurableState> {
+    pub(crate) fn lacks(&self, own: DurableState) -> Option<DurableState> {
         Some(self.state().had()).filter(|had| !had.is_in(own))
     }
 
     /// Whether a replica that has `own` takes what a leader of that term says; else the vote that it gave to another one.
-    pub fn follows(&self, term: u64, own: DurableState) -> Result<Result<(), Vote>, InboundError> {
+    pub(crate) fn follows(&self, term: u64, own: DurableState) -> Result<Result<(), Vote>, InboundError> {
         if self.part() == Part::None {
             return Err(InboundError::Returning("it is requesting its last known log position from its peers".into()));
         }
@@ -126,7 +126,7 @@ impl VoteGuard {
     }
 
     /// Whether Raft decides about a candidate; else the vote that stands against it.
-    pub fn votes(
+    pub(crate) fn votes(
         &self,
         request: &VoteRequest<TypeConfig>,
         own: DurableState,
@@ -148,12 +148,12 @@ impl VoteGuard {
     }
 
     /// Whether it may lead.
-    pub fn may_stand(&self, own: DurableState) -> bool {
+    pub(crate) fn may_stand(&self, own: DurableState) -> bool {
         self.part() == Part::Votes && self.lacks(own).is_none()
     }
 
     /// The term of its stored vote, if its word counts.
-    pub fn vouches(&self, own: Option<u64>) -> Option<u64> {
+    pub(crate) fn vouches(&self, own: Option<u64>) -> Option<u64> {
         let state = self.state();
         own.filter(|own| state.part() == Part::Votes && *own >= state.had().term)
     }

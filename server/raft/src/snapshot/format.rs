@@ -175,7 +175,7 @@ impl Read for FromStart<'_> {
 }
 
 /// Writes a state; gives back where.
-pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
+pub(crate) fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
     to.write_all(&[version_of(state.level())])?;
     let mut encoder = zstd::stream::write::Encoder::new(to, ZSTD_LEVEL)?;
     let header = Header { revision: state.revision, state_hash: state.hash() };
@@ -195,7 +195,7 @@ pub fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
 }
 
 /// Reads what [`encode`] wrote: one record at a time, and no more than so many bytes of them.
-pub fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
+pub(crate) fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
     let mut version = [0];
     from.read_exact(&mut version).map_err(|_| invalid("the file is empty"))?;
     let (oldest, newest) = (version_of(FeatureLevel::V1), version_of(FeatureLevel::NEWEST));
@@ -286,7 +286,7 @@ impl<R: Read> Parts<R> {
 }
 
 /// openraft's shape of a raft snapshot.
-pub type Shipped = openraft::alias::SnapshotOf<TypeConfig, RaftSnapshot>;
+pub(crate) type Shipped = openraft::alias::SnapshotOf<TypeConfig, RaftSnapshot>;
 
 impl RaftSnapshot {
     /// As openraft carries it.

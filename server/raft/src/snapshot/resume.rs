@@ -33,12 +33,12 @@ struct Part {
 
 impl PartialSnapshot {
     /// How much is here of it.
-    pub fn bytes_of(&self, source: Source) -> u64 {
+    pub(crate) fn bytes_of(&self, source: Source) -> u64 {
         self.lock().as_ref().filter(|part| part.source == source).map_or(0, |part| part.bytes)
     }
 
     /// The file that goes on after so many bytes; none if there is no such one.
-    pub fn resume(&self, source: Source, bytes: u64) -> io::Result<Option<ScratchFile>> {
+    pub(crate) fn resume(&self, source: Source, bytes: u64) -> io::Result<Option<ScratchFile>> {
         let part = self.lock();
         let Some(part) = part.as_ref().filter(|part| part.source == source && part.bytes == bytes) else {
             return Ok(None);
@@ -49,25 +49,25 @@ impl PartialSnapshot {
     }
 
     /// Another one begins, in that file.
-    pub fn begin(&self, source: Source, file: &ScratchFile) -> io::Result<()> {
+    pub(crate) fn begin(&self, source: Source, file: &ScratchFile) -> io::Result<()> {
         *self.lock() = Some(Part { source, bytes: 0, file: file.try_clone()?, at: Instant::now() });
         Ok(())
     }
 
     /// So many bytes are in its file.
-    pub fn has(&self, bytes: u64) {
+    pub(crate) fn has(&self, bytes: u64) {
         if let Some(part) = self.lock().as_mut() {
             (part.bytes, part.at) = (bytes, Instant::now());
         }
     }
 
     /// It has arrived, or is of no use.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.lock() = None;
     }
 
     /// Forgets it when nobody goes on with it.
-    pub fn forget_later(&self) {
+    pub(crate) fn forget_later(&self) {
         let kept = self.clone();
         tokio::spawn(async move {
             loop {

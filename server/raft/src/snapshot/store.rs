@@ -29,7 +29,7 @@ const SAMPLES_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Where a replica keeps its newest raft snapshot. Clones keep the same one.
 #[derive(Debug, Clone)]
-pub struct SavedSnapshot {
+pub(crate) struct SavedSnapshot {
     store: Store,
     newest: Arc<Mutex<Option<Newest>>>,
     /// Held while one is written: one that was built can meet one that another replica sent.
@@ -44,7 +44,7 @@ struct Newest {
 
 impl SavedSnapshot {
     /// Reads the one that is kept, if there is one, into a file in `scratch`.
-    pub fn open(store: Store, scratch: &Path) -> Result<Self, Error> {
+    pub(crate) fn open(store: Store, scratch: &Path) -> Result<Self, Error> {
         let saved = store.get(Tree::Catalog, keys::SAVED)?.map(|bytes| codec::decode_saved(&bytes)).transpose()?;
         let newest = |saved: Saved| read(&store, &saved, scratch).map(|snapshot| Newest { slot: saved.slot, snapshot });
         let newest = Arc::new(Mutex::new(saved.map(newest).transpose()?));
@@ -56,17 +56,17 @@ impl SavedSnapshot {
     }
 
     /// The newest one.
-    pub fn newest(&self) -> Option<RaftSnapshot> {
+    pub(crate) fn newest(&self) -> Option<RaftSnapshot> {
         self.lock().as_ref().map(|newest| newest.snapshot.clone())
     }
 
     /// Whether one is being written.
-    pub fn is_written(&self) -> bool {
+    pub(crate) fn is_written(&self) -> bool {
         self.writing.try_lock().is_err()
     }
 
     /// Keeps this one, unless there is a newer one; returns when it is on the medium.
-    pub async fn keep(&self, snapshot: RaftSnapshot) -> Result<(), Error> {
+    pub(crate) async fn keep(&self, snapshot: RaftSnapshot) -> Result<(), Error> {
         let _writing = self.writing.lock().await;
         let slot = match &*self.lock() {
             Some(newest) if newest.snapshot.meta.last_log_id >= snapshot.meta.last_log_id => return Ok(()),
@@ -141,7 +141,7 @@ fn read(store: &Store, saved: &Saved, scratch: &Path) -> Result<RaftSnapshot, Er
 
 /// Builds a raft snapshot of one state, on a thread that may take its time, and keeps it.
 #[derive(Debug)]
-pub struct Builder {
+pub(crate) struct Builder {
     pub(crate) state: State,
     pub(crate) meta: SnapshotMeta,
     pub(crate) saved: SavedSnapshot,

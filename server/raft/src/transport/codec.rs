@@ -32,7 +32,7 @@ pub enum CodecError {
 }
 
 /// A Raft type with a fixed layout in the peer protocol.
-pub trait Message: Sized {
+pub(super) trait Message: Sized {
     type Layout: Serialize + DeserializeOwned;
 
     fn pack(&self) -> Self::Layout;
@@ -41,12 +41,12 @@ pub trait Message: Sized {
 }
 
 /// The bytes of a message.
-pub fn encode<T: Message>(message: &T) -> Vec<u8> {
+pub(super) fn encode<T: Message>(message: &T) -> Vec<u8> {
     postcard::to_extend(&message.pack(), vec![VERSION]).expect("raft messages always encode")
 }
 
 /// Reads what [`encode`] wrote.
-pub fn decode<T: Message>(bytes: &[u8]) -> Result<T, CodecError> {
+pub(super) fn decode<T: Message>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes {
         [VERSION, body @ ..] => {
             postcard::from_bytes(body).map_err(|e| e.to_string()).and_then(T::unpack).map_err(CodecError::Malformed)
@@ -57,7 +57,7 @@ pub fn decode<T: Message>(bytes: &[u8]) -> Result<T, CodecError> {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct PackedVote {
+pub(super) struct PackedVote {
     term: u64,
     /// Always set.
     voted_for: Option<ReplicaId>,
@@ -77,7 +77,7 @@ impl Message for Vote {
 }
 
 #[derive(Serialize, Deserialize)]
-pub enum Payload {
+pub(super) enum Payload {
     Blank,
     Command(CommandBytes),
     Membership(MembershipRecord),
@@ -125,7 +125,7 @@ impl Message for AppendEntriesRequest<TypeConfig> {
 }
 
 #[derive(Serialize, Deserialize)]
-pub enum AppendResult {
+pub(super) enum AppendResult {
     Success,
     PartialSuccess(Ids),
     Conflict,
@@ -219,7 +219,7 @@ impl Message for TransferLeaderRequest<TypeConfig> {
 
 /// Each variant has the expected value, then the actual one.
 #[derive(Serialize, Deserialize)]
-pub enum TransferError {
+pub(super) enum TransferError {
     VoteChanged(PackedVote, PackedVote),
     LogNotFlushed(Ids, Ids),
 }

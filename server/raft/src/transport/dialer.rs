@@ -11,14 +11,14 @@ use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
 /// A dead address must not hold up an election.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Makes connections.
 #[derive(Debug, Clone)]
-pub struct Dialer {
+pub(super) struct Dialer {
     /// Both sides show who they are, if there are any.
     pub certificates: Option<Certificates>,
 }
@@ -26,7 +26,7 @@ pub struct Dialer {
 impl Dialer {
     /// A lazy, self-reconnecting channel to that replica, or to any replica, at `host:port`. It runs on the current
     /// runtime, and closes when a ping is unanswered for `keepalive_timeout`. `elsewhere` lists fallback addresses.
-    pub fn channel(
+    pub(super) fn channel(
         &self,
         (to, addr): (Option<ReplicaId>, &str),
         (connect_timeout, keepalive_timeout): (Duration, Duration),

@@ -52,7 +52,7 @@ impl Transfers {
 
 /// Asks a leader whether it was elected, and the other voters: false where too many say that they did not vote for it. `votes_here` is
 /// whether this replica, which did not, has a vote.
-pub async fn is_elected(
+pub(crate) async fn is_elected(
     claimed: &Vote,
     at: To<'_>,
     others: Vec<Member>,

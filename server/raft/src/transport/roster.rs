@@ -37,7 +37,7 @@ impl Member {
 
 /// The members that one replica knows. Clones share what it was told.
 #[derive(Clone)]
-pub struct Roster {
+pub(crate) struct Roster {
     raft: Raft,
     me: ReplicaId,
     vouched: Arc<Mutex<BTreeMap<ReplicaId, Member>>>,
@@ -47,7 +47,7 @@ pub struct Roster {
 
 impl Roster {
     /// The members in the log of that Raft, which is replica `me`'s; those that it was told of where the log names none yet.
-    pub fn new(raft: Raft, me: ReplicaId, told: Vec<Member>) -> Self {
+    pub(crate) fn new(raft: Raft, me: ReplicaId, told: Vec<Member>) -> Self {
         let roster = Self { raft, me, vouched: Arc::default(), stranger: Arc::default() };
         if roster.members().is_empty() {
             roster.vouch(told);
@@ -57,7 +57,7 @@ impl Roster {
 
     /// The other members of the group that this replica is in: those in the log, and before it names any those that it was told of, if it is
     /// one of them. A replica that nobody has taken in yet has none.
-    pub fn fellows(&self) -> Vec<Member> {
+    pub(crate) fn fellows(&self) -> Vec<Member> {
         let mut members = self.members();
         if members.is_empty() && self.vouched().contains_key(&self.me) {
             members = self.vouched().values().cloned().collect();
@@ -67,7 +67,7 @@ impl Roster {
     }
 
     /// Those in the log.
-    pub fn members(&self) -> Vec<Member> {
+    pub(crate) fn members(&self) -> Vec<Member> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
@@ -81,7 +81,7 @@ impl Roster {
     }
 
     /// Whether a replica is a member, and if so whether it votes. Where nobody is known, anybody may be a voter.
-    pub fn votes(&self, replica: ReplicaId) -> Option<bool> {
+    pub(crate) fn votes(&self, replica: ReplicaId) -> Option<bool> {
         let own = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -98,7 +98,7 @@ impl Roster {
     }
 
     /// Where a member is reached.
-    pub fn addr(&self, replica: ReplicaId) -> Option<String> {
+    pub(crate) fn addr(&self, replica: ReplicaId) -> Option<String> {
         let own = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -108,7 +108,7 @@ impl Roster {
     }
 
     /// All that are known but for these two.
-    pub fn others(&self, than: [ReplicaId; 2]) -> Vec<Member> {
+    pub(crate) fn others(&self, than: [ReplicaId; 2]) -> Vec<Member> {
         let own = self.members().into_iter().map(|member| (member.replica, member));
         let mut all: BTreeMap<ReplicaId, Member> = own.collect();
         for (replica, member) in self.vouched().iter() {
@@ -119,7 +119,7 @@ impl Roster {
 
     /// Accepts another member's list of members. Only what the log lacks is kept, so that a removal in the log takes
     /// effect at once.
-    pub fn vouch(&self, members: Vec<Member>) {
+    pub(crate) fn vouch(&self, members: Vec<Member>) {
         let is_legal = |member: &Member| member.addr.len() <= ADDRESS_BYTES_MAX;
         let legal = members.into_iter().filter(is_legal).take(MEMBERS_MAX);
         let mut legal: BTreeMap<_, _> = legal.map(|member| (member.replica, member)).collect();
@@ -137,12 +137,12 @@ impl Roster {
     }
 
     /// Somebody came who is not known: perhaps a member is.
-    pub fn meet_stranger(&self) {
+    pub(crate) fn meet_stranger(&self) {
         self.stranger.notify_one();
     }
 
     /// Returns when somebody came who is not known.
-    pub async fn stranger(&self) {
+    pub(crate) async fn stranger(&self) {
         self.stranger.notified().await;
     }
 

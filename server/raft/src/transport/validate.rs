@@ -12,10 +12,10 @@ use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
 use crate::types::{Entry, LogId, Membership, SnapshotMeta, TypeConfig, Vote};
 
 /// Terms count elections: at one a millisecond this many take nine thousand years.
-pub const TERM_MAX: u64 = 1 << 48;
+pub(crate) const TERM_MAX: u64 = 1 << 48;
 
 /// How far a term may be ahead of the one that is known: a replica that was away for as many elections joins anew.
-pub const TERM_STEP_MAX: u64 = 1 << 20;
+pub(crate) const TERM_STEP_MAX: u64 = 1 << 20;
 
 /// Log entries, as terms.
 const INDEX_MAX: u64 = 1 << 48;
@@ -32,7 +32,7 @@ fn untrue(what: String) -> Checked {
 }
 
 /// Whether a vote can be one that follows the term `known`; a replica that knows none yet takes any.
-pub fn vote(vote: &Vote, known: Option<u64>) -> Checked {
+pub(crate) fn vote(vote: &Vote, known: Option<u64>) -> Checked {
     let term = vote.leader_id.term;
     let most = known.map_or(TERM_MAX, |known| known.saturating_add(TERM_STEP_MAX)).min(TERM_MAX - 1);
     if term > most {
@@ -60,7 +60,7 @@ fn log_id(id: Option<&LogId>, term: u64) -> Checked {
 }
 
 /// Log entries or a heartbeat.
-pub fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     leads(&request.vote, from, known)?;
     let term = request.vote.leader_id.term;
     log_id(request.leader_commit.as_ref(), term)?;
@@ -112,7 +112,7 @@ fn membership(of: &Membership) -> Checked {
 }
 
 /// A candidate asks for a vote, or whether it would get one.
-pub fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+pub(crate) fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     let of = &request.vote;
     if of.committed || of.leader_id.voted_for != from {
         return untrue(format!("replica {from} requested the vote {of}, which is not for itself"));
@@ -122,13 +122,13 @@ pub fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Opti
 }
 
 /// A leader lets another one lead.
-pub fn transfer(request: &TransferLeaderRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
+pub(crate) fn transfer(request: &TransferLeaderRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     leads(request.from_leader(), from, known)?;
     log_id(request.last_log_id(), request.from_leader().leader_id.term)
 }
 
 /// A raft snapshot follows, and the last entry that was committed here is this one.
-pub fn snapshot(
+pub(crate) fn snapshot(
     of: &Vote,
     meta: &SnapshotMeta,
     from: ReplicaId,

@@ -14,7 +14,7 @@ use super::walk::{alias_of, lower};
 use crate::error_messages::RENAMED;
 
 /// Calls all tables otherwise, if one of them is called as a column.
-pub fn rename(query: &mut Query, catalog: &Catalog<'_>) {
+pub(super) fn rename(query: &mut Query, catalog: &Catalog<'_>) {
     if tables_are_called_as_columns(query, catalog) {
         let _: ControlFlow<()> = query.visit(&mut Renames);
     }

@@ -34,7 +34,7 @@ use crate::{Error, Mistake, Named};
 const EXPANDED_NODES_MAX: usize = 100_000;
 
 /// Binds the names of one statement.
-pub struct Binder<'a> {
+pub(super) struct Binder<'a> {
     pub(super) catalog: &'a Catalog<'a>,
     /// The visible CTEs, innermost last.
     pub(super) ctes: Vec<(String, Option<Columns>)>,
@@ -54,12 +54,12 @@ enum Search<'a> {
 }
 
 impl<'a> Binder<'a> {
-    pub fn new(catalog: &'a Catalog<'a>) -> Self {
+    pub(super) fn new(catalog: &'a Catalog<'a>) -> Self {
         Self { catalog, ctes: Vec::new(), tables: Vec::new(), scopes: Vec::new(), expanded_nodes: 0 }
     }
 
     /// Binds a query and returns its result columns, if they are known. Only the outermost query has `names`.
-    pub fn query(&mut self, query: &mut Query, names: Option<&ColumnNames>) -> Result<Option<Columns>, Error> {
+    pub(super) fn query(&mut self, query: &mut Query, names: Option<&ColumnNames>) -> Result<Option<Columns>, Error> {
         let visible = self.ctes.len();
         if let Some(with) = &mut query.with {
             for cte in &mut with.cte_tables {

@@ -22,7 +22,7 @@ use crate::{Error, Mistake};
 const VOLATILE: [&str; 3] = ["random", "sleep", "uuid"];
 
 /// Rewrites one SELECT. `splits` counts the generated derived tables of the statement.
-pub fn rewrite(
+pub(super) fn rewrite(
     select: &mut Select,
     order_by: &mut Option<OrderBy>,
     catalog: &Catalog<'_>,

@@ -23,10 +23,10 @@ use crate::Error;
 use crate::statement::ColumnNames;
 
 /// The lowercase column names of a table, each with whether the catalog adds it (a provenance column).
-pub type Columns = Vec<(String, bool)>;
+pub(crate) type Columns = Vec<(String, bool)>;
 
 /// The tables and functions that a statement can refer to.
-pub struct Catalog<'a> {
+pub(crate) struct Catalog<'a> {
     /// The session's default schema.
     pub schema: &'a str,
     /// Returns `None` for an unknown table.
@@ -43,7 +43,7 @@ impl Catalog<'_> {
 }
 
 /// Rewrites a query so that DataFusion reads it as MySQL does. `names` are the names of its result columns.
-pub fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalog<'_>) -> Result<(), Error> {
+pub(crate) fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalog<'_>) -> Result<(), Error> {
     let query = match statement {
         Ast::Query(query) => query,
         Ast::Explain { statement, .. } => return analyze(statement, names, catalog),

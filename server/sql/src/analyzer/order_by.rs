@@ -17,7 +17,7 @@ use crate::mysql::query_rewrites::select::{QUERY, column_name, empty_select, nam
 use crate::{Error, Mistake};
 
 /// Rewrites the ORDER BY clause of one SELECT.
-pub fn rewrite(select: &mut Select, order_by: &mut Option<OrderBy>, catalog: &Catalog<'_>) -> Result<(), Error> {
+pub(super) fn rewrite(select: &mut Select, order_by: &mut Option<OrderBy>, catalog: &Catalog<'_>) -> Result<(), Error> {
     let keys = sort_keys(order_by);
     let has_wildcard = select.projection.iter().any(|item| item_expr(item).is_none());
     for key in keys.iter_mut().filter(|key| !matches!(key.expr, Expr::Value(_))) {

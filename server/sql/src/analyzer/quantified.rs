@@ -21,7 +21,7 @@ enum Quantifier {
 }
 
 /// Whether [`rewrite`] replaces `expr`.
-pub fn is_quantified(expr: &Expr) -> bool {
+pub(super) fn is_quantified(expr: &Expr) -> bool {
     match expr {
         Expr::InSubquery { expr, .. } => matches!(**expr, Expr::Tuple(_)),
         other => matches!(other, Expr::AnyOp { .. } | Expr::AllOp { .. }),
@@ -29,7 +29,7 @@ pub fn is_quantified(expr: &Expr) -> bool {
 }
 
 /// Rewrites all quantified comparisons in a query.
-pub fn rewrite(query: &mut Query) -> Result<(), Error> {
+pub(super) fn rewrite(query: &mut Query) -> Result<(), Error> {
     let visited = visit_expressions_mut(query, |expr| match is_quantified(expr) {
         true => flow(rewritten(std::mem::replace(expr, null())).map(|subquery| *expr = subquery)),
         false => ControlFlow::Continue(()),

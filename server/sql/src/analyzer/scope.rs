@@ -7,7 +7,7 @@ use crate::mysql::query_rewrites::select::name;
 
 /// A column of a table or a join.
 #[derive(Debug, Clone)]
-pub struct Column {
+pub(super) struct Column {
     pub name: String,
     /// A qualified column, or for a USING column of a full join, the first of two that is not NULL.
     pub expr: Expr,
@@ -16,7 +16,7 @@ pub struct Column {
 
 /// A table in a FROM clause.
 #[derive(Debug)]
-pub struct Table {
+pub(super) struct Table {
     /// The name that the statement uses.
     pub name: String,
     /// `None` for a derived table or CTE.
@@ -29,7 +29,7 @@ pub struct Table {
 
 /// A result column.
 #[derive(Debug, Clone)]
-pub struct Output {
+pub(super) struct Output {
     pub name: String,
     pub expr: Expr,
     /// Counted from 1. `None` after a wildcard whose columns are unknown.
@@ -39,7 +39,7 @@ pub struct Output {
 
 /// The names of one SELECT.
 #[derive(Debug, Default)]
-pub struct Scope {
+pub(super) struct Scope {
     pub tables: Vec<Table>,
     /// The columns that an unqualified name can refer to. A USING column is listed once.
     pub columns: Vec<Column>,
@@ -53,20 +53,20 @@ pub struct Scope {
 
 /// The result of looking up a name.
 #[derive(Debug)]
-pub enum Found<T> {
+pub(super) enum Found<T> {
     One(T),
     Several,
     None,
 }
 
 /// `table.column`.
-pub fn qualified(table: &str, column: &str) -> Expr {
+pub(super) fn qualified(table: &str, column: &str) -> Expr {
     Expr::CompoundIdentifier(vec![name(table), name(column)])
 }
 
 impl Scope {
     /// Adds the tables of `other`, as a cross join does.
-    pub fn extend(&mut self, other: Self) {
+    pub(super) fn extend(&mut self, other: Self) {
         self.tables.extend(other.tables);
         self.columns.extend(other.columns);
         self.is_incomplete |= other.is_incomplete;
@@ -74,7 +74,7 @@ impl Scope {
     }
 
     /// The column that an unqualified name refers to.
-    pub fn column(&self, name: &Ident) -> Found<Expr> {
+    pub(super) fn column(&self, name: &Ident) -> Found<Expr> {
         let wanted = lower(name);
         let mut matches = self.columns.iter().filter(|column| column.name == wanted);
         match (matches.next(), matches.next()) {
@@ -85,7 +85,7 @@ impl Scope {
     }
 
     /// The column that `[schema.]table.column` refers to.
-    pub fn qualified_column(&self, parts: &[Ident]) -> Option<Expr> {
+    pub(super) fn qualified_column(&self, parts: &[Ident]) -> Option<Expr> {
         let (schema, table, column) = match parts {
             [table, column] => (None, lower(table), column),
             [schema, table, column] => (Some(lower(schema)), lower(table), column),
@@ -101,7 +101,7 @@ impl Scope {
     }
 
     /// The result column of this name. As in MySQL, a computed one takes precedence over a plain column.
-    pub fn output(&self, name: &Ident) -> Found<&Output> {
+    pub(super) fn output(&self, name: &Ident) -> Found<&Output> {
         let wanted = lower(name);
         let matches = || self.outputs.iter().filter(|output| output.name == wanted);
         if let Some(computed) = matches().find(|output| column_name(&output.expr).is_none()) {

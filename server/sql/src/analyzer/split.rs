@@ -10,26 +10,26 @@ use crate::mysql::query_rewrites::select::{empty_select, name, query_of, select_
 
 /// The derived table under construction.
 #[derive(Debug)]
-pub struct Split {
+pub(super) struct Split {
     alias: String,
     values: Vec<Expr>,
 }
 
 impl Split {
     /// `splits` counts the splits of the statement, so that each table has its own name.
-    pub fn new(splits: &mut usize) -> Self {
+    pub(super) fn new(splits: &mut usize) -> Self {
         *splits += 1;
         Self { alias: format!("#split{splits}"), values: Vec::new() }
     }
 
     /// Adds a column to the derived table and returns a reference to it.
-    pub fn add(&mut self, value: Expr) -> Expr {
+    pub(super) fn add(&mut self, value: Expr) -> Expr {
         self.values.push(value);
         qualified(&self.alias, &value_name(self.values.len() - 1))
     }
 
     /// Replaces `expr` with a column of the derived table that computes it.
-    pub fn push_down(&mut self, expr: &mut Expr) -> Step {
+    pub(super) fn push_down(&mut self, expr: &mut Expr) -> Step {
         *expr = match self.values.iter().position(|value| value == expr) {
             Some(at) => qualified(&self.alias, &value_name(at)),
             None => self.add(std::mem::replace(expr, null())),
@@ -38,7 +38,7 @@ impl Split {
     }
 
     /// Moves the FROM, WHERE and GROUP BY clauses of `select` into the derived table.
-    pub fn finish(mut self, select: &mut Select) {
+    pub(super) fn finish(mut self, select: &mut Select) {
         if self.values.is_empty() {
             self.values.push(number("1"));
         }
@@ -60,7 +60,7 @@ fn value_name(at: usize) -> String {
 }
 
 /// Gives plain columns in the select list an alias, so that they keep their names when they are replaced.
-pub fn keep_names(select: &mut Select) -> Result<(), Error> {
+pub(super) fn keep_names(select: &mut Select) -> Result<(), Error> {
     let mut taken = Vec::new();
     for item in &mut select.projection {
         let Some(expr) = item_expr(item).cloned() else {
@@ -75,7 +75,7 @@ pub fn keep_names(select: &mut Select) -> Result<(), Error> {
 }
 
 /// Walks the clauses that are evaluated after grouping: the select list, HAVING, WINDOW and ORDER BY.
-pub fn walk_results(
+pub(super) fn walk_results(
     select: &mut Select,
     order_by: &mut Option<OrderBy>,
     mut visit: impl FnMut(&mut Expr, bool) -> Step,

@@ -16,7 +16,7 @@ use crate::statement::ColumnNames;
 type Renamed = HashMap<String, Ident>;
 
 /// Renames duplicate result columns of the outermost query.
-pub fn rename(query: &mut Query, names: &ColumnNames) {
+pub(super) fn rename(query: &mut Query, names: &ColumnNames) {
     in_query(query, names);
 }
 

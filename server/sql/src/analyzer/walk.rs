@@ -11,13 +11,13 @@ use crate::Error;
 
 /// Whether a walk continues into the operands of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub(super) enum Step {
     Descend,
     Skip,
 }
 
 /// Visits expressions top-down. The callback's second argument is whether the expression is inside a subquery.
-pub fn walk(tree: &mut impl VisitMut, visit: impl FnMut(&mut Expr, bool) -> Step) {
+pub(super) fn walk(tree: &mut impl VisitMut, visit: impl FnMut(&mut Expr, bool) -> Step) {
     struct Walk<F> {
         visit: F,
         subqueries: usize,
@@ -55,7 +55,7 @@ pub fn walk(tree: &mut impl VisitMut, visit: impl FnMut(&mut Expr, bool) -> Step
 }
 
 /// Whether an expression outside of subqueries satisfies `matches`.
-pub fn contains(tree: &mut impl VisitMut, matches: impl Fn(&Expr) -> bool) -> bool {
+pub(super) fn contains(tree: &mut impl VisitMut, matches: impl Fn(&Expr) -> bool) -> bool {
     let mut found = false;
     walk(tree, |expr, in_subquery| {
         found |= !in_subquery && matches(expr);
@@ -65,7 +65,7 @@ pub fn contains(tree: &mut impl VisitMut, matches: impl Fn(&Expr) -> bool) -> bo
 }
 
 /// The names of all tables in the FROM clauses inside `tree`.
-pub fn declared_tables(tree: &impl Visit) -> Vec<String> {
+pub(super) fn declared_tables(tree: &impl Visit) -> Vec<String> {
     struct Tables(Vec<String>);
 
     impl Visitor for Tables {
@@ -83,7 +83,7 @@ pub fn declared_tables(tree: &impl Visit) -> Vec<String> {
 }
 
 /// The names of the tables in a SELECT's own FROM clause.
-pub fn own_tables(select: &Select) -> Vec<String> {
+pub(super) fn own_tables(select: &Select) -> Vec<String> {
     let mut pending: Vec<_> = select.from.iter().collect();
     let mut tables = Vec::new();
     while let Some(table) = pending.pop() {
@@ -98,7 +98,7 @@ pub fn own_tables(select: &Select) -> Vec<String> {
 }
 
 /// The lowercase name by which a query refers to a table.
-pub fn alias_of(factor: &TableFactor) -> Option<String> {
+pub(super) fn alias_of(factor: &TableFactor) -> Option<String> {
     match factor {
         TableFactor::Table { alias: Some(alias), .. }
         | TableFactor::Derived { alias: Some(alias), .. }
@@ -109,17 +109,17 @@ pub fn alias_of(factor: &TableFactor) -> Option<String> {
 }
 
 /// A name in the form in which names are compared.
-pub fn lower(name: &Ident) -> String {
+pub(super) fn lower(name: &Ident) -> String {
     name.value.to_lowercase()
 }
 
 /// Whether `expr` is a qualified column of one of `tables`.
-pub fn is_column_of(expr: &Expr, tables: &[String]) -> bool {
+pub(super) fn is_column_of(expr: &Expr, tables: &[String]) -> bool {
     matches!(expr, Expr::CompoundIdentifier(parts) if matches!(&parts[..], [.., table, _] if tables.contains(&lower(table))))
 }
 
 /// The name of the column that `expr` is.
-pub fn column_name(expr: &Expr) -> Option<&Ident> {
+pub(super) fn column_name(expr: &Expr) -> Option<&Ident> {
     match expr {
         Expr::Identifier(name) => Some(name),
         Expr::CompoundIdentifier(parts) => parts.last(),
@@ -128,18 +128,18 @@ pub fn column_name(expr: &Expr) -> Option<&Ident> {
 }
 
 /// The name of the function that `expr` calls.
-pub fn function_name(expr: &Expr) -> Option<&str> {
+pub(super) fn function_name(expr: &Expr) -> Option<&str> {
     let Expr::Function(function) = expr else { return None };
     Some(&function.name.0.last()?.as_ident()?.value)
 }
 
 /// Whether `expr` is a window function call.
-pub fn is_window(expr: &Expr) -> bool {
+pub(super) fn is_window(expr: &Expr) -> bool {
     matches!(expr, Expr::Function(function) if function.over.is_some())
 }
 
 /// The select-list position that a GROUP BY or ORDER BY key specifies, counted from 1.
-pub fn position(key: &Expr) -> Option<usize> {
+pub(super) fn position(key: &Expr) -> Option<usize> {
     match key {
         Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) => digits.parse().ok(),
         _ => None,
@@ -147,7 +147,7 @@ pub fn position(key: &Expr) -> Option<usize> {
 }
 
 /// The expression of a select-list item; `None` for a wildcard.
-pub fn item_expr(item: &SelectItem) -> Option<&Expr> {
+pub(super) fn item_expr(item: &SelectItem) -> Option<&Expr> {
     match item {
         SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
         _ => None,
@@ -155,7 +155,7 @@ pub fn item_expr(item: &SelectItem) -> Option<&Expr> {
 }
 
 /// The alias of a select-list item, or else the name of the column that it is.
-pub fn item_name(item: &SelectItem) -> Option<&Ident> {
+pub(super) fn item_name(item: &SelectItem) -> Option<&Ident> {
     match item {
         SelectItem::ExprWithAlias { alias, .. } => Some(alias),
         SelectItem::UnnamedExpr(expr) => column_name(expr),
@@ -164,7 +164,7 @@ pub fn item_name(item: &SelectItem) -> Option<&Ident> {
 }
 
 /// The keys of a GROUP BY clause.
-pub fn group_keys(group_by: &GroupByExpr) -> &[Expr] {
+pub(super) fn group_keys(group_by: &GroupByExpr) -> &[Expr] {
     match group_by {
         GroupByExpr::Expressions(keys, _) => keys,
         GroupByExpr::All(_) => &[],
@@ -172,7 +172,7 @@ pub fn group_keys(group_by: &GroupByExpr) -> &[Expr] {
 }
 
 /// The keys of an ORDER BY clause.
-pub fn sort_keys(order_by: &mut Option<OrderBy>) -> &mut [OrderByExpr] {
+pub(super) fn sort_keys(order_by: &mut Option<OrderBy>) -> &mut [OrderByExpr] {
     match order_by {
         Some(OrderBy { kind: OrderByKind::Expressions(keys), .. }) => keys,
         _ => &mut [],
@@ -180,6 +180,6 @@ pub fn sort_keys(order_by: &mut Option<OrderBy>) -> &mut [OrderByExpr] {
 }
 
 /// Ends a visit at the first error.
-pub fn flow(result: Result<(), Error>) -> ControlFlow<Error> {
+pub(super) fn flow(result: Result<(), Error>) -> ControlFlow<Error> {
     result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
 }

@@ -61,7 +61,7 @@ impl SharedMemory {
 }
 
 /// How the error begins that names all queries of a replica, and not the one that meets it.
-pub const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
+pub(crate) const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
 
 /// What a query's operators hold. It gives no more once the query is ended: an operator that does not yield stops
 /// there.

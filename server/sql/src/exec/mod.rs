@@ -1,4 +1,4 @@
 //! Plan execution: memory accounting and result streaming under the query limits.
 
-pub mod execution;
-pub mod memory;
+pub(crate) mod execution;
+pub(crate) mod memory;

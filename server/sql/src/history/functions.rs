@@ -25,18 +25,18 @@ const SIGNATURES: [(&str, &[usize], &str); 4] = [
 ];
 
 /// Whether a lowercase name is that of a history function.
-pub fn exists(name: &str) -> bool {
+pub(crate) fn exists(name: &str) -> bool {
     SIGNATURES.iter().any(|(known, ..)| *known == name)
 }
 
 /// The error for a call with the wrong arguments.
-pub fn usage(function: &str) -> Error {
+pub(crate) fn usage(function: &str) -> Error {
     let usage = SIGNATURES.iter().find(|(known, ..)| *known == function).map_or(function, |(.., usage)| usage);
     Error::Invalid(format!("wrong arguments for {function}(); use {usage}"))
 }
 
 /// A value as a time. Without an offset, it is in the session's zone.
-pub fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
+pub(crate) fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
     let zone = variables::time_zone(&view.session);
     // MySQL's conversion ignores trailing text, such as an offset, and would select another sample.
     if let Some(text) = value.to_text().filter(|_| value.is_textual()) {
@@ -53,7 +53,7 @@ pub fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
 }
 
 /// A value as a sample ID or revision.
-pub fn number(value: &Value<'_>, what: &str) -> Result<u64, Error> {
+pub(crate) fn number(value: &Value<'_>, what: &str) -> Result<u64, Error> {
     let number = value.to_text().and_then(|text| text.parse().ok());
     number.ok_or_else(|| {
         Error::Invalid(format!("{} is not a valid {what}; see information_schema.history_samples", shown(value)))
@@ -126,7 +126,7 @@ impl Columns {
 }
 
 /// The error for a table that no retained sample has.
-pub fn unknown_table(view: &View, name: &str) -> Error {
+pub(crate) fn unknown_table(view: &View, name: &str) -> Error {
     if view.state.history().latest().is_none() {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);

@@ -4,19 +4,19 @@
 //! current privileges. Planning therefore needs no file access. At execution, `scan` prunes samples and nodes and reads
 //! one node's block at a time into a `timeline`, from which `changes` and `deltas` derive their rows.
 
-pub mod as_of;
+pub(crate) mod as_of;
 mod changes;
 mod column;
 mod counters;
 mod deltas;
 mod files;
-pub mod functions;
+pub(crate) mod functions;
 mod keys;
 mod output;
 mod pruning;
 mod resets;
-pub mod samples;
-pub mod scan;
+pub(crate) mod samples;
+pub(crate) mod scan;
 mod table;
 mod timeline;
 

@@ -14,7 +14,7 @@ const GAP_WARNINGS_MAX: usize = 8;
 
 /// A position in history, as the user specified it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Point {
+pub(crate) enum Point {
     /// A sample ID.
     Sample(u64),
     /// The revision of a sample.
@@ -25,7 +25,7 @@ pub enum Point {
 
 /// A period without readable samples.
 #[derive(Debug, Clone, Copy)]
-pub struct Gap {
+pub(crate) struct Gap {
     /// The last readable sample before it.
     pub previous: Option<u64>,
     /// The first readable sample after it.
@@ -61,7 +61,7 @@ pub(super) fn readable(history: &History) -> impl DoubleEndedIterator<Item = &Sa
 }
 
 /// All gaps, oldest first.
-pub fn gaps(history: &History) -> Vec<Gap> {
+pub(crate) fn gaps(history: &History) -> Vec<Gap> {
     let mut gaps = Vec::new();
     let mut previous: Option<&Sample> = None;
     let mut lost: Option<(i64, i64)> = None;

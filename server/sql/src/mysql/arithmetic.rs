@@ -26,7 +26,7 @@ use super::warnings;
 
 /// Operators between values, from left to right.
 #[derive(Debug)]
-pub struct Arithmetic {
+pub(super) struct Arithmetic {
     /// Each with the type of what it makes.
     steps: Vec<(Binary, Type)>,
     signature: Signature,
@@ -34,7 +34,7 @@ pub struct Arithmetic {
 
 impl Arithmetic {
     /// A call: the first value, then each operator with its right side. Its value if all are known.
-    pub fn call(first: Expr, steps: Vec<(Binary, Type)>, rest: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn call(first: Expr, steps: Vec<(Binary, Type)>, rest: Vec<Expr>) -> Result<Expr> {
         let function = Self { steps, signature: Signature::user_defined(Volatility::Immutable) };
         let args: Vec<Expr> = std::iter::once(first).chain(rest).collect();
         if let Some(value) = folded(&args, |known| function.evaluate(known, 1))? {
@@ -127,7 +127,7 @@ impl Arithmetic {
 }
 
 /// The value of an operator, as a value of its type.
-pub fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: Type) -> Outcome {
+pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: Type) -> Outcome {
     use Binary::{BitAnd, BitOr, BitXor, DivideWhole, ShiftLeft, ShiftRight};
     let out_of_range = || {
         let (left, right) = (left.to_text().unwrap_or_default(), right.to_text().unwrap_or_default());

@@ -22,7 +22,7 @@ const PARTS_MAX: usize = 20_000;
 const VOLATILE: [&str; 5] = ["rand", "random_bytes", "sleep", "uuid", "uuid_short"];
 
 /// Puts what is assigned in the columns of a SELECT where it is read.
-pub fn in_place(query: &mut Query) -> Result<(), Error> {
+pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
     let SetExpr::Select(select) = query.body.as_mut() else { return Ok(()) };
     if assigned_in(&select.projection).is_empty() {
         return Ok(());

@@ -9,7 +9,7 @@ use crate::Error;
 use crate::syntax::dialect::INTERVAL;
 
 /// Values, or rows of them, compared.
-pub fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, Error> {
+pub(crate) fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, Error> {
     match (left.as_slice(), right.as_slice()) {
         ([left], [right]) => binary(nested(left.clone()), op.clone(), right.clone()),
         _ => rows(left, op, right),
@@ -17,12 +17,12 @@ pub fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Resul
 }
 
 /// In parentheses: what is no part of the chain around it.
-pub fn nested(expr: Expr) -> Expr {
+pub(crate) fn nested(expr: Expr) -> Expr {
     Expr::Nested(Box::new(expr))
 }
 
 /// `left op right`.
-pub fn binary(left: Expr, op: BinaryOperator, mut right: Expr) -> Result<Expr, Error> {
+pub(crate) fn binary(left: Expr, op: BinaryOperator, mut right: Expr) -> Result<Expr, Error> {
     use BinaryOperator as Op;
     if let (Expr::Tuple(left), Expr::Tuple(right)) = (&left, &right) {
         return rows(left.clone(), &op, right.clone());
@@ -120,7 +120,7 @@ fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, 
 }
 
 /// `value IN (list)`.
-pub fn in_list(value: Expr, list: Vec<Expr>) -> Result<Expr, Error> {
+pub(crate) fn in_list(value: Expr, list: Vec<Expr>) -> Result<Expr, Error> {
     if let Expr::Tuple(row) = &value {
         let equal = |item: Expr| match item {
             Expr::Tuple(other) => rows(row.clone(), &BinaryOperator::Eq, other),

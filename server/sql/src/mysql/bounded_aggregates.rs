@@ -22,7 +22,7 @@ use super::running::{self, Watch};
 const GROWING: [&str; 4] = ["string_agg", "median", "percentile_cont", "approx_distinct"];
 
 /// The function, watched if its values grow.
-pub fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
+pub(super) fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     match GROWING.contains(&function.name()) {
         true => always(&function),
         false => function,
@@ -30,7 +30,7 @@ pub fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
 }
 
 /// The function, watched.
-pub fn always(function: &AggregateUDF) -> Arc<AggregateUDF> {
+pub(super) fn always(function: &AggregateUDF) -> Arc<AggregateUDF> {
     Arc::new(AggregateUDF::new_from_impl(Watched(function.clone())))
 }
 

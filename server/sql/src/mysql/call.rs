@@ -20,7 +20,7 @@ use super::types::Type;
 use super::value::Value;
 
 /// A function with its type.
-pub struct Evaluated {
+pub(super) struct Evaluated {
     definition: &'static Definition,
     returns: Type,
     signature: Signature,
@@ -28,7 +28,7 @@ pub struct Evaluated {
 
 impl Evaluated {
     /// A call with these arguments, or its value if they are all known.
-    pub fn call(definition: &'static Definition, returns: Type, args: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn call(definition: &'static Definition, returns: Type, args: Vec<Expr>) -> Result<Expr> {
         let function = Self { definition, returns, signature: Signature::user_defined(Volatility::Immutable) };
         if let Some(value) = folded(&args, |known| function.evaluate(known, 1))? {
             return Ok(value);
@@ -38,7 +38,7 @@ impl Evaluated {
     }
 
     /// What a function evaluates, if it is lowered so.
-    pub fn of(function: &ScalarUDF) -> Option<&'static Definition> {
+    pub(super) fn of(function: &ScalarUDF) -> Option<&'static Definition> {
         let function: &dyn Any = function.inner().as_ref();
         function.downcast_ref::<Self>().map(|evaluated| evaluated.definition)
     }

@@ -75,17 +75,17 @@ const USAGES: &[(&str, &str)] = &[
 ];
 
 /// Whether a word is a call without parentheses that looks like a column.
-pub fn is_bare(word: &str) -> bool {
+pub(crate) fn is_bare(word: &str) -> bool {
     ["utc_timestamp", "utc_date", "utc_time", "current_user"].iter().any(|bare| word.eq_ignore_ascii_case(bare))
 }
 
 /// How a function is written that is rewritten with the right arguments only.
-pub fn usage(name: &str) -> Option<&'static str> {
+pub(crate) fn usage(name: &str) -> Option<&'static str> {
     find(USAGES, name)
 }
 
 /// Functions that only trees call: nobody is told of them.
-pub fn is_inner(name: &str) -> bool {
+pub(crate) fn is_inner(name: &str) -> bool {
     const INNER: [&str; 10] = [
         "char_text",
         "from_session_zone",
@@ -105,7 +105,7 @@ pub fn is_inner(name: &str) -> bool {
 const CURRENT_ROLE: &str = "SELECT COALESCE(GROUP_CONCAT(role_name ORDER BY role_name), 'NONE') AS roles FROM information_schema.enabled_roles";
 
 /// The query that a call stands for, if it does. It is rewritten like any other.
-pub fn as_query(function: &Function) -> Option<Expr> {
+pub(crate) fn as_query(function: &Function) -> Option<Expr> {
     if !function.name.to_string().eq_ignore_ascii_case("current_role") || !plain_args(function)?.is_empty() {
         return None;
     }
@@ -116,7 +116,7 @@ pub fn as_query(function: &Function) -> Option<Expr> {
 }
 
 /// The names of all functions that are rewritten.
-pub fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     [RENAMED, CLOCKS, USAGES].into_iter().flatten().map(|(name, _)| *name)
 }
 
@@ -125,7 +125,7 @@ fn find(table: &[(&'static str, &'static str)], name: &str) -> Option<&'static s
 }
 
 /// The expression that a call stands for.
-pub fn rewrite(mut function: Function, context: &Context<'_>) -> Result<Expr, Error> {
+pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<Expr, Error> {
     let name = function.name.to_string().to_lowercase();
     // CURRENT_TIMESTAMP and its like stand without parentheses.
     if function.args == FunctionArguments::None {
@@ -228,7 +228,7 @@ fn unit_name(unit: &Expr, function: &str) -> Result<String, Error> {
 }
 
 /// The arguments of a call that has nothing else in its parentheses nor after them.
-pub fn plain_args(function: &Function) -> Option<Vec<Expr>> {
+pub(crate) fn plain_args(function: &Function) -> Option<Vec<Expr>> {
     let FunctionArguments::List(list) = &function.args else { return None };
     let plain = |arg: &FunctionArg| match arg {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),

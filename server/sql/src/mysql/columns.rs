@@ -150,13 +150,13 @@ impl<'a> Column<'a> {
 }
 
 /// The value of a literal.
-pub fn value_of(scalar: &ScalarValue) -> Result<Value<'static>> {
+pub(crate) fn value_of(scalar: &ScalarValue) -> Result<Value<'static>> {
     let array = canonical(&scalar.to_array()?)?;
     Ok(Column::new(&array, true)?.get(0).into_owned())
 }
 
 /// A value as a literal of a type.
-pub fn literal(value: &Value<'_>, data_type: Type) -> Result<ScalarValue> {
+pub(crate) fn literal(value: &Value<'_>, data_type: Type) -> Result<ScalarValue> {
     let mut column = Builder::new(data_type, 1);
     column.push(value, "the literal")?;
     ScalarValue::try_from_array(&column.finish()?, 0)
@@ -164,7 +164,7 @@ pub fn literal(value: &Value<'_>, data_type: Type) -> Result<ScalarValue> {
 
 /// A column in the making. Values become what its type holds.
 #[derive(Debug)]
-pub struct Builder {
+pub(crate) struct Builder {
     data_type: Type,
     kind: Making,
     bytes: usize,
@@ -193,7 +193,7 @@ enum Making {
 
 impl Builder {
     /// A column of a type with place for so many rows.
-    pub fn new(data_type: Type, rows: usize) -> Self {
+    pub(crate) fn new(data_type: Type, rows: usize) -> Self {
         let kind = match data_type {
             Type::Null => Making::Null(0),
             Type::Bool => Making::Bool(BooleanBuilder::with_capacity(rows)),
@@ -229,7 +229,7 @@ impl Builder {
     }
 
     /// One value more, that `of` has made; an error where it is out of the type's range.
-    pub fn push(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
+    pub(crate) fn push(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
         let range = |shown: String, name: Type| {
             exec_datafusion_err!("{} value is out of range in '{of}' ({shown})", name.name())
         };
@@ -293,7 +293,7 @@ impl Builder {
     }
 
     /// The column.
-    pub fn finish(self) -> Result<ArrayRef> {
+    pub(crate) fn finish(self) -> Result<ArrayRef> {
         Ok(match self.kind {
             Making::Null(rows) => Arc::new(NullArray::new(rows)),
             Making::Bool(mut column) => Arc::new(column.finish()),

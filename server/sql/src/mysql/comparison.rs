@@ -11,7 +11,7 @@ use super::value::{Number, Value};
 
 /// The form that both sides of a comparison are brought into.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub(super) enum Form {
     /// Values of this type.
     Typed(Type),
     /// Numbers that are exact on one side and text on the other: the text of the number is the same if the numbers are.
@@ -21,7 +21,7 @@ pub enum Form {
 }
 
 /// The form in which two types compare.
-pub fn form(a: Type, b: Type) -> Form {
+pub(super) fn form(a: Type, b: Type) -> Form {
     use Type::{Bytes, Double, Json, Null, Text};
     match (a, b) {
         (Null, other) | (other, Null) => Form::Typed(if other == Null { Type::Int } else { other }),
@@ -58,7 +58,7 @@ pub fn form(a: Type, b: Type) -> Form {
 }
 
 /// How two values compare; none if one is NULL, or is not what the other is compared as.
-pub fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
+pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
     match (a, b) {
         (Value::Null, _) | (_, Value::Null) => None,
         (Value::Json(a), Value::Json(b)) => Some(json_order(a, b)),
@@ -109,7 +109,7 @@ macro_rules! comparisons {
     ($($name:ident, $text:literal, $test:expr;)*) => {
         $(
             /// A comparison of values of any types.
-            pub static $name: Definition = Definition::new($text, $text, (2, 2), |_| Type::Bool, |call| {
+            pub(super) static $name: Definition = Definition::new($text, $text, (2, 2), |_| Type::Bool, |call| {
                 let order = some(compare(call.any(0), call.any(1)))?;
                 let test: fn(Ordering) -> bool = $test;
                 Ok(Value::bool(test(order)))
@@ -128,7 +128,7 @@ comparisons! {
 }
 
 /// Text as a time to compare with: what is none is before all.
-pub static MOMENT: Definition = Definition::new(
+pub(super) static MOMENT: Definition = Definition::new(
     "moment",
     "moment(text)",
     (1, 1),
@@ -147,7 +147,7 @@ fn first_moment() -> Option<NaiveDateTime> {
 }
 
 /// A JSON value beside one that is none: a string without its quotes, a number as one.
-pub static JSON_SCALAR: Definition = Definition::new(
+pub(super) static JSON_SCALAR: Definition = Definition::new(
     "json_scalar",
     "json_scalar(json)",
     (1, 1),
@@ -162,11 +162,11 @@ pub static JSON_SCALAR: Definition = Definition::new(
 );
 
 /// The text of a number in [`Form::ExactOrText`].
-pub static NUMERIC_KEY: Definition =
+pub(super) static NUMERIC_KEY: Definition =
     Definition::new("numeric_key", "numeric_key(value)", (1, 1), |_| Type::Text, numeric_key);
 
 /// A JSON value in [`Form::Json`].
-pub static JSON_KEY: Definition = Definition::new(
+pub(super) static JSON_KEY: Definition = Definition::new(
     "json_key",
     "json_key(value)",
     (1, 1),
@@ -195,7 +195,7 @@ fn extreme(call: &Call<'_>, wanted: Ordering) -> Outcome {
 }
 
 /// GREATEST.
-pub static GREATEST: Definition = Definition::new(
+pub(super) static GREATEST: Definition = Definition::new(
     "greatest",
     "GREATEST(value, …)",
     (2, usize::MAX),
@@ -204,5 +204,5 @@ pub static GREATEST: Definition = Definition::new(
 );
 
 /// LEAST.
-pub static LEAST: Definition =
+pub(super) static LEAST: Definition =
     Definition::new("least", "LEAST(value, …)", (2, usize::MAX), |_| Type::Null, |call| extreme(call, Ordering::Less));

@@ -9,7 +9,7 @@ use super::types::Type;
 use super::value::{Decimal, Value};
 
 /// A value as one of the type of the call.
-pub static CONVERT: Definition = Definition::new(
+pub(super) static CONVERT: Definition = Definition::new(
     "convert",
     "CAST(value AS type)",
     (1, 1),
@@ -18,11 +18,11 @@ pub static CONVERT: Definition = Definition::new(
 );
 
 /// A condition: anything but 0.
-pub static TRUTH: Definition =
+pub(super) static TRUTH: Definition =
     Definition::new("is_true", "value", (1, 1), |_| Type::Bool, |call| Ok(Value::bool(some(call.any(0).to_bool())?)));
 
 /// A sum, a variance, a deviation.
-pub static FINITE: Definition = Definition::new(
+pub(super) static FINITE: Definition = Definition::new(
     "total",
     "SUM(value)",
     (1, 1),
@@ -36,7 +36,7 @@ pub static FINITE: Definition = Definition::new(
 );
 
 /// `-a`.
-pub static NEGATE: Definition = Definition::new(
+pub(super) static NEGATE: Definition = Definition::new(
     "negate",
     "-value",
     (1, 1),
@@ -58,15 +58,15 @@ pub static NEGATE: Definition = Definition::new(
 );
 
 /// `~a`.
-pub static BIT_NOT: Definition =
+pub(super) static BIT_NOT: Definition =
     Definition::new("bit_not", "~value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(|bits| Value::UInt(!bits)));
 
 /// 64 bits.
-pub static BITS: Definition =
+pub(super) static BITS: Definition =
     Definition::new("bits", "value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(Value::UInt));
 
 /// `CAST(a AS SIGNED)`: what is UNSIGNED and too large is negative, anything else too large is the largest.
-pub static SIGNED: Definition = Definition::new(
+pub(super) static SIGNED: Definition = Definition::new(
     "signed",
     "CAST(value AS SIGNED)",
     (1, 1),
@@ -85,7 +85,7 @@ pub static SIGNED: Definition = Definition::new(
 );
 
 /// `CAST(a AS UNSIGNED)`: what is negative is its two's complement.
-pub static UNSIGNED: Definition = Definition::new(
+pub(super) static UNSIGNED: Definition = Definition::new(
     "unsigned",
     "CAST(value AS UNSIGNED)",
     (1, 1),
@@ -98,7 +98,7 @@ pub static UNSIGNED: Definition = Definition::new(
 );
 
 /// `CAST(a AS CHAR(n))`: the first characters.
-pub static CHARACTERS: Definition = Definition::new(
+pub(super) static CHARACTERS: Definition = Definition::new(
     "characters",
     "CAST(value AS CHAR(n))",
     (2, 2),
@@ -114,7 +114,7 @@ pub static CHARACTERS: Definition = Definition::new(
 );
 
 /// `CAST(a AS BINARY(n))`: so many bytes, with zeros behind.
-pub static BYTES: Definition = Definition::new(
+pub(super) static BYTES: Definition = Definition::new(
     "binary",
     "CAST(value AS BINARY(n))",
     (2, 2),
@@ -129,7 +129,7 @@ pub static BYTES: Definition = Definition::new(
 );
 
 /// `CAST(a AS DECIMAL(p, s))`: rounded; what has more digits is the number with the most.
-pub static DECIMAL: Definition = Definition::new(
+pub(super) static DECIMAL: Definition = Definition::new(
     "decimal",
     "CAST(value AS DECIMAL(p, s))",
     (1, 1),
@@ -153,7 +153,7 @@ pub static DECIMAL: Definition = Definition::new(
 );
 
 /// `CAST(a AS DATETIME(n))` and `TIME(n)`: rounded to the digits of a second.
-pub static TEMPORAL: Definition = Definition::new(
+pub(super) static TEMPORAL: Definition = Definition::new(
     "temporal",
     "CAST(value AS DATETIME)",
     (1, 1),
@@ -185,7 +185,7 @@ fn rounded(time: NaiveDateTime, digits: u8) -> Option<NaiveDateTime> {
 }
 
 /// `CAST(a AS FLOAT)`: rounded to single precision.
-pub static FLOAT: Definition = Definition::new(
+pub(super) static FLOAT: Definition = Definition::new(
     "to_float",
     "CAST(value AS FLOAT)",
     (1, 1),
@@ -197,7 +197,7 @@ pub static FLOAT: Definition = Definition::new(
 );
 
 /// A FLOAT as MySQL displays it, with six significant digits.
-pub static DISPLAYED_FLOAT: Definition = Definition::new(
+pub(super) static DISPLAYED_FLOAT: Definition = Definition::new(
     "displayed_float",
     "value",
     (1, 1),
@@ -206,7 +206,7 @@ pub static DISPLAYED_FLOAT: Definition = Definition::new(
 );
 
 /// `CAST(a AS YEAR)`.
-pub static YEAR: Definition = Definition::new(
+pub(super) static YEAR: Definition = Definition::new(
     "to_year",
     "CAST(value AS YEAR)",
     (1, 1),
@@ -227,7 +227,7 @@ pub static YEAR: Definition = Definition::new(
 );
 
 /// JSON from text that is JSON, or from any other value.
-pub static JSON: Definition = Definition::new(
+pub(super) static JSON: Definition = Definition::new(
     "to_json",
     "CAST(value AS JSON)",
     (1, 1),

@@ -7,11 +7,11 @@ use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
 use super::columns::{Column, canonical};
 
 /// The arguments as arrays, each with whether it is one value for all rows.
-pub struct Arguments(Vec<(ArrayRef, bool)>);
+pub(super) struct Arguments(Vec<(ArrayRef, bool)>);
 
 impl Arguments {
     /// Arguments of a call.
-    pub fn new(args: &[ColumnarValue]) -> Result<Self> {
+    pub(super) fn new(args: &[ColumnarValue]) -> Result<Self> {
         let array = |arg: &ColumnarValue| match arg {
             ColumnarValue::Array(array) => canonical(array).map(|array| (array, false)),
             ColumnarValue::Scalar(scalar) => canonical(&scalar.to_array()?).map(|array| (array, true)),
@@ -20,13 +20,16 @@ impl Arguments {
     }
 
     /// The same as columns, whose values are asked for by row.
-    pub fn columns(&self) -> Result<Vec<Column<'_>>> {
+    pub(super) fn columns(&self) -> Result<Vec<Column<'_>>> {
         self.0.iter().map(|(array, constant)| Column::new(array, *constant)).collect()
     }
 }
 
 /// The value of a call whose arguments are all known; none of any other.
-pub fn folded(args: &[Expr], evaluate: impl FnOnce(&[ColumnarValue]) -> Result<ArrayRef>) -> Result<Option<Expr>> {
+pub(super) fn folded(
+    args: &[Expr],
+    evaluate: impl FnOnce(&[ColumnarValue]) -> Result<ArrayRef>,
+) -> Result<Option<Expr>> {
     let known = |arg: &Expr| match arg {
         Expr::Literal(value, _) => Some(ColumnarValue::Scalar(value.clone())),
         _ => None,
@@ -37,7 +40,7 @@ pub fn folded(args: &[Expr], evaluate: impl FnOnce(&[ColumnarValue]) -> Result<A
 }
 
 /// What a call comes to: one value, if all its arguments are.
-pub fn invoked(
+pub(super) fn invoked(
     args: &ScalarFunctionArgs,
     evaluate: impl FnOnce(&[ColumnarValue], usize) -> Result<ArrayRef>,
 ) -> Result<ColumnarValue> {

@@ -6,10 +6,10 @@ use sqlparser::ast::{
 };
 
 use super::operator::{Binary, Operator};
-pub use crate::syntax::call::{call, object_name};
+pub(crate) use crate::syntax::call::{call, object_name};
 
 /// `left op right`. What is a chain of operators already becomes longer, and no deeper.
-pub fn operate(mut left: Expr, op: Binary, right: Expr) -> Expr {
+pub(crate) fn operate(mut left: Expr, op: Binary, right: Expr) -> Expr {
     if let Some(args) = chained(&mut left)
         && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(ops)))) = args.first_mut()
         && let Value::SingleQuotedString(ops) = &mut ops.value
@@ -38,7 +38,7 @@ fn called<'a>(expr: &'a mut Expr, name: &str) -> Option<&'a mut Vec<FunctionArg>
 }
 
 /// `left op right` of an operator of any number of sides, as `AND` is.
-pub fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
+pub(crate) fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
     match called(&mut left, op.name()) {
         Some(args) => {
             args.push(unnamed(right));
@@ -49,7 +49,7 @@ pub fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
 }
 
 /// The same of a function by its name.
-pub fn appended(mut left: Expr, function: &str, right: Expr) -> Expr {
+pub(crate) fn appended(mut left: Expr, function: &str, right: Expr) -> Expr {
     match called(&mut left, function) {
         Some(args) => {
             args.push(unnamed(right));
@@ -60,12 +60,12 @@ pub fn appended(mut left: Expr, function: &str, right: Expr) -> Expr {
 }
 
 /// A call of an operator.
-pub fn operator(operator: Operator, args: Vec<Expr>) -> Expr {
+pub(crate) fn operator(operator: Operator, args: Vec<Expr>) -> Expr {
     call(operator.name(), args)
 }
 
 /// What an operator of a tree is called with; none of anything else.
-pub fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut Expr>> {
+pub(crate) fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut Expr>> {
     let args = called(expr, operator.name())?;
     args.iter_mut()
         .map(|arg| match arg {
@@ -76,17 +76,17 @@ pub fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut Expr>> {
 }
 
 /// A condition: a number is one, too, and true if it is not 0.
-pub fn condition(expr: Expr) -> Expr {
+pub(crate) fn condition(expr: Expr) -> Expr {
     operator(Operator::Truth, vec![expr])
 }
 
 /// [`condition`] in place.
-pub fn to_condition(expr: &mut Expr) {
+pub(crate) fn to_condition(expr: &mut Expr) {
     *expr = condition(std::mem::replace(expr, null()));
 }
 
 /// What two tables are joined on; none of a join that says nothing.
-pub fn constraint(join: &mut JoinOperator) -> Option<&mut JoinConstraint> {
+pub(crate) fn constraint(join: &mut JoinOperator) -> Option<&mut JoinConstraint> {
     use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter, StraightJoin};
     match join {
         Join(constraint)
@@ -103,21 +103,21 @@ pub fn constraint(join: &mut JoinOperator) -> Option<&mut JoinConstraint> {
 }
 
 /// An argument.
-pub fn unnamed(expr: Expr) -> FunctionArg {
+pub(crate) fn unnamed(expr: Expr) -> FunctionArg {
     FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))
 }
 
 /// A text literal.
-pub fn text(value: &str) -> Expr {
+pub(crate) fn text(value: &str) -> Expr {
     Expr::Value(Value::SingleQuotedString(value.to_owned()).into())
 }
 
 /// A number literal.
-pub fn number(value: &str) -> Expr {
+pub(crate) fn number(value: &str) -> Expr {
     Expr::Value(Value::Number(value.to_owned(), false).into())
 }
 
 /// NULL.
-pub fn null() -> Expr {
+pub(crate) fn null() -> Expr {
     Expr::Value(Value::Null.into())
 }

@@ -24,7 +24,7 @@ use super::value::Value;
 
 /// Which of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Collected {
+pub(super) enum Collected {
     /// Of options, a separator, a text, and what it is sorted by.
     GroupConcat,
     /// Of a value.
@@ -45,18 +45,18 @@ impl Collected {
 }
 
 /// `GROUP_CONCAT`: its options are one letter for DISTINCT, and one for the direction of each key.
-pub const GROUP_CONCAT: &str = "#group_concat";
+pub(super) const GROUP_CONCAT: &str = "#group_concat";
 /// DISTINCT among the options of [`GROUP_CONCAT`].
-pub const DISTINCT: char = 'd';
+pub(super) const DISTINCT: char = 'd';
 /// What stands for it where values may repeat.
-pub const ALL: char = '-';
+pub(super) const ALL: char = '-';
 /// A key from the largest value to the smallest.
-pub const DESCENDING: char = 'z';
+pub(super) const DESCENDING: char = 'z';
 /// A key the other way around.
-pub const ASCENDING: char = 'a';
+pub(super) const ASCENDING: char = 'a';
 
 /// All of them.
-pub fn functions() -> impl Iterator<Item = Arc<AggregateUDF>> {
+pub(super) fn functions() -> impl Iterator<Item = Arc<AggregateUDF>> {
     let all = [Collected::GroupConcat, Collected::JsonArray, Collected::JsonObject];
     all.into_iter().map(|kind| Arc::new(AggregateUDF::from(Aggregate::new(kind))))
 }

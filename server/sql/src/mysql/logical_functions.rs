@@ -19,7 +19,7 @@ use super::types::Type;
 
 /// What is called.
 #[derive(Clone, Copy)]
-pub enum Callee {
+pub(super) enum Callee {
     /// An operator.
     Operator(Operator),
     /// A function.
@@ -28,7 +28,7 @@ pub enum Callee {
 
 impl Callee {
     /// Its name in a tree.
-    pub fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Self::Operator(operator) => operator.name(),
             Self::Function(definition) => definition.name,
@@ -43,7 +43,7 @@ impl Callee {
     }
 
     /// How it is written.
-    pub fn usage(self) -> &'static str {
+    pub(super) fn usage(self) -> &'static str {
         match self {
             Self::Operator(operator) => operator.usage(),
             Self::Function(definition) => definition.usage,
@@ -51,7 +51,7 @@ impl Callee {
     }
 
     /// The type of its value.
-    pub fn returns(self, args: &[Argument]) -> Type {
+    pub(super) fn returns(self, args: &[Argument]) -> Type {
         match self {
             Self::Operator(operator) => operator.returns(args),
             Self::Function(definition) => (definition.returns)(args),
@@ -60,7 +60,7 @@ impl Callee {
 }
 
 /// A call in a plan that is not lowered yet.
-pub struct Planned {
+pub(super) struct Planned {
     /// What is called.
     pub callee: Callee,
     signature: Signature,
@@ -68,12 +68,12 @@ pub struct Planned {
 
 impl Planned {
     /// A call of this.
-    pub fn new(callee: Callee) -> Self {
+    pub(super) fn new(callee: Callee) -> Self {
         Self { callee, signature: Signature::user_defined(Volatility::Immutable) }
     }
 
     /// What a function calls, if it is planned so.
-    pub fn of(function: &ScalarUDF) -> Option<Callee> {
+    pub(super) fn of(function: &ScalarUDF) -> Option<Callee> {
         let function: &dyn Any = function.inner().as_ref();
         function.downcast_ref::<Self>().map(|planned| planned.callee)
     }

@@ -8,7 +8,7 @@ use super::value::Value;
 
 /// An operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Operator {
+pub(crate) enum Operator {
     /// `a + b * …`: operators of one text, then what they are between, from left to right.
     Chain,
     /// A condition: anything but 0.
@@ -59,7 +59,7 @@ pub enum Operator {
 
 impl Operator {
     /// All of them.
-    pub const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::Chain,
         Self::Truth,
         Self::And,
@@ -86,7 +86,7 @@ impl Operator {
     ];
 
     /// Its name in a tree.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Chain => "#chain",
             Self::Truth => "#truth",
@@ -115,7 +115,7 @@ impl Operator {
     }
 
     /// How many arguments it has: at least, and at most.
-    pub const fn arity(self) -> (usize, usize) {
+    pub(crate) const fn arity(self) -> (usize, usize) {
         match self {
             Self::Chain | Self::And | Self::Or | Self::InList | Self::Case => (2, ANY),
             Self::Coalesce => (1, ANY),
@@ -136,7 +136,7 @@ impl Operator {
     }
 
     /// How it is written.
-    pub const fn usage(self) -> &'static str {
+    pub(crate) const fn usage(self) -> &'static str {
         match self {
             Self::Coalesce => "COALESCE(value, …)",
             Self::NullIf => "NULLIF(value, other)",
@@ -147,7 +147,7 @@ impl Operator {
     }
 
     /// The type of its value.
-    pub fn returns(self, args: &[Argument]) -> Type {
+    pub(crate) fn returns(self, args: &[Argument]) -> Type {
         let type_at = |at: usize| args.get(at).map_or(Type::Null, |arg| arg.data_type);
         let types = || args.iter().map(|arg| arg.data_type);
         match self {
@@ -222,7 +222,7 @@ fn extreme(types: impl Iterator<Item = Type> + Clone) -> Type {
 
 /// An operator between two values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Binary {
+pub(crate) enum Binary {
     /// `+`
     Add,
     /// `-`
@@ -285,28 +285,28 @@ const SIGNS: [(Binary, char, &str); 18] = [
 
 impl Binary {
     /// The operator of a letter.
-    pub fn of_sign(sign: char) -> Self {
+    pub(crate) fn of_sign(sign: char) -> Self {
         SIGNS.iter().find(|(_, letter, _)| *letter == sign).map_or(Self::Add, |(op, ..)| *op)
     }
 
     /// Its letter.
-    pub fn sign(self) -> char {
+    pub(crate) fn sign(self) -> char {
         SIGNS.iter().find(|(op, ..)| *op == self).map_or('+', |(_, letter, _)| *letter)
     }
 
     /// As it is typed.
-    pub fn typed(self) -> &'static str {
+    pub(crate) fn typed(self) -> &'static str {
         SIGNS.iter().find(|(op, ..)| *op == self).map_or("+", |(.., typed)| typed)
     }
 
     /// Whether it compares.
-    pub fn is_comparison(self) -> bool {
+    pub(crate) fn is_comparison(self) -> bool {
         use Binary::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual, Same};
         matches!(self, Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Same)
     }
 
     /// The comparison that says the same of its sides the other way round.
-    pub fn turned(self) -> Self {
+    pub(crate) fn turned(self) -> Self {
         match self {
             Self::Less => Self::Greater,
             Self::LessOrEqual => Self::GreaterOrEqual,
@@ -317,7 +317,7 @@ impl Binary {
     }
 
     /// The type of its value.
-    pub fn returns(self, left: Type, right: Type) -> Type {
+    pub(crate) fn returns(self, left: Type, right: Type) -> Type {
         match self {
             Self::Add => left.arithmetic('+', right),
             Self::Subtract => left.arithmetic('-', right),
@@ -334,7 +334,7 @@ impl Binary {
 
 /// The type of a CAST.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// SIGNED.
     Signed,
     /// UNSIGNED.
@@ -353,7 +353,7 @@ pub enum Target {
 
 impl Target {
     /// The type of that name, as `DECIMAL(10,2)`.
-    pub fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         let name = name.trim().to_ascii_uppercase();
         let (word, numbers) = match name.split_once('(') {
             Some((word, numbers)) => (word.trim(), numbers.trim_end_matches([')', ' '])),
@@ -395,7 +395,7 @@ impl Target {
     }
 
     /// The type of the result.
-    pub fn returns(self, _: Type) -> Type {
+    pub(crate) fn returns(self, _: Type) -> Type {
         match self {
             Self::Signed | Self::Year => Type::Int,
             Self::Unsigned => Type::UInt,
@@ -408,7 +408,7 @@ impl Target {
 }
 
 /// Digits of a second that there is a type for.
-pub fn rounded_up(digits: u8) -> u8 {
+pub(crate) fn rounded_up(digits: u8) -> u8 {
     match digits {
         0 => 0,
         1..=3 => 3,

@@ -10,7 +10,7 @@ use super::operator::Operator;
 use super::{bounded_aggregates, list_aggregates, sleep};
 
 /// All of ours, to be registered over DataFusion's own.
-pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
+pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     let operators = Operator::ALL.into_iter().map(Callee::Operator);
     let functions = all::all().map(Callee::Function);
     let planned = operators.chain(functions).map(|callee| Arc::new(ScalarUDF::from(Planned::new(callee))));
@@ -18,18 +18,18 @@ pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
 }
 
 /// Aggregates of ours.
-pub fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
+pub(crate) fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
     list_aggregates::functions().map(|function| bounded_aggregates::always(&function))
 }
 
 /// DataFusion's aggregates as a statement may call them.
-pub fn aggregates_there(functions: &mut Vec<Arc<AggregateUDF>>) {
+pub(crate) fn aggregates_there(functions: &mut Vec<Arc<AggregateUDF>>) {
     functions.retain(|function| !is_refused(function.name()));
     functions.iter_mut().for_each(|function| *function = bounded_aggregates::watched(Arc::clone(function)));
 }
 
 /// DataFusion's functions that a statement may not call.
-pub fn is_refused(name: &str) -> bool {
+pub(crate) fn is_refused(name: &str) -> bool {
     name.starts_with("array_") || name.starts_with("string_to_array") || REFUSED.contains(&name)
 }
 

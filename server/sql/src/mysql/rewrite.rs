@@ -20,7 +20,7 @@ use crate::variables::{Context, Setting};
 use crate::{Error, variables};
 
 /// Rewrites all expressions of a statement or of a part of one.
-pub fn to_datafusion(tree: &mut impl VisitMut, context: &Context<'_>) -> Result<(), Error> {
+pub(crate) fn to_datafusion(tree: &mut impl VisitMut, context: &Context<'_>) -> Result<(), Error> {
     match tree.visit(&mut Rewriter { context, depth: 0 }) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
@@ -278,7 +278,7 @@ fn variable(typed: &str, context: &Context<'_>) -> Result<Expr, Error> {
 }
 
 /// The conjuncts of a condition that was rewritten, for who looks at it before it is planned.
-pub fn conjuncts(condition: &mut Expr) -> Vec<&mut Expr> {
+pub(crate) fn conjuncts(condition: &mut Expr) -> Vec<&mut Expr> {
     // Two looks: a tree that is none of these is given back whole.
     for op in [Operator::Truth, Operator::And, Operator::Or] {
         if operands(condition, op).is_some() {

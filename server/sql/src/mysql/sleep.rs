@@ -15,7 +15,7 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, Sca
 const SECONDS_MAX: f64 = 3_600.0;
 
 /// The function, as it is registered.
-pub fn function() -> Arc<ScalarUDF> {
+pub(super) fn function() -> Arc<ScalarUDF> {
     let sleep = Sleep { signature: Signature::exact(vec![DataType::Float64], Volatility::Volatile) };
     Arc::new(AsyncScalarUDF::new(Arc::new(sleep)).into_scalar_udf())
 }

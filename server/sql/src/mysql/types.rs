@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use super::value::{DIGITS_MAX, DIVISION_DIGITS, HIDDEN_MAX, SCALE_MAX, quotient_digits};
 
 /// Digits of a second of a column of a table.
-pub const COLUMN_DIGITS: u8 = 6;
+pub(crate) const COLUMN_DIGITS: u8 = 6;
 
 /// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -19,7 +19,7 @@ const PLANS_PER_FINGERPRINT_MAX: usize = 8;
 
 /// The plans of a replica.
 #[derive(Debug)]
-pub struct PlanCache(Mutex<LruCache<Arc<str>, Entry>>);
+pub(crate) struct PlanCache(Mutex<LruCache<Arc<str>, Entry>>);
 
 /// What is known of statements of one fingerprint.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ struct Entry {
 
 /// What is there already for a statement.
 #[derive(Debug)]
-pub struct Found {
+pub(crate) struct Found {
     /// Its plan.
     pub plan: Arc<Plan>,
     /// The values that the plan waits for.
@@ -56,7 +56,7 @@ impl PlanCache {
     }
 
     /// The plan of a statement.
-    pub fn get(&self, fingerprint: &Fingerprint) -> Option<Found> {
+    pub(crate) fn get(&self, fingerprint: &Fingerprint) -> Option<Found> {
         let (plan, digest) = {
             let mut known = self.lock();
             let known = known.get(&fingerprint.key)?;
@@ -69,7 +69,7 @@ impl PlanCache {
     }
 
     /// Keeps the plan of a statement.
-    pub fn put(&self, kept_under: &KeptUnder, plan: Arc<Plan>) {
+    pub(crate) fn put(&self, kept_under: &KeptUnder, plan: Arc<Plan>) {
         let KeptUnder { fingerprint, digest } = kept_under;
         let mut open = vec![false; fingerprint.literals.len()];
         plan.parameters.iter().for_each(|parameter| open[parameter.literal] = true);

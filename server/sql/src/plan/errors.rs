@@ -16,7 +16,7 @@ use crate::mysql::calls;
 use crate::{Error, Mistake, Named, suggest};
 
 /// The error of a statement that was refused while it was planned.
-pub fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
+pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
     if let DataFusionError::SchemaError(schema, _) = error.find_root() {
         match schema.as_ref() {
             SchemaError::FieldNotFound { field, valid_fields } => {

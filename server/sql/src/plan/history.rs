@@ -86,7 +86,11 @@ impl VisitorMut for Calls {
 }
 
 /// The schema and name of each table that a statement names. A history function names the table in its first argument.
-pub fn named_tables(session: &SessionState, schema: &str, statement: &Ast) -> Result<Vec<(String, String)>, Error> {
+pub(crate) fn named_tables(
+    session: &SessionState,
+    schema: &str,
+    statement: &Ast,
+) -> Result<Vec<(String, String)>, Error> {
     let (mut statement, mut calls) = (statement.clone(), Calls::default());
     if let ControlFlow::Break(error) = VisitMut::visit(&mut statement, &mut calls) {
         return Err(error);
@@ -114,7 +118,7 @@ pub fn named_tables(session: &SessionState, schema: &str, statement: &Ast) -> Re
 
 impl Planner {
     /// The view and statement to plan instead, if the statement has an `AS OF` clause or calls a history function.
-    pub async fn resolve_history(
+    pub(crate) async fn resolve_history(
         &self,
         view: &Arc<View>,
         select: &Select,

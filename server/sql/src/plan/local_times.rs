@@ -7,7 +7,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 pub const LOCAL_TIME: &str = "unum.local_time";
 
 /// For each column of an unoptimized plan, whether it is computed from a `CONVERT_TZ` call.
-pub fn of(plan: &LogicalPlan) -> Vec<bool> {
+pub(crate) fn of(plan: &LogicalPlan) -> Vec<bool> {
     let inputs: Vec<(&LogicalPlan, Vec<bool>)> = plan.inputs().into_iter().map(|input| (input, of(input))).collect();
     let is_local = |expr: &Expr| {
         let found = expr.exists(|part| {

@@ -10,21 +10,21 @@
 //! not on the session, the user, the clock or the history. A schema change causes replanning.
 
 mod apply;
-pub mod cache;
-pub mod errors;
+pub(crate) mod cache;
+pub(crate) mod errors;
 mod history;
-pub mod local_times;
-pub mod origins;
-pub mod parameterize;
+pub(crate) mod local_times;
+pub(crate) mod origins;
+pub(crate) mod parameterize;
 // The one that the others are about.
 #[allow(clippy::module_inception)]
-pub mod plan;
-pub mod planner;
-pub mod text_cache;
-pub mod view_changes;
+pub(crate) mod plan;
+pub(crate) mod planner;
+pub(crate) mod text_cache;
+pub(crate) mod view_changes;
 mod views;
 
-pub use cache::{Found, PlanCache};
-pub use history::named_tables;
-pub use plan::Plan;
-pub use planner::Planner;
+pub(crate) use cache::{Found, PlanCache};
+pub(crate) use history::named_tables;
+pub(crate) use plan::Plan;
+pub(crate) use planner::Planner;

@@ -26,7 +26,7 @@ pub struct Origin {
 pub type Origins = Arc<[Origin]>;
 
 /// Those of a plan that is as the statement has it: nothing of it is moved yet.
-pub fn of(plan: &LogicalPlan) -> Origins {
+pub(crate) fn of(plan: &LogicalPlan) -> Origins {
     (0..plan.schema().fields().len()).map(|column| origin(plan, column)).collect()
 }
 

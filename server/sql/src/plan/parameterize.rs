@@ -22,7 +22,7 @@ use crate::tables::parameter::{Open, Parameter, is_open, values_of};
 use crate::tables::scan::TableScan;
 
 /// Puts a placeholder for each literal that a column is compared with.
-pub fn open(statement: &mut Ast, fingerprint: &Fingerprint) {
+pub(crate) fn open(statement: &mut Ast, fingerprint: &Fingerprint) {
     if let Ast::Query(query) = statement {
         open_in(&mut query.body, fingerprint);
     }
@@ -90,7 +90,7 @@ fn open_literal(expr: &mut AstExpr, fingerprint: &Fingerprint) {
 }
 
 /// The values of all literals that may be open, by the ids of their placeholders.
-pub fn literals(fingerprint: &Fingerprint) -> HashMap<String, ScalarValue> {
+pub(crate) fn literals(fingerprint: &Fingerprint) -> HashMap<String, ScalarValue> {
     let literal = |(position, literal): (usize, &Literal)| Some((format!("${}", position + 1), literal.scalar()?));
     fingerprint.literals.iter().enumerate().filter_map(literal).collect()
 }
@@ -101,7 +101,7 @@ fn literal_of(id: &str) -> Option<usize> {
 }
 
 /// What a plan waits for, by literal; none if one of its placeholders is of no type, or of one that the literal is not.
-pub fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Option<Vec<Parameter>> {
+pub(crate) fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Option<Vec<Parameter>> {
     let types: HashMap<String, Option<DataType>> = plan.get_parameter_types().ok()?;
     let mut parameters = types
         .into_iter()
@@ -112,7 +112,7 @@ pub fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Option<Vec<P
 }
 
 /// The plan with a call for each placeholder, once nothing of it is optimized any more.
-pub fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<LogicalPlan> {
+pub(crate) fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<LogicalPlan> {
     let called = plan.transform_up_with_subqueries(|node| {
         node.map_expressions(|expr| {
             expr.transform_up(|expr| {
@@ -131,7 +131,7 @@ pub fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<LogicalPlan
 }
 
 /// Whether the values are waited for by scans only: nothing else is bound.
-pub fn are_in_scans(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
+pub(crate) fn are_in_scans(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let mut elsewhere = false;
     plan.apply(|node| {
         if node.downcast_ref::<TableScan>().is_none() {

@@ -19,7 +19,7 @@ use crate::tables::view::{Coverage, View};
 
 /// A plan that serves all statements of one fingerprint, or all of those that share some values.
 #[derive(Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// It has no view yet.
     pub physical: Arc<dyn ExecutionPlan>,
     /// The columns of its result, as they are shown.
@@ -49,7 +49,7 @@ const BATCH_ROWS_MAX: usize = 8192;
 const CONSTANT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How many rows a plan's operators may have at a time: few where it has a large constant.
-pub fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
+pub(crate) fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
     let mut largest = 1;
     plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expression| {
@@ -66,14 +66,14 @@ pub fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
 
 impl Plan {
     /// Whether its tables look as they did when it was made.
-    pub fn serves(&self, view: &View) -> bool {
+    pub(crate) fn serves(&self, view: &View) -> bool {
         let same =
             |((schema, table), hash): (&(String, String), &Option<u64>)| view.schema_hash(schema, table) == Some(*hash);
         self.tables.iter().zip(&self.schemas).all(same)
     }
 
     /// What the reader of its result over this view is told besides the rows.
-    pub fn coverage(&self, view: &View) -> Coverage {
+    pub(crate) fn coverage(&self, view: &View) -> Coverage {
         match self.kind {
             ResultKind::NodeRows => {
                 let read: Vec<_> =
@@ -88,12 +88,12 @@ impl Plan {
     }
 
     /// The values that it waits for, as a statement has them; none if one does not fit its column's type.
-    pub fn values(&self, fingerprint: &Fingerprint) -> Option<Vec<ScalarValue>> {
+    pub(crate) fn values(&self, fingerprint: &Fingerprint) -> Option<Vec<ScalarValue>> {
         parameter::values_of(&self.parameters, fingerprint)
     }
 
     /// A plan that can be run once: over this view, with these values. What an earlier run left in it is not in it.
-    pub fn bound(&self, view: &Arc<View>, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
+    pub(crate) fn bound(&self, view: &Arc<View>, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
         let fill = |predicate: &_| parameter::fill(predicate, values);
         let bound = Arc::clone(&self.physical).transform_up(|node| match node.downcast_ref::<TableScan>() {
             Some(scan) => Ok(Transformed::yes(scan.bound(view, fill)?)),
@@ -104,7 +104,7 @@ impl Plan {
 }
 
 /// A plan that runs only this once, over this view.
-pub fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<View>) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<View>) -> Result<Arc<dyn ExecutionPlan>> {
     let bound = plan.transform_up(|node| match node.downcast_ref::<TableScan>() {
         Some(scan) => Ok(Transformed::yes(scan.bound(view, |predicate| Ok(Arc::clone(predicate)))?)),
         None => Ok(Transformed::no(node)),
@@ -113,7 +113,7 @@ pub fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<View>) -> Result<Arc<
 }
 
 /// Whether nothing went into a plan but the statement: no function of it asks for the time of its call.
-pub fn is_timeless(plan: &LogicalPlan) -> Result<bool> {
+pub(crate) fn is_timeless(plan: &LogicalPlan) -> Result<bool> {
     let mut timeless = true;
     plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
@@ -153,6 +153,6 @@ const REUSABLE: [&str; 21] = [
 ];
 
 /// Whether a plan can be run again, by several queries at a time.
-pub fn is_reusable(plan: &Arc<dyn ExecutionPlan>) -> bool {
+pub(crate) fn is_reusable(plan: &Arc<dyn ExecutionPlan>) -> bool {
     REUSABLE.contains(&plan.name()) && plan.children().into_iter().all(is_reusable)
 }

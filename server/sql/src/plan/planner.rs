@@ -56,7 +56,7 @@ use crate::{Error, Named, history, suggest, variables};
 
 /// Makes plans, and what they run in.
 #[derive(Debug)]
-pub struct Planner {
+pub(crate) struct Planner {
     template: Opaque<SessionState>,
     /// Without a place to spill to.
     runtime: Arc<RuntimeEnv>,
@@ -64,7 +64,7 @@ pub struct Planner {
 
 impl Planner {
     /// A planner with MySQL's functions, whose every query runs on one thread.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut config = SessionConfig::new()
             .with_default_catalog_and_schema(CATALOG, DEFAULT_SCHEMA)
             .with_create_default_catalog_and_schema(false)
@@ -116,7 +116,7 @@ impl Planner {
     }
 
     /// A plan of a SELECT, and what it may be kept under.
-    pub async fn plan<'a>(
+    pub(crate) async fn plan<'a>(
         &self,
         view: &View,
         session: &SessionState,
@@ -176,7 +176,7 @@ impl Planner {
     }
 
     /// What operators of a plan that is there already find around them. Functions are in the plan.
-    pub fn tasks(&self, memory: &Arc<QueryMemory>, plan: &Plan) -> Arc<TaskContext> {
+    pub(crate) fn tasks(&self, memory: &Arc<QueryMemory>, plan: &Plan) -> Arc<TaskContext> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) };
         let config = self.template.config().clone().with_batch_size(plan.batch_rows);
@@ -186,7 +186,7 @@ impl Planner {
     }
 
     /// A session of its own for each statement: its view, its memory, its one instant for `now()`.
-    pub fn session(&self, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
+    pub(crate) fn session(&self, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
         let (schema, now_us) = (current_schema(&view.session).to_owned(), view.reader.now_us);

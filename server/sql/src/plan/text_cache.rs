@@ -14,7 +14,7 @@ const TEXTS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
 
 /// The texts that a replica knows.
 #[derive(Debug)]
-pub struct TextCache(Mutex<LruCache<String, Arc<Template>>>);
+pub(crate) struct TextCache(Mutex<LruCache<String, Arc<Template>>>);
 
 impl Default for TextCache {
     fn default() -> Self {
@@ -24,7 +24,7 @@ impl Default for TextCache {
 
 /// Under what a text is known: its place, and what kinds of values are bound; none if it has no parameters, or others than texts and
 /// whole numbers.
-pub fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String> {
+pub(crate) fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String> {
     let mut key = String::with_capacity(place.len() + parameters.len() + sql.len() + 2);
     key.push_str(place);
     key.push('\u{1}');
@@ -38,13 +38,13 @@ pub fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String> {
 
 impl TextCache {
     /// The fingerprint of a text with these values, if it is known.
-    pub fn get(&self, key: &str, parameters: &[Value]) -> Option<Fingerprint> {
+    pub(crate) fn get(&self, key: &str, parameters: &[Value]) -> Option<Fingerprint> {
         let template = Arc::clone(self.lock().get(key)?);
         template.fingerprint(parameters)
     }
 
     /// Remembers a text.
-    pub fn put(&self, key: String, template: Template) {
+    pub(crate) fn put(&self, key: String, template: Template) {
         self.lock().put(key, Arc::new(template));
     }
 

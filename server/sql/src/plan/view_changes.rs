@@ -20,7 +20,7 @@ use crate::{Error, Mistake};
 const COLUMN_CHARS_MAX: usize = 64;
 
 /// Plans a new view with its creator's privileges, and returns the change that stores it.
-pub async fn create(
+pub(crate) async fn create(
     planner: &Planner,
     new: &NewView,
     view: Arc<View>,
@@ -94,7 +94,7 @@ fn columns(result: &Schema, list: &[String]) -> Result<Vec<stored::ViewColumn>, 
 }
 
 /// Checks that the views exist. With `IF EXISTS`, returns a warning for each that does not.
-pub fn check_drop(drop: &DropViews, view: &View) -> Result<Vec<String>, Error> {
+pub(crate) fn check_drop(drop: &DropViews, view: &View) -> Result<Vec<String>, Error> {
     let missing = drop.names.iter().filter(|name| view.stored_view(DEFAULT_SCHEMA, name).is_none());
     let mut errors = missing.map(|name| match view.has_table(DEFAULT_SCHEMA, name) {
         true => Error::Wrong(Mistake::NotAView, format!("{name} is a table, not a view; see SHOW FULL TABLES")),

@@ -34,7 +34,7 @@ use crate::{Error, Mistake};
 
 /// What one statement reads, directly and through views.
 #[derive(Debug, Default)]
-pub struct Expansion {
+pub(super) struct Expansion {
     /// The schema and name of each table and view.
     pub tables: BTreeSet<(String, String)>,
     /// Whether a view uses the session, as `CURRENT_USER()` does. The plan must then not be cached.
@@ -48,7 +48,7 @@ pub struct Expansion {
 }
 
 /// The tables and views that a statement names, if the reader may read them all. `schema` is the default schema.
-pub fn references(
+pub(super) fn references(
     view: &View,
     session: &SessionState,
     schema: &str,
@@ -61,7 +61,7 @@ pub fn references(
 }
 
 /// Parses a view's definition. Also returns whether it uses the session.
-pub fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
+pub(super) fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
     // Definitions are stored in the default syntax.
     let mut session = view.session.clone();
     session.variables.remove(SQL_MODE);
@@ -76,7 +76,7 @@ pub fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
 
 impl Expansion {
     /// Checks a statement's references, and registers its views in the session. Returns the number of tables read.
-    pub fn add<'a>(
+    pub(super) fn add<'a>(
         &'a mut self,
         view: &'a View,
         session: &'a SessionState,
@@ -106,7 +106,7 @@ impl Expansion {
     }
 
     /// The logical plan of a view, before lowering.
-    pub async fn plan(
+    pub(super) async fn plan(
         &mut self,
         view: &View,
         session: &SessionState,
@@ -159,7 +159,7 @@ fn project(plan: LogicalPlan, result: &Schema, columns: &[stored::ViewColumn]) -
 }
 
 /// Restores the letter case of view columns in a result. Physical plans drop the metadata of aliases.
-pub fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Schema {
+pub(super) fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Schema {
     let field = |(position, field): (usize, &Arc<Field>)| {
         let logical = logical.and_then(|logical| logical.fields().get(position));
         let shown = logical.and_then(|logical| logical.metadata().get(SHOWN_AS));

@@ -164,7 +164,7 @@ fn heading(expr: &Expr, text: Option<&str>) -> String {
 }
 
 /// The text of an expression with its intervals as they are typed: in a tree they are calls.
-pub fn as_typed(text: &str) -> String {
+pub(super) fn as_typed(text: &str) -> String {
     let start = format!("{INTERVAL}(");
     let mut left = text;
     let mut typed = String::with_capacity(text.len());

@@ -53,7 +53,7 @@ struct Assignments<'a, 'b> {
 }
 
 /// The session after USE.
-pub fn use_schema(target: &Use, context: &Context<'_>) -> Result<SqlSession, Error> {
+pub(super) fn use_schema(target: &Use, context: &Context<'_>) -> Result<SqlSession, Error> {
     let name = match target {
         Use::Object(name) | Use::Database(name) | Use::Schema(name) => last_part(name)?,
         other => return Err(Error::Invalid(format!("{other} is not supported; the syntax is USE schema_name"))),

@@ -16,7 +16,7 @@ use crate::Error;
 
 /// What the expression of an `AS OF` clause names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
+pub(crate) enum Unit {
     /// A time in the session's zone.
     Timestamp,
     /// A sample ID.
@@ -30,7 +30,7 @@ const UNITS: [(&str, Unit); 3] =
 
 /// The time at which a statement reads its tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AsOf {
+pub(crate) struct AsOf {
     /// The keyword after `AS OF`.
     pub unit: Unit,
     /// The expression after the keyword.
@@ -39,7 +39,7 @@ pub struct AsOf {
 
 /// A statement whose `AS OF` clauses were removed.
 #[derive(Debug)]
-pub struct Split {
+pub(crate) struct Split {
     /// The remaining tokens.
     pub tokens: Tokens,
     /// The clause, which is the same for all tables.
@@ -53,7 +53,7 @@ fn is_word(token: &Token, expected: &str) -> bool {
 }
 
 /// Whether the tokens contain an `AS OF` clause.
-pub fn is_in(tokens: &[TokenWithSpan]) -> bool {
+pub(crate) fn is_in(tokens: &[TokenWithSpan]) -> bool {
     let mut before = [&Token::EOF; 2];
     for token in tokens.iter().map(|token| &token.token).filter(|token| !matches!(token, Token::Whitespace(_))) {
         if is_word(before[0], "AS") && is_word(before[1], "OF") && UNITS.iter().any(|(word, _)| is_word(token, word)) {
@@ -65,7 +65,7 @@ pub fn is_in(tokens: &[TokenWithSpan]) -> bool {
 }
 
 /// Removes the `AS OF` clauses of a statement. Returns `None` if it has none.
-pub fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
+pub(crate) fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
     if !is_in(tokens.all()) {
         return Ok(None);
     }
@@ -107,7 +107,7 @@ pub fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
 
 impl Split {
     /// Checks that every table of the parsed statement had a clause, and that every clause followed a table.
-    pub fn check(&self, statement: &Ast) -> Result<(), Error> {
+    pub(crate) fn check(&self, statement: &Ast) -> Result<(), Error> {
         let mut tables = Tables { owners: self.owners.iter().copied().collect(), common: HashSet::new() };
         if let ControlFlow::Break(error) = statement.visit(&mut tables) {
             return Err(error);

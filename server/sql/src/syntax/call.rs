@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 
 /// A call of a function by its name.
-pub fn call(name: &str, args: Vec<Expr>) -> Expr {
+pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
     let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
     let list = FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() };
     Expr::Function(Function {
@@ -22,6 +22,6 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
 }
 
 /// A name of one part.
-pub fn object_name(name: &str) -> ObjectName {
+pub(crate) fn object_name(name: &str) -> ObjectName {
     ObjectName(vec![ObjectNamePart::Identifier(Ident::new(name))])
 }

@@ -14,25 +14,25 @@ use crate::Error;
 
 /// Operators, joins and set operations of one statement. The threads of queries have the stack for it, and the time that
 /// planning a chain takes grows with the square of its length.
-pub const OPERATORS_MAX: usize = 1_000;
+pub(crate) const OPERATORS_MAX: usize = 1_000;
 
 /// Words and signs of one statement: each of them is planned, as the items of a list are.
 const TOKENS_MAX: usize = 20_000;
 
 /// How deep expressions and subqueries may nest: planning recurses.
-pub const NESTING_MAX: usize = 64;
+pub(crate) const NESTING_MAX: usize = 64;
 
 /// Tables that one statement reads, each as often as it is read, through common table expressions too.
 const TABLES_READ_MAX: usize = 1_000;
 
 /// Columns of one SELECT, as many as MySQL has: they are planned, named and sent each by itself.
-pub const COLUMNS_MAX: usize = 4_096;
+pub(crate) const COLUMNS_MAX: usize = 4_096;
 
 /// A `*` counts as so many of them.
 const COLUMNS_OF_ALL: usize = 64;
 
 /// Counts before anything is parsed.
-pub fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
+pub(crate) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
     let operators = tokens.iter().filter(|token| is_operator(&token.token)).count();
     if operators > OPERATORS_MAX {
         return Err(Error::Invalid(format!(
@@ -81,12 +81,12 @@ fn is_operator(token: &Token) -> bool {
 }
 
 /// Counts the tables that are read, and the columns of each SELECT.
-pub fn check_reads(statement: &Ast) -> Result<(), Error> {
+pub(crate) fn check_reads(statement: &Ast) -> Result<(), Error> {
     count_reads(statement, HashMap::new()).map(drop)
 }
 
 /// Like [`check_reads`], given the number of tables that each view reads. Returns the total.
-pub fn count_reads(statement: &Ast, views: HashMap<String, usize>) -> Result<usize, Error> {
+pub(crate) fn count_reads(statement: &Ast, views: HashMap<String, usize>) -> Result<usize, Error> {
     let mut reads = Reads { counts: vec![0], known: views, ..Reads::default() };
     match statement.visit(&mut reads) {
         ControlFlow::Continue(()) => Ok(reads.counts.iter().sum()),

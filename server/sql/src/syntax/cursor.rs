@@ -10,68 +10,68 @@ use super::spelling;
 use crate::Error;
 
 /// Where a statement is read. Comments and white space are passed over.
-pub struct Cursor<'a>(Parser<'a>);
+pub(crate) struct Cursor<'a>(Parser<'a>);
 
 impl Cursor<'_> {
     /// At the first token.
-    pub fn new(tokens: Vec<TokenWithSpan>) -> Self {
+    pub(crate) fn new(tokens: Vec<TokenWithSpan>) -> Self {
         let tokens = spelling::known(tokens);
         Self(Parser::new(&Dialected).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens))
     }
 
     /// At the first token of a text.
-    pub fn of(sql: &str) -> Result<Self, Error> {
+    pub(crate) fn of(sql: &str) -> Result<Self, Error> {
         let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().map_err(ParserError::from)?;
         Ok(Self::new(tokens))
     }
 
     /// Passes over so many tokens.
-    pub fn skip(&mut self, count: usize) {
+    pub(crate) fn skip(&mut self, count: usize) {
         (0..count).for_each(|_| self.0.advance_token());
     }
 
     /// Takes all remaining tokens, including white space and comments.
-    pub fn rest(&mut self) -> Vec<Token> {
+    pub(crate) fn rest(&mut self) -> Vec<Token> {
         std::iter::from_fn(|| self.0.next_token_no_skip().map(|token| token.token.clone())).collect()
     }
 
     /// The number of tokens passed, including white space and comments.
-    pub fn position(&self) -> usize {
+    pub(crate) fn position(&self) -> usize {
         self.0.index()
     }
 
     /// The next token.
-    pub fn peek(&self) -> &TokenWithSpan {
+    pub(crate) fn peek(&self) -> &TokenWithSpan {
         self.0.peek_token_ref()
     }
 
     /// The last token that was passed.
-    pub fn last(&self) -> &TokenWithSpan {
+    pub(crate) fn last(&self) -> &TokenWithSpan {
         self.0.get_current_token()
     }
 
     /// Takes a token if it is the next one.
-    pub fn take_token(&mut self, token: &Token) -> bool {
+    pub(crate) fn take_token(&mut self, token: &Token) -> bool {
         self.0.consume_token(token)
     }
 
     /// A name, of several parts perhaps.
-    pub fn name(&mut self) -> Result<ObjectName, Error> {
+    pub(crate) fn name(&mut self) -> Result<ObjectName, Error> {
         Ok(self.0.parse_object_name(false)?)
     }
 
     /// A condition.
-    pub fn condition(&mut self) -> Result<Expr, Error> {
+    pub(crate) fn condition(&mut self) -> Result<Expr, Error> {
         Ok(self.0.parse_expr()?)
     }
 
     /// A statement that sqlparser knows.
-    pub fn statement(&mut self) -> Result<Ast, Error> {
+    pub(crate) fn statement(&mut self) -> Result<Ast, Error> {
         Ok(self.0.parse_statement()?)
     }
 
     /// A text in quotes.
-    pub fn text(&mut self, what: &str) -> Result<String, Error> {
+    pub(crate) fn text(&mut self, what: &str) -> Result<String, Error> {
         match self.peek().token.clone() {
             Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => {
                 self.skip(1);
@@ -82,7 +82,7 @@ impl Cursor<'_> {
     }
 
     /// Nothing more, but for a semicolon.
-    pub fn end(&mut self, what: &str) -> Result<(), Error> {
+    pub(crate) fn end(&mut self, what: &str) -> Result<(), Error> {
         let _ = self.take_token(&Token::SemiColon);
         match self.peek().token {
             Token::EOF => Ok(()),
@@ -91,7 +91,7 @@ impl Cursor<'_> {
     }
 
     /// The error for a token that stands where something else is expected.
-    pub fn expected<T>(&self, what: &str) -> Result<T, Error> {
+    pub(crate) fn expected<T>(&self, what: &str) -> Result<T, Error> {
         let found = self.peek();
         let at = match found.span.start.line {
             0 => " at the end".to_owned(),
@@ -101,7 +101,7 @@ impl Cursor<'_> {
     }
 
     /// Takes a bare word if it is the next one.
-    pub fn take(&mut self, word: &str) -> bool {
+    pub(crate) fn take(&mut self, word: &str) -> bool {
         let is_next = matches!(
             &self.peek().token,
             Token::Word(next) if next.quote_style.is_none() && next.value.eq_ignore_ascii_case(word)
@@ -113,7 +113,7 @@ impl Cursor<'_> {
     }
 
     /// A whole number.
-    pub fn number(&mut self, what: &str) -> Result<u64, Error> {
+    pub(crate) fn number(&mut self, what: &str) -> Result<u64, Error> {
         match &self.peek().token {
             Token::Number(number, _) => match number.parse() {
                 Ok(number) => {

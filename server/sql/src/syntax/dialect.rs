@@ -12,12 +12,12 @@ use super::call::call;
 
 /// The dialect of everything that a user types.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Dialected;
+pub(crate) struct Dialected;
 
 const MYSQL: MySqlDialect = MySqlDialect {};
 
 /// What an INTERVAL is called in a tree: a call with the count and the unit.
-pub const INTERVAL: &str = "#interval";
+pub(crate) const INTERVAL: &str = "#interval";
 
 /// Words of other dialects: in MySQL columns and tables are called so without AS.
 const FREE: [Keyword; 29] = [

@@ -38,7 +38,7 @@ const ENDS: [Keyword; 13] = [
 ];
 
 /// The texts of the items of a statement's first SELECT that is in no parentheses, in order; empty if there is none such.
-pub fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> {
+pub(super) fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> {
     let mut depth = 0_usize;
     let mut tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).filter(|token| {
         let before = depth;

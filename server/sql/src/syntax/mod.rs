@@ -1,21 +1,21 @@
 //! Tokenizing, parsing, identifiers and complexity limits. Nothing here depends on tables or plans.
 
-pub mod as_of;
-pub mod call;
-pub mod complexity;
-pub mod cursor;
-pub mod dialect;
+pub(crate) mod as_of;
+pub(crate) mod call;
+pub(crate) mod complexity;
+pub(crate) mod cursor;
+pub(crate) mod dialect;
 mod digest;
-pub mod fingerprint;
-pub mod integer_parameters;
+pub(crate) mod fingerprint;
+pub(crate) mod integer_parameters;
 mod items;
-pub mod modes;
+pub(crate) mod modes;
 pub mod names;
 mod offsets;
-pub mod script;
+pub(crate) mod script;
 mod spelling;
-pub mod tokens;
+pub(crate) mod tokens;
 
 pub use digest::Digest;
-pub use fingerprint::{Fingerprint, Template};
-pub use tokens::Tokens;
+pub(crate) use fingerprint::{Fingerprint, Template};
+pub(crate) use tokens::Tokens;

@@ -17,7 +17,7 @@ use super::dialect::Dialected;
 use crate::Error;
 
 /// The variable.
-pub const SQL_MODE: &str = "sql_mode";
+pub(crate) const SQL_MODE: &str = "sql_mode";
 
 const ANSI_QUOTES: &str = "ANSI_QUOTES";
 const NO_BACKSLASH_ESCAPES: &str = "NO_BACKSLASH_ESCAPES";
@@ -52,7 +52,7 @@ const SINGLE: [&str; 20] = [
 ///
 /// # Errors
 /// Says what may be SET when one is not among it.
-pub fn kept(value: &str) -> Result<String, String> {
+pub(crate) fn kept(value: &str) -> Result<String, String> {
     let mut modes: Vec<&str> = Vec::new();
     for word in value.split(',').map(str::trim).filter(|word| !word.is_empty() && *word != "0") {
         let is = |known: &str| known.eq_ignore_ascii_case(word);

@@ -4,7 +4,7 @@ use sqlparser::tokenizer::Location;
 
 /// Finds places of a text, one after the other.
 #[derive(Debug)]
-pub struct Places<'a> {
+pub(super) struct Places<'a> {
     letters: std::iter::Peekable<std::str::CharIndices<'a>>,
     at: Location,
     length: usize,
@@ -12,12 +12,12 @@ pub struct Places<'a> {
 
 impl<'a> Places<'a> {
     /// From its first letter on.
-    pub fn new(text: &'a str) -> Self {
+    pub(super) fn new(text: &'a str) -> Self {
         Self { letters: text.char_indices().peekable(), at: Location::new(1, 1), length: text.len() }
     }
 
     /// The first byte there. It is behind the place before.
-    pub fn find(&mut self, place: Location) -> usize {
+    pub(super) fn find(&mut self, place: Location) -> usize {
         while (self.at.line, self.at.column) < (place.line, place.column) {
             match self.letters.next() {
                 Some((_, '\n')) => self.at = Location::new(self.at.line + 1, 1),

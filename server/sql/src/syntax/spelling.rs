@@ -4,7 +4,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 /// The same tokens, of which each is known to the parser.
-pub fn known(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+pub(super) fn known(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut known: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     // The words before that may belong together, without what is between them.
     let mut words = [Keyword::NoKeyword; 3];

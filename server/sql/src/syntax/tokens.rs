@@ -149,7 +149,7 @@ impl Tokens {
 }
 
 /// Whether a value is to be bound there.
-pub fn is_open(token: &TokenWithSpan) -> bool {
+pub(crate) fn is_open(token: &TokenWithSpan) -> bool {
     matches!(&token.token, Token::Placeholder(sign) if sign == "?")
 }
 

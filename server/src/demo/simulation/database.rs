@@ -27,11 +27,11 @@ const TAIL_MAX: f64 = 4.0;
 
 /// The rows in a page, and the share of page reads that miss the cache.
 const ROWS_PER_PAGE: u64 = 60;
-pub const CACHE_MISS_RATIO: f64 = 0.002;
+pub(super) const CACHE_MISS_RATIO: f64 = 0.002;
 
 /// The work of some executions.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Work {
+pub(crate) struct Work {
     pub executions: u64,
     /// Includes `lock_s`.
     pub seconds: f64,
@@ -48,7 +48,7 @@ impl Work {
     }
 
     /// Each execution also descends an index.
-    pub fn pages(self) -> f64 {
+    pub(crate) fn pages(self) -> f64 {
         (3 * self.executions + self.rows_examined / ROWS_PER_PAGE) as f64
     }
 }
@@ -65,7 +65,7 @@ impl AddAssign for Work {
 
 /// The statistics of one statement.
 #[derive(Debug)]
-pub struct Summary {
+pub(crate) struct Summary {
     pub statement: &'static Statement,
     /// Since the database started.
     pub total: Work,
@@ -78,7 +78,7 @@ pub struct Summary {
 }
 
 #[derive(Debug, Clone)]
-pub struct Session {
+pub(crate) struct Session {
     pub id: u64,
     pub user: &'static str,
     /// The index of the running statement's [`Summary`].
@@ -91,13 +91,13 @@ pub struct Session {
 }
 
 impl Session {
-    pub fn host(&self) -> String {
+    pub(crate) fn host(&self) -> String {
         format!("198.51.100.{}:{}", 10 + self.id % 4, 40_000 + self.id % 20_000)
     }
 }
 
 #[derive(Debug)]
-pub struct SlowQuery {
+pub(crate) struct SlowQuery {
     pub at_us: i64,
     pub session: Session,
     pub statement: &'static Statement,
@@ -105,7 +105,7 @@ pub struct SlowQuery {
 }
 
 #[derive(Debug)]
-pub struct Database {
+pub(crate) struct Database {
     pub node: NodeDescription,
     pub service: &'static Service,
     /// The position in its service, from 1.
@@ -133,7 +133,7 @@ pub struct Database {
 }
 
 impl Database {
-    pub fn new(node: NodeDescription, service: &'static Service, number: u32, now_us: i64) -> Self {
+    pub(crate) fn new(node: NodeDescription, service: &'static Service, number: u32, now_us: i64) -> Self {
         let mut random = StdRng::seed_from_u64(xxh3_64(node.key.id.as_str().as_bytes()));
         let summary = |statement: &'static Statement| Summary {
             statement,
@@ -173,21 +173,21 @@ impl Database {
         database
     }
 
-    pub fn is_primary(&self) -> bool {
+    pub(crate) fn is_primary(&self) -> bool {
         self.number == 1
     }
 
     /// A service's third node is smaller, and is overloaded first.
-    pub fn cores(&self) -> u32 {
+    pub(crate) fn cores(&self) -> u32 {
         if self.number == 3 { 4 } else { 8 }
     }
 
     /// The average number of sessions that were running, without those that waited for locks.
-    pub fn busy_sessions(&self) -> f64 {
+    pub(crate) fn busy_sessions(&self) -> f64 {
         self.summaries.iter().map(|summary| summary.recent.seconds).sum::<f64>() / self.interval_s
     }
 
-    pub fn seconds_since(&self, time_us: i64) -> f64 {
+    pub(crate) fn seconds_since(&self, time_us: i64) -> f64 {
         (self.now_us - time_us).max(0) as f64 / 1e6
     }
 
@@ -200,7 +200,7 @@ impl Database {
     }
 
     /// Runs the workload until `now_us`.
-    pub fn advance(&mut self, now_us: i64) {
+    pub(crate) fn advance(&mut self, now_us: i64) {
         self.previous_status = super::status::counters(self).into_iter().map(|row| (row.name, row.number)).collect();
         // The clock can go back.
         self.interval_s = ((now_us - self.now_us) as f64 / 1e6).max(1e-3);
@@ -268,7 +268,7 @@ impl Database {
     ///
     /// # Panics
     /// If the database runs no `UPDATE`.
-    pub fn block_sessions(&mut self) {
+    pub(crate) fn block_sessions(&mut self) {
         let is_update = |summary: &Summary| summary.statement.updated_table().is_some();
         let (first, last) = (self.summaries.iter().position(is_update), self.summaries.iter().rposition(is_update));
         assert!(first.is_some(), "{} has no statement to block", self.node.key);
@@ -285,21 +285,21 @@ impl Database {
     }
 
     /// Stops the database. Its host and its agent keep running.
-    pub fn fail(&mut self) {
+    pub(crate) fn fail(&mut self) {
         self.failure = Some((self.now_us, 0));
     }
 
-    pub fn connection_error(&self) -> Option<String> {
+    pub(crate) fn connection_error(&self) -> Option<String> {
         let (ip, port) = (&self.node.ip, self.service.engine.port());
         self.failure.map(|_| format!("cannot connect to {ip}:{port}: connection refused (simulated)"))
     }
 
-    pub fn set(&mut self, key: &str, value: String) -> ConfigOutcome {
+    pub(crate) fn set(&mut self, key: &str, value: String) -> ConfigOutcome {
         self.connection_error().map_or_else(|| self.settings.set(key, value), ConfigOutcome::Failed)
     }
 
     /// As in a real server, cancelling the statement of an idle session leaves its locks in place.
-    pub fn kill(&mut self, id: u64, query_only: bool) -> KillOutcome {
+    pub(crate) fn kill(&mut self, id: u64, query_only: bool) -> KillOutcome {
         if let Some(error) = self.connection_error() {
             return KillOutcome::Failed(error);
         }

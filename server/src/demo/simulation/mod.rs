@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use unum_common::clock;
 use unum_sdk::{NodeDescription, NodeKey, TableRefusal, TableSnapshot};
 
-pub use self::database::Database;
+pub(super) use self::database::Database;
 use self::services::SERVICES;
 use self::tables::Schemas;
 
@@ -22,20 +22,20 @@ use self::tables::Schemas;
 const TTL_MS: u32 = 15_000;
 
 /// The simulated databases.
-pub struct Fleet {
+pub(super) struct Fleet {
     databases: BTreeMap<String, Database>,
     schemas: Schemas,
 }
 
 /// What an agent learns from polling its database.
-pub struct Poll {
+pub(super) struct Poll {
     pub tables: Vec<TableSnapshot>,
     /// The tables whose stored rows are out of date.
     pub stale: Vec<TableRefusal>,
 }
 
 impl Fleet {
-    pub fn new() -> anyhow::Result<Self> {
+    pub(super) fn new() -> anyhow::Result<Self> {
         let mut databases = BTreeMap::new();
         for (service, subnet) in SERVICES.iter().zip(1..) {
             for number in 1..=service.nodes {
@@ -56,18 +56,18 @@ impl Fleet {
         Ok(Self { databases, schemas: Schemas::new()? })
     }
 
-    pub fn nodes(&self) -> Vec<NodeDescription> {
+    pub(super) fn nodes(&self) -> Vec<NodeDescription> {
         self.databases.values().map(|database| database.node.clone()).collect()
     }
 
     /// # Panics
     /// If no node has this ID.
-    pub fn database(&mut self, id: &str) -> &mut Database {
+    pub(super) fn database(&mut self, id: &str) -> &mut Database {
         self.databases.get_mut(id).expect("IDs come from the fleet and the scenario")
     }
 
     /// Advances a database to the current time and reads its tables.
-    pub fn poll(&mut self, id: &str) -> anyhow::Result<Poll> {
+    pub(super) fn poll(&mut self, id: &str) -> anyhow::Result<Poll> {
         self.database(id).advance(clock::now_us());
         let database = &self.databases[id];
         let is_peer = |other: &&Database| {

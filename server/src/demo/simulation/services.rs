@@ -3,34 +3,34 @@
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Engine {
+pub(crate) enum Engine {
     Mysql,
     Postgres,
 }
 
 impl Engine {
     /// Chooses between a MySQL and a PostgreSQL value.
-    pub fn pick<T>(self, mysql: T, postgres: T) -> T {
+    pub(crate) fn pick<T>(self, mysql: T, postgres: T) -> T {
         if self == Self::Mysql { mysql } else { postgres }
     }
 
     /// The node type and the kind of source.
-    pub fn kind(self) -> &'static str {
+    pub(crate) fn kind(self) -> &'static str {
         self.pick("mysql", "postgres")
     }
 
-    pub fn version(self) -> &'static str {
+    pub(crate) fn version(self) -> &'static str {
         self.pick("8.4.3-simulated", "16.6-simulated")
     }
 
-    pub fn port(self) -> u16 {
+    pub(crate) fn port(self) -> u16 {
         self.pick(3306, 5432)
     }
 }
 
 /// An application with a primary and its replicas. Its name is also that of its schema and its database user.
 #[derive(Debug)]
-pub struct Service {
+pub(crate) struct Service {
     pub name: &'static str,
     pub engine: Engine,
     pub nodes: u32,
@@ -38,7 +38,7 @@ pub struct Service {
 }
 
 #[derive(Debug)]
-pub struct Statement {
+pub(crate) struct Statement {
     /// With `?` for literals.
     text: &'static str,
     pub per_second: f64,
@@ -51,7 +51,7 @@ pub struct Statement {
 
 /// The average cost of one execution.
 #[derive(Debug, Clone, Copy)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub seconds: f64,
     pub rows_examined: u64,
 }
@@ -63,21 +63,21 @@ impl Statement {
     }
 
     /// The first keyword.
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         self.text.split(' ').next().unwrap_or_default()
     }
 
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         self.kind() == "SELECT"
     }
 
     /// The table that an `UPDATE` locks.
-    pub fn updated_table(&self) -> Option<&'static str> {
+    pub(crate) fn updated_table(&self) -> Option<&'static str> {
         self.text.strip_prefix("UPDATE ")?.split(' ').next()
     }
 
     /// The text with the engine's placeholders.
-    pub fn text(&self, engine: Engine) -> String {
+    pub(crate) fn text(&self, engine: Engine) -> String {
         let numbered = self.text.split('?').enumerate().map(|(n, part)| match n {
             0 => part.to_owned(),
             n => format!("${n}{part}"),
@@ -85,14 +85,14 @@ impl Statement {
         engine.pick(self.text.to_owned(), numbered.collect())
     }
 
-    pub fn digest(&self, engine: Engine) -> String {
+    pub(crate) fn digest(&self, engine: Engine) -> String {
         let bytes = self.text.as_bytes();
         engine.pick(format!("{:032x}", xxh3_128(bytes)), xxh3_64(bytes).cast_signed().to_string())
     }
 }
 
 /// Statements per second, milliseconds, rows examined, and rows returned or changed.
-pub const SERVICES: &[Service] = &[
+pub(super) const SERVICES: &[Service] = &[
     Service {
         name: "shop",
         engine: Engine::Mysql,

@@ -38,11 +38,11 @@ const POSTGRES: &[Setting] = &[
 ];
 
 #[derive(Debug)]
-pub struct Settings(pub Vec<ConfigEntry>);
+pub(crate) struct Settings(pub Vec<ConfigEntry>);
 
 impl Settings {
     /// A service's third node differs in one setting, so that there is drift to look at.
-    pub fn new(engine: Engine, number: u32) -> Self {
+    pub(crate) fn new(engine: Engine, number: u32) -> Self {
         let needs_restart = engine.pick(&["innodb_read_io_threads"][..], &["max_connections", "shared_buffers"]);
         let drift = (number == 3).then_some(engine.pick(("sync_binlog", "0"), ("work_mem", "4MB")));
         let entry = |(key, data_type, value, description): &Setting| {
@@ -56,7 +56,7 @@ impl Settings {
         Self(engine.pick(MYSQL, POSTGRES).iter().map(entry).collect())
     }
 
-    pub fn set(&mut self, key: &str, value: String) -> ConfigOutcome {
+    pub(crate) fn set(&mut self, key: &str, value: String) -> ConfigOutcome {
         let Some(entry) = self.0.iter_mut().find(|entry| entry.key == key) else {
             return ConfigOutcome::Rejected(format!("unknown setting {key}"));
         };
@@ -73,7 +73,7 @@ impl Settings {
         ConfigOutcome::Applied
     }
 
-    pub fn avoids_indexes(&self) -> bool {
+    pub(crate) fn avoids_indexes(&self) -> bool {
         let value = |key| self.0.iter().find(|entry| entry.key == key)?.value.as_deref();
         let cost = value("random_page_cost").and_then(|cost| cost.parse::<f64>().ok());
         cost.is_some_and(|cost| cost >= SEQUENTIAL_FROM_COST)

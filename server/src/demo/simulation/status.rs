@@ -3,7 +3,7 @@
 use super::database::{CACHE_MISS_RATIO, Database, Session, Work};
 use super::services::Engine;
 
-pub struct Variable {
+pub(super) struct Variable {
     pub name: String,
     /// The name without PostgreSQL's database prefix.
     pub metric: &'static str,
@@ -35,7 +35,7 @@ fn total(database: &Database, keyword: Option<&str>) -> Work {
     work
 }
 
-pub fn counters(database: &Database) -> Vec<Variable> {
+pub(super) fn counters(database: &Database) -> Vec<Variable> {
     let all = total(database, None);
     let [selects, inserts, updates, deletes] =
         ["SELECT", "INSERT", "UPDATE", "DELETE"].map(|keyword| total(database, Some(keyword)));
@@ -71,7 +71,7 @@ pub fn counters(database: &Database) -> Vec<Variable> {
     }
 }
 
-pub fn gauges(database: &Database) -> Vec<Variable> {
+pub(super) fn gauges(database: &Database) -> Vec<Variable> {
     let count = |is_counted: fn(&&Session) -> bool| database.sessions.iter().filter(is_counted).count() as f64;
     match database.service.engine {
         Engine::Mysql => vec![

@@ -29,10 +29,10 @@ macro_rules! row {
 }
 
 /// The built-in schemas by table name.
-pub struct Schemas(BTreeMap<&'static str, Arc<TableSchema>>);
+pub(super) struct Schemas(BTreeMap<&'static str, Arc<TableSchema>>);
 
 impl Schemas {
-    pub fn new() -> Result<Self, Invalid> {
+    pub(super) fn new() -> Result<Self, Invalid> {
         let tables = current::ALL.iter().chain(&PUBLISHED_TABLES);
         let schemas = tables.map(|table| TableSchema::of(table.name, table.columns).map(|it| (table.name, it.into())));
         schemas.collect::<Result<_, _>>().map(Self)
@@ -53,7 +53,7 @@ impl Schemas {
 }
 
 /// Reads a database. `peers` are its primary or its replicas.
-pub fn read(schemas: &Schemas, database: &Database, peers: &[&Database]) -> anyhow::Result<Poll> {
+pub(super) fn read(schemas: &Schemas, database: &Database, peers: &[&Database]) -> anyhow::Result<Poll> {
     let own = [
         ("status", status(database)),
         ("statements_summary", database.summaries.iter().map(|summary| statement(database, summary)).collect()),

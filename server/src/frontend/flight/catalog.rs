@@ -28,7 +28,7 @@ fn of_flight(error: FlightError) -> Status {
 }
 
 /// Whoever browses.
-pub struct Browser<'a> {
+pub(super) struct Browser<'a> {
     /// Queries.
     pub queries: &'a QueryService,
     /// Who it is.
@@ -38,7 +38,7 @@ pub struct Browser<'a> {
 }
 
 /// The columns of an answer; none for what is no such question.
-pub fn columns(command: &Command) -> Option<SchemaRef> {
+pub(super) fn columns(command: &Command) -> Option<SchemaRef> {
     let text = |name: &str, nullable| Field::new(name, DataType::Utf8, nullable);
     let number = |name: &str, of| Field::new(name, of, false);
     Some(match command {
@@ -79,7 +79,7 @@ pub fn columns(command: &Command) -> Option<SchemaRef> {
 
 impl Browser<'_> {
     /// The answer to a question that [`columns`] knows.
-    pub async fn answer(&self, command: Command) -> Result<RecordBatch, Status> {
+    pub(super) async fn answer(&self, command: Command) -> Result<RecordBatch, Status> {
         match command {
             Command::CommandGetCatalogs(_) => {
                 let mut catalogs = GetCatalogsBuilder::new();

@@ -61,7 +61,7 @@ const ACTIONS: [(&str, &str); 7] = [
 ];
 
 /// Flight, as a service of a gRPC server.
-pub fn service(queries: Arc<QueryService>, log_ins: LogInService) -> FlightServiceServer<impl FlightService> {
+pub(super) fn service(queries: Arc<QueryService>, log_ins: LogInService) -> FlightServiceServer<impl FlightService> {
     FlightServiceServer::new(FlightApi { queries, log_ins, running: Running::default() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(usize::MAX)

@@ -6,7 +6,7 @@ use prost::{Enumeration, Message, Oneof};
 
 /// A value of an option.
 #[derive(Clone, PartialEq, Message)]
-pub struct OptionValue {
+pub(super) struct OptionValue {
     /// It; none takes back what was set.
     #[prost(oneof = "Of", tags = "1, 2, 3, 4, 5")]
     pub value: Option<Of>,
@@ -14,7 +14,7 @@ pub struct OptionValue {
 
 /// What a value may be.
 #[derive(Clone, PartialEq, Oneof)]
-pub enum Of {
+pub(super) enum Of {
     /// A text.
     #[prost(string, tag = "1")]
     Text(String),
@@ -34,7 +34,7 @@ pub enum Of {
 
 /// Several texts.
 #[derive(Clone, PartialEq, Message)]
-pub struct Texts {
+pub(super) struct Texts {
     /// They.
     #[prost(string, repeated, tag = "1")]
     pub values: Vec<String>,
@@ -42,7 +42,7 @@ pub struct Texts {
 
 /// Options with their values: what `SetSessionOptions` asks, and `GetSessionOptions` answers.
 #[derive(Clone, PartialEq, Message)]
-pub struct SessionOptions {
+pub(super) struct SessionOptions {
     /// By name.
     #[prost(btree_map = "string, message", tag = "1")]
     pub options: BTreeMap<String, OptionValue>,
@@ -50,7 +50,7 @@ pub struct SessionOptions {
 
 /// What `SetSessionOptions` answers.
 #[derive(Clone, PartialEq, Message)]
-pub struct SetResult {
+pub(super) struct SetResult {
     /// Those that were not set.
     #[prost(btree_map = "string, message", tag = "1")]
     pub errors: BTreeMap<String, NotSet>,
@@ -58,7 +58,7 @@ pub struct SetResult {
 
 /// Why an option was not set.
 #[derive(Clone, PartialEq, Message)]
-pub struct NotSet {
+pub(super) struct NotSet {
     /// Why.
     #[prost(enumeration = "Why", tag = "1")]
     pub why: i32,
@@ -78,7 +78,7 @@ pub enum Why {
 
 /// What `CloseSession` answers.
 #[derive(Clone, PartialEq, Message)]
-pub struct CloseResult {
+pub(super) struct CloseResult {
     /// 1: it is closed.
     #[prost(int32, tag = "1")]
     pub status: i32,

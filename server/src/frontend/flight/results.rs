@@ -77,7 +77,7 @@ impl Writer {
 }
 
 /// Rows that are there already.
-pub fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
+pub(super) fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
     let mut writer = Writer::new(&batch.schema());
     let head = writer.head();
     let rows = writer.rows(&batch)?;
@@ -85,7 +85,7 @@ pub fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
 }
 
 /// Refuses what would be forgotten with its request.
-pub fn without_session(footer: &ResultFooter) -> Result<(), Status> {
+pub(super) fn without_session(footer: &ResultFooter) -> Result<(), Status> {
     match footer.session {
         None => Ok(()),
         Some(_) => Err(Status::invalid_argument(
@@ -96,7 +96,7 @@ pub fn without_session(footer: &ResultFooter) -> Result<(), Status> {
 }
 
 /// Sends what comes of a statement, for as long as somebody reads it.
-pub async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>) -> Result<(), Status> {
+pub(super) async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>) -> Result<(), Status> {
     let mut writer = Writer::new(schema);
     outbox.put(writer.head()).await?;
     loop {
@@ -127,7 +127,7 @@ pub async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>
 ///
 /// # Errors
 /// When they are no Arrow, or too many.
-pub async fn bound(first: FlightData, more: Streaming<FlightData>) -> Result<Option<Vec<Vec<Bound>>>, Status> {
+pub(super) async fn bound(first: FlightData, more: Streaming<FlightData>) -> Result<Option<Vec<Vec<Bound>>>, Status> {
     let wrong = |error: FlightError| Status::invalid_argument(format!("cannot read the parameters: {error}"));
     let all = stream::once(std::future::ready(Ok(first))).chain(more);
     let all = all.and_then(async |message| plain(&message).map(|()| message)).map_err(FlightError::from);

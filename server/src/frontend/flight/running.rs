@@ -12,7 +12,7 @@ type Key = (String, String);
 
 /// They, by their keys. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Running(Arc<Mutex<HashMap<Key, Ticket>>>);
+pub(super) struct Running(Arc<Mutex<HashMap<Key, Ticket>>>);
 
 /// What runs for one ticket.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ struct Ticket {
 
 /// One of them. It is forgotten with this.
 #[derive(Debug)]
-pub struct Statement {
+pub(super) struct Statement {
     key: Key,
     token: CancellationToken,
     all: Running,
@@ -31,7 +31,7 @@ pub struct Statement {
 
 impl Running {
     /// One begins. Several of one key end together.
-    pub fn begin(&self, key: Key) -> Statement {
+    pub(super) fn begin(&self, key: Key) -> Statement {
         let mut all = self.lock();
         let ticket = all.entry(key.clone()).or_default();
         ticket.statements += 1;
@@ -39,7 +39,7 @@ impl Running {
     }
 
     /// Ends those of a key; says whether there are some.
-    pub fn cancel(&self, key: &Key) -> bool {
+    pub(super) fn cancel(&self, key: &Key) -> bool {
         self.lock().get(key).inspect(|ticket| ticket.token.cancel()).is_some()
     }
 
@@ -50,7 +50,7 @@ impl Running {
 
 impl Statement {
     /// Comes back when somebody ends it.
-    pub async fn cancelled(&self) -> Status {
+    pub(super) async fn cancelled(&self) -> Status {
         self.token.cancelled().await;
         Status::cancelled("the statement was cancelled")
     }

@@ -19,11 +19,11 @@ const NAMES: [&str; 4] = ["consistency", "min_revision", "schema", "timeout"];
 
 /// Options, each with a value that it can have.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Options(BTreeMap<String, String>);
+pub(super) struct Options(BTreeMap<String, String>);
 
 /// Why an option is not taken.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Wrong {
+pub(super) enum Wrong {
     /// There is none of that name.
     #[error("unknown option {0:?}; use consistency, min_revision, schema or timeout")]
     Name(String),
@@ -56,7 +56,7 @@ impl Options {
     ///
     /// # Errors
     /// When there is no such option, or it cannot have that value.
-    pub fn of(metadata: &MetadataMap) -> Result<Self, Status> {
+    pub(super) fn of(metadata: &MetadataMap) -> Result<Self, Status> {
         let mut options = Self::default();
         let cookies = metadata.get_all("cookie").iter().filter_map(|cookies| cookies.to_str().ok());
         for cookie in cookies.flat_map(|cookies| cookies.split(';')) {
@@ -80,7 +80,7 @@ impl Options {
     ///
     /// # Errors
     /// When there is none, or it cannot have that value.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), Wrong> {
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), Wrong> {
         if !NAMES.contains(&name) {
             return Err(Wrong::Name(name.to_owned()));
         }
@@ -95,12 +95,12 @@ impl Options {
     }
 
     /// All that are set.
-    pub fn all(&self) -> &BTreeMap<String, String> {
+    pub(super) fn all(&self) -> &BTreeMap<String, String> {
         &self.0
     }
 
     /// The header that has a client keep them.
-    pub fn cookie(&self) -> String {
+    pub(super) fn cookie(&self) -> String {
         let session = form_urlencoded::Serializer::new(String::new()).extend_pairs(&self.0).finish();
         format!("{COOKIE}={session}")
     }
@@ -109,7 +109,7 @@ impl Options {
     ///
     /// # Errors
     /// When it is too long.
-    pub fn ask(&self, sql: String, asker: &Asker) -> Result<Query, Status> {
+    pub(super) fn ask(&self, sql: String, asker: &Asker) -> Result<Query, Status> {
         let mut query = self.query(sql).map_err(|error| wrong(&error))?;
         query.user = asker.who.user().map_or_else(String::new, ToString::to_string);
         Ok(query)

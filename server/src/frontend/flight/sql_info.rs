@@ -11,7 +11,7 @@ use arrow_flight::sql::{
 use unum_proto::model::limits::SQL_BYTES_MAX;
 
 /// What there is to know of the server.
-pub fn of_server() -> &'static SqlInfoData {
+pub(super) fn of_server() -> &'static SqlInfoData {
     static FACTS: LazyLock<SqlInfoData> = LazyLock::new(|| {
         let mut facts = SqlInfoDataBuilder::new();
         facts.append(SqlInfo::FlightSqlServerName, "Unum");
@@ -56,7 +56,7 @@ pub fn of_server() -> &'static SqlInfoData {
 }
 
 /// The types of columns.
-pub fn of_types() -> &'static XdbcTypeInfoData {
+pub(super) fn of_types() -> &'static XdbcTypeInfoData {
     use XdbcDataType as T;
     const NUMBER: (Option<&str>, Searchable) = (None, Searchable::Basic);
     const TEXT: (Option<&str>, Searchable) = (Some("'"), Searchable::Full);

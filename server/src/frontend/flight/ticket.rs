@@ -37,18 +37,18 @@ fn pack(query: &Query, asker: &Asker, until_us: i64, prepared: String) -> Bytes 
 }
 
 /// A ticket for what a statement answers. Who asks twice with it changes something once.
-pub fn ticket(mut query: Query, asker: &Asker) -> Bytes {
+pub(super) fn ticket(mut query: Query, asker: &Asker) -> Bytes {
     query.change_key = format!("flight-{:032x}", rand::random::<u128>());
     pack(&query, asker, clock::now_us() + TICKET_LASTS_US, String::new())
 }
 
 /// A statement that was prepared.
-pub fn prepared(query: &Query, asker: &Asker) -> Bytes {
+pub(super) fn prepared(query: &Query, asker: &Asker) -> Bytes {
     pack(query, asker, 0, String::new())
 }
 
 /// The same with values, which may be in its text; and as it was before them.
-pub fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
+pub(super) fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
     pack(query, asker, 0, prepared)
 }
 
@@ -56,7 +56,7 @@ pub fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
 ///
 /// # Errors
 /// As of [`opened`].
-pub fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
+pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     let mut query = opened(bytes, asker)?;
     let before = Carried::decode(bytes).map(|carried| carried.prepared).unwrap_or_default();
     if !before.is_empty() {
@@ -69,7 +69,7 @@ pub fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 ///
 /// # Errors
 /// When it is another one's, too old, or no such thing.
-pub fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
+pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     let (query, until_us) = of_any_age(bytes, asker)?;
     match until_us != 0 && until_us < clock::now_us() {
         true => Err(Status::not_found("the ticket has expired; run the query again")),
@@ -81,7 +81,7 @@ pub fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 ///
 /// # Errors
 /// When it is another one's, or no such thing.
-pub fn of_any_age(bytes: &[u8], asker: &Asker) -> Result<(Query, i64), Status> {
+pub(super) fn of_any_age(bytes: &[u8], asker: &Asker) -> Result<(Query, i64), Status> {
     let strange = || Status::invalid_argument("not a valid ticket or prepared statement handle for this cluster");
     let Carried { request, of, until_us, .. } = Carried::decode(bytes).map_err(|_| strange())?;
     if of != asker.who.to_string() {

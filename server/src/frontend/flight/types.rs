@@ -16,7 +16,7 @@ const NARROWED_SCALE_MAX: i8 = 18;
 ///
 /// `/` and `AVG` return DECIMAL(65, n), but polars and DuckDB cannot read `decimal256`, so it becomes `decimal128`.
 /// Timestamps are labelled UTC, except for the local times that `CONVERT_TZ` returns.
-pub fn client_schema(schema: &Schema) -> SchemaRef {
+pub(super) fn client_schema(schema: &Schema) -> SchemaRef {
     let labelled = in_utc(schema);
     let field = |(own, labelled): (&FieldRef, &FieldRef)| match own.data_type() {
         DataType::Decimal256(_, scale @ ..=NARROWED_SCALE_MAX) => {
@@ -32,7 +32,7 @@ pub fn client_schema(schema: &Schema) -> SchemaRef {
 ///
 /// # Errors
 /// When a value has too many digits.
-pub fn narrowed(batch: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Status> {
+pub(super) fn narrowed(batch: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Status> {
     let convert = |(column, field): (&ArrayRef, &FieldRef)| match (column.data_type(), field.data_type()) {
         (DataType::Decimal256(..), narrow @ DataType::Decimal128(..)) => {
             cast_with_options(column, narrow, &CastOptions { safe: false, ..CastOptions::default() }).map_err(|_| {

@@ -19,7 +19,7 @@ const HOSTS_MAX: usize = 8;
 
 /// The handler.
 #[derive(Debug)]
-pub struct AccessApi {
+pub(super) struct AccessApi {
     /// Users with a password.
     pub log_ins: LogInService,
     /// Agents and replicas that get certificates.

@@ -15,7 +15,7 @@ use crate::service::cluster::peer_monitor::Advertised;
 
 /// The handler.
 #[derive(Debug)]
-pub struct AdminApi {
+pub(super) struct AdminApi {
     /// Who asks it.
     pub asks: Asks,
     /// Looks at the group, and changes it.

@@ -35,7 +35,7 @@ const KEPT_SCHEMA_BYTES_MAX: usize = 16 * 1024;
 
 /// Schemas as they are sent, by the identity of the schema. The one that was not used for longest is forgotten.
 #[derive(Debug)]
-pub struct EncodedSchemas(Mutex<LruCache<usize, (SchemaRef, Bytes)>>);
+pub(super) struct EncodedSchemas(Mutex<LruCache<usize, (SchemaRef, Bytes)>>);
 
 impl Default for EncodedSchemas {
     fn default() -> Self {
@@ -71,7 +71,7 @@ fn options() -> Result<IpcWriteOptions, Status> {
 }
 
 /// A stream that has begun.
-pub struct ArrowStream {
+pub(super) struct ArrowStream {
     options: IpcWriteOptions,
     generator: IpcDataGenerator,
     dictionaries: DictionaryTracker,
@@ -80,7 +80,7 @@ pub struct ArrowStream {
 
 impl ArrowStream {
     /// Begins a stream with its schema, which is encoded if it was not before.
-    pub fn begin(schema: &SchemaRef, encoded: &EncodedSchemas, out: &mut Vec<u8>) -> Result<Self, Status> {
+    pub(super) fn begin(schema: &SchemaRef, encoded: &EncodedSchemas, out: &mut Vec<u8>) -> Result<Self, Status> {
         let options = options()?;
         out.extend_from_slice(&encoded.get(schema)?);
         Ok(Self {
@@ -92,7 +92,7 @@ impl ArrowStream {
     }
 
     /// Writes rows.
-    pub fn write(&mut self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), Status> {
+    pub(super) fn write(&mut self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), Status> {
         let Self { options, generator, dictionaries, context } = self;
         let encoded = generator.encode(batch, dictionaries, options, context);
         let (dictionaries, rows) = encoded.map_err(|e| does_not_encode(&e))?;
@@ -103,7 +103,7 @@ impl ArrowStream {
     }
 
     /// Writes the end.
-    pub fn end(&self, out: &mut Vec<u8>) {
+    pub(super) fn end(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&END);
     }
 }

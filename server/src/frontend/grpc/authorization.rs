@@ -155,7 +155,7 @@ pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Sta
 }
 
 /// The same with his address.
-pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
+pub(crate) fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
     let host = request.remote_addr().map_or_else(String::new, |addr| addr.to_string());
     Ok(Asker { who: principal(request)?, host, connection: None })
 }

@@ -27,7 +27,7 @@ type Reply<T> = Result<tonic::Response<T>, Status>;
 
 /// The handler.
 #[derive(Debug)]
-pub struct FoundingApi {
+pub(super) struct FoundingApi {
     /// Who asks it.
     pub asks: Asks,
     /// What there is of the group.
@@ -36,7 +36,7 @@ pub struct FoundingApi {
 
 /// What there is of a group.
 #[derive(Debug)]
-pub enum Founded {
+pub(super) enum Founded {
     /// There is none yet.
     NotYet(Founder),
     /// There is one: it is founded once.

@@ -14,7 +14,7 @@ use crate::service::node_config::{ConfigService, WatchCursor};
 
 /// The handler.
 #[derive(Debug)]
-pub struct ConfigApi {
+pub(super) struct ConfigApi {
     /// What nodes hear and say.
     pub service: ConfigService,
     /// Ends the streams, which are as long as their nodes live.

@@ -20,7 +20,7 @@ const WINDOW: usize = 1;
 
 /// The handler.
 #[derive(Debug)]
-pub struct IngestApi {
+pub(super) struct IngestApi {
     /// Takes the pushes in.
     pub service: IngestService,
     /// Gives names to publishers.

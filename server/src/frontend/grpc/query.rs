@@ -31,7 +31,7 @@ const UNWATCHED_BYTES_MAX: usize = 4 * 1024;
 
 /// The handler.
 #[derive(Debug)]
-pub struct QueryApi {
+pub(super) struct QueryApi {
     service: Arc<QueryService>,
     schemas: Arc<EncodedSchemas>,
     stop: CancellationToken,
@@ -39,7 +39,7 @@ pub struct QueryApi {
 
 impl QueryApi {
     /// The handler of a replica.
-    pub fn new(service: Arc<QueryService>, stop: CancellationToken) -> Self {
+    pub(super) fn new(service: Arc<QueryService>, stop: CancellationToken) -> Self {
         Self { service, schemas: Arc::default(), stop }
     }
 }

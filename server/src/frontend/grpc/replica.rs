@@ -19,7 +19,7 @@ use crate::service::query::QueryService;
 
 /// The handler.
 #[derive(Debug)]
-pub struct ReplicaApi {
+pub(super) struct ReplicaApi {
     /// Raft.
     pub group: Group,
     /// For relayed pushes.

@@ -21,17 +21,17 @@ fn lock<T>(waiting: &Waiting<T>) -> MutexGuard<'_, mpsc::Receiver<Reply<T>>> {
 
 /// Where replies are put.
 #[derive(Debug)]
-pub struct Outbox<T> {
+pub(crate) struct Outbox<T> {
     sender: mpsc::Sender<Reply<T>>,
     waiting: Waiting<T>,
 }
 
 /// What the client reads.
 #[derive(Debug)]
-pub struct Replies<T>(Waiting<T>);
+pub(crate) struct Replies<T>(Waiting<T>);
 
 /// Both ends.
-pub fn replies<T>() -> (Outbox<T>, Replies<T>) {
+pub(crate) fn replies<T>() -> (Outbox<T>, Replies<T>) {
     let (sender, receiver) = mpsc::channel(AHEAD_MAX);
     let waiting = Arc::new(Mutex::new(receiver));
     (Outbox { sender, waiting: Arc::clone(&waiting) }, Replies(waiting))
@@ -39,23 +39,23 @@ pub fn replies<T>() -> (Outbox<T>, Replies<T>) {
 
 impl<T> Outbox<T> {
     /// Puts one when there is room for it.
-    pub async fn put(&self, reply: T) -> Result<(), Status> {
+    pub(crate) async fn put(&self, reply: T) -> Result<(), Status> {
         self.sender.send(Ok(reply)).await.map_err(|_| client_gone())
     }
 
     /// Comes back when nobody reads any more.
-    pub async fn abandoned(&self) -> Status {
+    pub(crate) async fn abandoned(&self) -> Status {
         self.sender.closed().await;
         client_gone()
     }
 
     /// Comes back when the client has taken all.
-    pub async fn taken(&self) -> Result<(), Status> {
+    pub(crate) async fn taken(&self) -> Result<(), Status> {
         self.sender.reserve_many(AHEAD_MAX).await.map(drop).map_err(|_| client_gone())
     }
 
     /// All was sent; or an error is all that there will be, whatever waits.
-    pub fn ended(self, sent: Result<(), Status>) {
+    pub(crate) fn ended(self, sent: Result<(), Status>) {
         let Err(why) = sent else { return };
         let mut waiting = lock(&self.waiting);
         while waiting.try_recv().is_ok() {}

@@ -14,7 +14,7 @@ use crate::service::node_config::KillService;
 
 /// The handler.
 #[derive(Debug)]
-pub struct SessionsApi {
+pub(super) struct SessionsApi {
     /// The application logic.
     pub service: KillService,
     /// Ends the streams at shutdown.

@@ -50,7 +50,7 @@ fn is_decode_error(status: &Status) -> bool {
 }
 
 /// Reports an undecodable request as INVALID_ARGUMENT. Other INTERNAL errors are bugs and keep their code.
-pub fn of_malformed<B>(mut response: Response<B>) -> Response<B> {
+pub(crate) fn of_malformed<B>(mut response: Response<B>) -> Response<B> {
     let headers = response.headers_mut();
     if Status::from_header_map(headers).is_some_and(|status| is_decode_error(&status)) {
         headers.insert(STATUS, HeaderValue::from_static("3"));
@@ -59,27 +59,27 @@ pub fn of_malformed<B>(mut response: Response<B>) -> Response<B> {
 }
 
 /// Whether nobody serves what was asked.
-pub fn is_unimplemented<B>(response: &Response<B>) -> bool {
+pub(crate) fn is_unimplemented<B>(response: &Response<B>) -> bool {
     response.headers().get(STATUS).is_some_and(|status| status.as_bytes() == b"12")
 }
 
 /// Like [`of_malformed`], for an error in a request stream.
-pub fn of_stream(status: Status) -> Status {
+pub(crate) fn of_stream(status: Status) -> Status {
     if is_decode_error(&status) { Status::invalid_argument(status.message()) } else { status }
 }
 
-pub fn from_founding(error: init::Error) -> Status {
+pub(crate) fn from_founding(error: init::Error) -> Status {
     match &error {
         init::Error::Refused(_) => Status::invalid_argument(error.to_string()),
         init::Error::NotYet(_) => Status::unavailable(error.to_string()),
     }
 }
 
-pub fn from_invalid(error: Invalid) -> Status {
+pub(crate) fn from_invalid(error: Invalid) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-pub fn from_query(error: query::Error) -> Status {
+pub(crate) fn from_query(error: query::Error) -> Status {
     let code = match &error {
         query::Error::Barrier(BarrierError::NoQuorum { .. }) | query::Error::Deadline(_) => Code::DeadlineExceeded,
         // Another replica may answer at once.
@@ -115,7 +115,7 @@ pub fn from_query(error: query::Error) -> Status {
     error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into())
 }
 
-pub fn from_watch(error: watch::Error) -> Status {
+pub(crate) fn from_watch(error: watch::Error) -> Status {
     let code = match error {
         watch::Error::Query(error) => return from_query(error),
         watch::Error::TooMany(_) | watch::Error::SlowClient(_) => Code::Unavailable,
@@ -125,12 +125,12 @@ pub fn from_watch(error: watch::Error) -> Status {
 }
 
 /// A read that is not confirmed, whatever it is for.
-pub fn from_barrier(error: BarrierError) -> Status {
+pub(crate) fn from_barrier(error: BarrierError) -> Status {
     from_query(query::Error::Barrier(error))
 }
 
 /// Somebody does not get in.
-pub fn from_log_in(error: LogInError) -> Status {
+pub(crate) fn from_log_in(error: LogInError) -> Status {
     match error {
         LogInError::Barrier(error) => from_barrier(error),
         LogInError::Wrong => Status::unauthenticated(error.to_string()),
@@ -139,7 +139,7 @@ pub fn from_log_in(error: LogInError) -> Status {
     }
 }
 
-pub fn from_propose(error: ProposeError) -> Status {
+pub(crate) fn from_propose(error: ProposeError) -> Status {
     match error {
         ProposeError::NotLeader { .. } => Status::failed_precondition(error.to_string()),
         ProposeError::Refused(_) => Status::invalid_argument(error.to_string()),
@@ -157,7 +157,7 @@ fn refused(error: &InboundError) {
     }
 }
 
-pub fn from_inbound(error: InboundError) -> Status {
+pub(crate) fn from_inbound(error: InboundError) -> Status {
     match error {
         InboundError::Misdirected(_) => {
             refused(&error);

@@ -11,7 +11,7 @@ use crate::service::cluster::upgrade::UpgradeService;
 
 /// The handler.
 #[derive(Debug)]
-pub struct UpgradeApi(pub UpgradeService);
+pub(super) struct UpgradeApi(pub UpgradeService);
 
 #[tonic::async_trait]
 impl wire::upgrade_server::Upgrade for UpgradeApi {

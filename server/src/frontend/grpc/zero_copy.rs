@@ -39,7 +39,7 @@ impl Rows {
 }
 
 /// The answer of a handler that has these replies. Its rows are missing until [`filled`] has it.
-pub fn response(
+pub(super) fn response(
     replies: impl Stream<Item = Result<QueryReply, Status>> + Send + 'static,
 ) -> Response<BoxStream<'static, Result<QueryReply, Status>>> {
     let (rows, mut replies) = (Rows::default(), Box::pin(replies));
@@ -61,7 +61,7 @@ pub fn response(
 }
 
 /// The answer as it is sent: with its rows, if they are missing.
-pub fn filled(mut response: hyper::Response<Body>) -> hyper::Response<Body> {
+pub(super) fn filled(mut response: hyper::Response<Body>) -> hyper::Response<Body> {
     match response.extensions_mut().remove::<Rows>() {
         Some(rows) => response.map(|body| Body::new(Filled { body, rows, next: None })),
         None => response,

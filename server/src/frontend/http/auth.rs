@@ -39,13 +39,13 @@ impl Trusted {
 }
 
 /// The response to a host that is not [`Trusted`].
-pub fn untrusted_host() -> (StatusCode, &'static str) {
+pub(super) fn untrusted_host() -> (StatusCode, &'static str) {
     (StatusCode::FORBIDDEN, "access is limited to this host and the hosts listed in --metrics-from\n")
 }
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub(super) struct Caller {
     host: IpAddr,
     /// Whether the connection comes from the replica's own host.
     pub is_local: bool,
@@ -59,7 +59,7 @@ pub struct Caller {
 
 impl Caller {
     /// The client of a plaintext connection.
-    pub fn new(socket: &TcpConnectInfo, trusted: &Trusted) -> Self {
+    pub(super) fn new(socket: &TcpConnectInfo, trusted: &Trusted) -> Self {
         let host = socket.remote_addr().map_or(IpAddr::from([0, 0, 0, 0]), |from| from.ip().to_canonical());
         let is_local = host.is_loopback() || socket.local_addr().is_some_and(|at| at.ip().to_canonical() == host);
         Self { host, is_local, is_trusted: is_local || trusted.contains(host), is_tls: false, certificate: None }
@@ -67,12 +67,12 @@ impl Caller {
 
     /// The same client after a TLS handshake.
     #[must_use]
-    pub fn over_tls(self, certificate: Option<Principal>) -> Self {
+    pub(super) fn over_tls(self, certificate: Option<Principal>) -> Self {
         Self { is_tls: true, certificate, ..self }
     }
 
     /// The client's IP address.
-    pub fn host(&self) -> String {
+    pub(super) fn host(&self) -> String {
         self.host.to_string()
     }
 }

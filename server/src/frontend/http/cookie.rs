@@ -18,7 +18,7 @@ const PARTS_MAX: usize = TOKEN_CHARS_MAX.div_ceil(PART_BYTES_MAX);
 
 /// The session cookie of one cluster.
 #[derive(Debug, Clone, Copy)]
-pub struct SessionCookie {
+pub(super) struct SessionCookie {
     pub cluster: ClusterId,
     pub is_tls: bool,
 }
@@ -37,13 +37,13 @@ impl SessionCookie {
     }
 
     /// The token in a request, if it has one.
-    pub fn read(self, request: &HeaderMap) -> Option<String> {
+    pub(super) fn read(self, request: &HeaderMap) -> Option<String> {
         let parts = (0..PARTS_MAX).map_while(|part| self.part(request, part));
         Some(parts.map(String::from_utf8_lossy).collect::<String>()).filter(|token| !token.is_empty())
     }
 
     /// Response headers that replace the request's token with a Base64 token. An empty one removes the cookie.
-    pub fn write(self, request: &HeaderMap, token: &str, valid_for: Duration) -> HeaderMap {
+    pub(super) fn write(self, request: &HeaderMap, token: &str, valid_for: Duration) -> HeaderMap {
         let scope = if self.is_tls { "Path=/; Secure" } else { "Path=/v1" };
         let mut chunks = token.as_bytes().chunks(PART_BYTES_MAX).map(String::from_utf8_lossy);
         let mut response = HeaderMap::new();

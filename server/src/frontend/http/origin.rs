@@ -14,13 +14,13 @@ use axum::http::uri::Authority;
 use super::problem::Problem;
 
 /// The header that marks the console's requests.
-pub const CONSOLE: HeaderName = HeaderName::from_static("unum-console");
+pub(super) const CONSOLE: HeaderName = HeaderName::from_static("unum-console");
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// What caused a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Initiator {
+pub(super) enum Initiator {
     /// A client without the headers of a browser.
     Program,
     /// A URL that a browser opened from its address bar, a bookmark or another application.
@@ -31,7 +31,7 @@ pub enum Initiator {
 
 impl Initiator {
     /// Classifies a request, and rejects it if it comes from a page other than the console.
-    pub fn of(head: &Parts, is_tls: bool) -> Result<Self, Problem> {
+    pub(super) fn of(head: &Parts, is_tls: bool) -> Result<Self, Problem> {
         let header = |name| head.headers.get(name).map(|value| value.as_bytes());
         let is_own = |origin: &[u8]| {
             // An https origin without TLS is a proxy that terminates it.
@@ -50,13 +50,13 @@ impl Initiator {
 }
 
 /// The host and port that a request is addressed to. Empty if it names none.
-pub fn host(head: &Parts) -> &str {
+pub(super) fn host(head: &Parts) -> &str {
     let header = head.headers.get(HOST).and_then(|host| host.to_str().ok());
     header.or_else(|| head.uri.authority().map(Authority::as_str)).unwrap_or_default()
 }
 
 /// Whether a host is outside the public DNS, so that a website cannot point its own name at a replica.
-pub fn is_private_name(host: &str) -> bool {
+pub(super) fn is_private_name(host: &str) -> bool {
     const NEVER_PUBLIC: [&str; 7] = ["local", "localhost", "internal", "lan", "home", "corp", "test"];
     const HOME: &str = "home.arpa";
     let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);

@@ -11,7 +11,7 @@ use crate::service::query;
 
 /// Why a request has no answer.
 #[derive(Debug)]
-pub struct Problem {
+pub(super) struct Problem {
     status: StatusCode,
     failure: Failure,
     header: Option<(HeaderName, HeaderValue)>,
@@ -29,32 +29,32 @@ impl Problem {
     }
 
     /// A request that is wrong.
-    pub fn wrong(why: impl Into<String>) -> Self {
+    pub(super) fn wrong(why: impl Into<String>) -> Self {
         query::Error::from(unum_sql::Error::Invalid(why.into())).into()
     }
 
     /// The same of one that is too large, or takes too long to come.
-    pub fn with_status(self, status: StatusCode) -> Self {
+    pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self::new(status, self.failure)
     }
 
     /// It is not known who asks.
-    pub fn not_known(why: impl Into<String>) -> Self {
+    pub(super) fn not_known(why: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, Failure { code: 1045, state: b"28000", message: why.into() })
     }
 
     /// Whoever asks may not.
-    pub fn forbidden(why: impl Into<String>) -> Self {
+    pub(super) fn forbidden(why: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, Failure { code: 1142, state: b"42000", message: why.into() })
     }
 
     /// Whether the request lacks valid credentials.
-    pub fn is_unauthenticated(&self) -> bool {
+    pub(super) fn is_unauthenticated(&self) -> bool {
         self.status == StatusCode::UNAUTHORIZED
     }
 
     /// As JSON, in a line.
-    pub fn to_json(&self) -> Vec<u8> {
+    pub(super) fn to_json(&self) -> Vec<u8> {
         let Failure { code, state, message } = &self.failure;
         let said = json!({
             "type": "about:blank",

@@ -53,7 +53,7 @@ struct Said {
 
 /// What a request asks for.
 #[derive(Debug)]
-pub struct Asked {
+pub(super) struct Asked {
     /// The statement.
     pub query: Query,
     /// The form of its answer.
@@ -69,7 +69,7 @@ impl Asked {
     ///
     /// # Errors
     /// When it is too large, or asks for what there is not.
-    pub async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
+    pub(super) async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
         let body = String::from_utf8(body).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
         // Some editors mark that a file is UTF-8.
@@ -133,7 +133,7 @@ fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
 }
 
 /// Reads a JSON body of at most `bytes_max` bytes.
-pub async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
+pub(super) async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
     let body = whole(head, body, bytes_max, "send a smaller one").await?;
     serde_json::from_slice(&body).map_err(|error| Problem::wrong(format!("invalid JSON body: {error}")))
 }
@@ -155,7 +155,7 @@ async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &str) -> Resu
 }
 
 /// Reads what somebody sends who is refused, for a moment: while he sends he hears nothing.
-pub async fn drain(body: Body) {
+pub(super) async fn drain(body: Body) {
     // Whoever sends for longer does not hear why.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, read(body, 0)).await;
 }

@@ -16,12 +16,12 @@ use crate::frontend::utc::in_utc;
 use crate::service::query::Head;
 
 /// Bytes that are written, and go, at a time.
-pub const PIECE_BYTES: usize = 64 * 1024;
+pub(super) const PIECE_BYTES: usize = 64 * 1024;
 
 /// The form of an answer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Format {
+pub(super) enum Format {
     /// One object: what the answer is of, its rows as objects, what came of it.
     #[default]
     Json,
@@ -46,7 +46,7 @@ const MEDIA: [(Format, &str); 4] = [
 impl Format {
     /// Chooses a format for the media ranges of `Accept` headers (RFC 9110, section 12.5.1). Returns `None` if they
     /// exclude JSON and accept no other format. If they name only unknown types, the result is JSON.
-    pub fn accepted<'a>(ranges: impl Iterator<Item = &'a str>) -> Option<Self> {
+    pub(super) fn accepted<'a>(ranges: impl Iterator<Item = &'a str>) -> Option<Self> {
         // For each format, the specificity, weight and position of the most specific range that matches it.
         let mut matches: [Option<(u8, f32, usize)>; MEDIA.len()] = [None; MEDIA.len()];
         for (position, range) in ranges.enumerate() {
@@ -73,7 +73,7 @@ impl Format {
     }
 
     /// What it is called in a header, where a text says its characters: some clients take it for Latin-1 otherwise.
-    pub fn media(self) -> &'static str {
+    pub(super) fn media(self) -> &'static str {
         if matches!(self, Self::Csv | Self::CsvSafe) {
             return "text/csv; charset=utf-8";
         }
@@ -84,7 +84,7 @@ impl Format {
 /// How numbers of more than 53 bits are written, which some languages cannot read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum BigInt {
+pub(super) enum BigInt {
     /// As numbers.
     #[default]
     Number,
@@ -93,7 +93,7 @@ pub enum BigInt {
 }
 
 /// A result that is being written.
-pub struct Written {
+pub(super) struct Written {
     format: Format,
     bigint: BigInt,
     rows: RowWriter,
@@ -107,7 +107,7 @@ fn of_arrow(error: arrow::error::ArrowError) -> unum_sql::Error {
 }
 
 /// Rows on their way.
-pub struct Rows {
+pub(super) struct Rows {
     batch: RecordBatch,
     values: BatchValues,
     left: Range<usize>,
@@ -118,7 +118,7 @@ impl Rows {
     ///
     /// # Errors
     /// When a column is of a type that no result has.
-    pub fn of(batch: RecordBatch) -> Result<Self, unum_sql::Error> {
+    pub(super) fn of(batch: RecordBatch) -> Result<Self, unum_sql::Error> {
         Ok(Self { values: BatchValues::of(&batch)?, left: 0..batch.num_rows(), batch })
     }
 }
@@ -128,7 +128,7 @@ impl Written {
     ///
     /// # Errors
     /// When a column is of a type that the format does not have.
-    pub fn begin(format: Format, bigint: BigInt, head: &Head) -> Result<Self, unum_sql::Error> {
+    pub(super) fn begin(format: Format, bigint: BigInt, head: &Head) -> Result<Self, unum_sql::Error> {
         let names: Vec<&str> = head.schema.fields().iter().map(|field| field.name().as_str()).collect();
         let syntax = match format {
             Format::Csv => Syntax::Csv,
@@ -164,7 +164,7 @@ impl Written {
     ///
     /// # Errors
     /// When a column is of a type that no result has.
-    pub fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
+    pub(super) fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             // It copies what is there.
             rows.left = 0..0;
@@ -184,7 +184,7 @@ impl Written {
     ///
     /// # Errors
     /// When Arrow does not take it.
-    pub fn end(&mut self, footer: &ResultFooter) -> Result<(), unum_sql::Error> {
+    pub(super) fn end(&mut self, footer: &ResultFooter) -> Result<(), unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             return arrow.finish().map_err(of_arrow);
         }
@@ -201,7 +201,7 @@ impl Written {
     }
 
     /// Says why there is no more: behind that nobody takes it for a whole result.
-    pub fn break_off(&mut self, why: &Problem) {
+    pub(super) fn break_off(&mut self, why: &Problem) {
         match self.format {
             Format::Json => {
                 self.out.extend_from_slice(b"\n],\"error\":");
@@ -212,7 +212,7 @@ impl Written {
     }
 
     /// What was written since the last time.
-    pub fn take(&mut self) -> Vec<u8> {
+    pub(super) fn take(&mut self) -> Vec<u8> {
         match &mut self.arrow {
             Some(arrow) => std::mem::take(arrow.get_mut()),
             None => std::mem::take(&mut self.out),
@@ -220,7 +220,7 @@ impl Written {
     }
 
     /// Bytes that were not taken yet.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.arrow.as_ref().map_or(self.out.len(), |arrow| arrow.get_ref().len())
     }
 

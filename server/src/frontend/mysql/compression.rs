@@ -28,7 +28,7 @@ pub enum Method {
 
 /// One side's packets.
 #[derive(Debug)]
-pub struct Compressed {
+pub(super) struct Compressed {
     method: Method,
     number: u8,
     input: BytesMut,
@@ -36,27 +36,27 @@ pub struct Compressed {
 
 impl Compressed {
     /// Before the first one.
-    pub fn new(method: Method) -> Self {
+    pub(super) fn new(method: Method) -> Self {
         Self { method, number: 0, input: BytesMut::new() }
     }
 
     /// A command begins: they are counted from 0.
-    pub fn begin(&mut self) {
+    pub(super) fn begin(&mut self) {
         self.number = 0;
     }
 
     /// What came and is not unwrapped yet.
-    pub fn input(&mut self) -> &mut BytesMut {
+    pub(super) fn input(&mut self) -> &mut BytesMut {
         &mut self.input
     }
 
     /// How much that is.
-    pub fn waiting(&self) -> usize {
+    pub(super) fn waiting(&self) -> usize {
         self.input.len()
     }
 
     /// Takes out the next one, if it is whole; says whether it was.
-    pub fn unwrap_one(&mut self, plain: &mut BytesMut) -> Result<bool, Broken> {
+    pub(super) fn unwrap_one(&mut self, plain: &mut BytesMut) -> Result<bool, Broken> {
         if self.input.len() < COMPRESSED_HEAD_BYTES {
             return Ok(false);
         }
@@ -82,7 +82,7 @@ impl Compressed {
     }
 
     /// Those that have all of `plain`, which is empty then.
-    pub fn wrapped(&mut self, plain: &mut BytesMut) -> Result<BytesMut, Broken> {
+    pub(super) fn wrapped(&mut self, plain: &mut BytesMut) -> Result<BytesMut, Broken> {
         let mut wrapped = BytesMut::new();
         while !plain.is_empty() {
             let part = plain.split_to(plain.len().min(PAYLOAD_BYTES_MAX));

@@ -20,7 +20,7 @@ static MEMORY: Semaphore = Semaphore::const_new(BYTES_MAX);
 
 /// The unfetched rows of a result, as packets.
 #[derive(Debug, Default)]
-pub struct Cursor {
+pub(super) struct Cursor {
     rows: VecDeque<Box<[u8]>>,
     memory: Option<SemaphorePermit<'static>>,
 }
@@ -30,7 +30,7 @@ impl Cursor {
     ///
     /// # Errors
     /// When the open cursors hold too much memory.
-    pub fn push(&mut self, row: &[u8]) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, row: &[u8]) -> Result<(), Failure> {
         let bytes = u32::try_from(row.len() + ROW_OVERHEAD_BYTES).unwrap_or(u32::MAX);
         let permit = MEMORY.try_acquire_many(bytes).map_err(|_| Failure::cursors_too_large(BYTES_MAX))?;
         match &mut self.memory {
@@ -42,7 +42,7 @@ impl Cursor {
     }
 
     /// Removes the next row. Its memory stays reserved until the cursor closes.
-    pub fn pop(&mut self) -> Option<Box<[u8]>> {
+    pub(super) fn pop(&mut self) -> Option<Box<[u8]>> {
         self.rows.pop_front()
     }
 }

@@ -22,7 +22,7 @@ use crate::service::auth::login::{LogInError, LogInService, NATIVE, SHA2};
 use crate::service::auth::mysql_scramble::{SALT_BYTES, Scramble};
 
 /// How long somebody may take to come in.
-pub const COMES_IN_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const COMES_IN_WITHIN: Duration = Duration::from_secs(10);
 
 /// What this side can do. Not `CLIENT_QUERY_ATTRIBUTES`: clients of MariaDB fail over it.
 const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD

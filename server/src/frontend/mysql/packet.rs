@@ -5,13 +5,13 @@ use std::io;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 
 /// Bytes of a packet that a client may send: a statement, or the values of one.
-pub const PACKET_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
+pub(super) const PACKET_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 /// The most in one packet: a longer one goes on in the next.
-pub const PAYLOAD_BYTES_MAX: usize = 0x00ff_ffff;
+pub(super) const PAYLOAD_BYTES_MAX: usize = 0x00ff_ffff;
 
 /// Bytes before each packet: how long it is, and its number.
-pub const HEAD_BYTES: usize = 4;
+pub(super) const HEAD_BYTES: usize = 4;
 
 /// Why nothing more is said on a connection.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +31,6 @@ pub enum Broken {
 }
 
 /// The first three bytes, as a number.
-pub fn length(head: &[u8]) -> usize {
+pub(super) fn length(head: &[u8]) -> usize {
     usize::from(head[0]) | usize::from(head[1]) << 8 | usize::from(head[2]) << 16
 }

@@ -23,7 +23,7 @@ const BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// What a connection has prepared.
 #[derive(Debug, Default)]
-pub struct Prepared {
+pub(super) struct Prepared {
     last: u32,
     all: BTreeMap<u32, Statement>,
 }
@@ -45,7 +45,7 @@ struct Statement {
 
 /// A request to execute a prepared statement.
 #[derive(Debug)]
-pub struct Execution {
+pub(super) struct Execution {
     pub sql: String,
     pub values: Vec<Value>,
     /// The statement's ID, if the client asked for a cursor.
@@ -62,7 +62,7 @@ fn take<'a>(packet: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], Failure> {
 
 impl Prepared {
     /// Stores a statement and returns its ID. `integers` is from [`unum_sql::integer_parameters`].
-    pub fn add(&mut self, sql: String, integers: Vec<bool>) -> Result<u32, Failure> {
+    pub(super) fn add(&mut self, sql: String, integers: Vec<bool>) -> Result<u32, Failure> {
         let parameters = integers.len();
         if self.all.len() >= STATEMENTS_MAX || self.bytes() + sql.len() > BYTES_MAX {
             return Err(Failure::too_many_statements(STATEMENTS_MAX));
@@ -84,14 +84,14 @@ impl Prepared {
     }
 
     /// Forgets one. Nobody answers.
-    pub fn close(&mut self, mut packet: &[u8]) {
+    pub(super) fn close(&mut self, mut packet: &[u8]) {
         if let Ok(id) = take(&mut packet, 4) {
             self.all.remove(&id_of(id));
         }
     }
 
     /// Discards the long data of a statement and closes its cursor.
-    pub fn reset(&mut self, mut packet: &[u8]) -> Result<(), Failure> {
+    pub(super) fn reset(&mut self, mut packet: &[u8]) -> Result<(), Failure> {
         let statement = self.get(&mut packet)?;
         statement.ahead.clear();
         statement.cursor = None;
@@ -100,7 +100,7 @@ impl Prepared {
     }
 
     /// Takes a piece of a value ahead. Nobody answers: what is wrong is told when the statement is executed.
-    pub fn take_ahead(&mut self, mut packet: &[u8]) {
+    pub(super) fn take_ahead(&mut self, mut packet: &[u8]) {
         let is_too_much = self.bytes() + packet.len() > BYTES_MAX;
         let Ok(statement) = self.get(&mut packet) else { return };
         let Ok(number) = take(&mut packet, 2).map(|mut number| usize::from(number.get_u16_le())) else { return };
@@ -113,7 +113,7 @@ impl Prepared {
     }
 
     /// Parses `COM_STMT_EXECUTE`, and closes the statement's previous cursor.
-    pub fn execute(&mut self, mut packet: &[u8]) -> Result<Execution, Failure> {
+    pub(super) fn execute(&mut self, mut packet: &[u8]) -> Result<Execution, Failure> {
         const READ_ONLY_CURSOR: u8 = 1;
         let id = id_of(take(&mut packet, 4)?);
         let statement = self.with_id(id)?;
@@ -162,13 +162,13 @@ impl Prepared {
     }
 
     /// Leaves a cursor open on a statement.
-    pub fn put_cursor(&mut self, id: u32, cursor: Cursor) -> Result<(), Failure> {
+    pub(super) fn put_cursor(&mut self, id: u32, cursor: Cursor) -> Result<(), Failure> {
         self.with_id(id)?.cursor = Some(cursor);
         Ok(())
     }
 
     /// Parses `COM_STMT_FETCH` into the statement's ID, its cursor and the number of rows to send.
-    pub fn take_cursor(&mut self, mut packet: &[u8]) -> Result<(u32, Cursor, u32), Failure> {
+    pub(super) fn take_cursor(&mut self, mut packet: &[u8]) -> Result<(u32, Cursor, u32), Failure> {
         let id = id_of(take(&mut packet, 4)?);
         let rows = take(&mut packet, 4)?.get_u32_le();
         let cursor = self.with_id(id)?.cursor.take().ok_or_else(|| Failure::no_cursor(id))?;

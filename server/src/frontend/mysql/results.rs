@@ -28,7 +28,7 @@ const TEXT_CHARS: u32 = 65_535;
 
 /// How values are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub(super) enum Form {
     /// As text: of a statement that is sent as it is.
     Text,
     /// Of a prepared one.
@@ -37,7 +37,7 @@ pub enum Form {
 
 /// What is said at the end of a result, or in the place of one.
 #[derive(Debug, Clone, Copy)]
-pub struct End {
+pub(super) struct End {
     /// How the session is.
     pub status: StatusFlags,
     /// What SHOW WARNINGS has.
@@ -58,12 +58,12 @@ impl End {
     }
 
     /// What is said of a statement without rows.
-    pub fn done(self) -> Vec<u8> {
+    pub(super) fn done(self) -> Vec<u8> {
         self.ok(0x00)
     }
 
     /// What ends columns or rows, as those know it who know no other way.
-    pub fn old(self) -> Vec<u8> {
+    pub(super) fn old(self) -> Vec<u8> {
         let mut packet = vec![0xfe];
         packet.put_u16_le(self.warnings());
         packet.put_u16_le(self.status.bits());
@@ -71,13 +71,13 @@ impl End {
     }
 
     /// What ends rows.
-    pub fn of_rows(self, is_old: bool) -> Vec<u8> {
+    pub(super) fn of_rows(self, is_old: bool) -> Vec<u8> {
         if is_old { self.old() } else { self.ok(0xfe) }
     }
 }
 
 /// Columns, as they are described before their rows.
-pub fn definitions(schema: &Schema, origins: &[Origin]) -> impl Iterator<Item = Vec<u8>> {
+pub(super) fn definitions(schema: &Schema, origins: &[Origin]) -> impl Iterator<Item = Vec<u8>> {
     schema.fields().iter().enumerate().map(|(at, field)| definition(field, origins.get(at)))
 }
 
@@ -93,7 +93,7 @@ fn definition(field: &Field, origin: Option<&Origin>) -> Vec<u8> {
 }
 
 /// The place of a value that is not known yet.
-pub fn parameter() -> Vec<u8> {
+pub(super) fn parameter() -> Vec<u8> {
     described("?", None, (ColumnType::MYSQL_TYPE_VAR_STRING, BINARY, 0, 0, ColumnFlags::empty()))
 }
 
@@ -151,7 +151,7 @@ fn of_type(of: Type) -> Described {
 }
 
 /// The columns of a result, and where they are from.
-pub fn put_columns(wire: &mut Wire, (schema, origins): (&Schema, &[Origin]), end: Option<End>) {
+pub(super) fn put_columns(wire: &mut Wire, (schema, origins): (&Schema, &[Origin]), end: Option<End>) {
     let mut count = Vec::new();
     count.put_lenenc_int(schema.fields().len() as u64);
     wire.put(&count);
@@ -162,7 +162,7 @@ pub fn put_columns(wire: &mut Wire, (schema, origins): (&Schema, &[Origin]), end
 }
 
 /// A statement that was prepared: its number, what is said of each value that it wants, and of each column that it will have.
-pub fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2], end: Option<End>) {
+pub(super) fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2], end: Option<End>) {
     let [values, columns] = described.each_ref().map(|all| u16::try_from(all.len()).unwrap_or(u16::MAX));
     let mut packet = vec![0];
     packet.put_u32_le(id);
@@ -181,7 +181,7 @@ pub fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2], end:
 
 /// Rows on their way, in the form that values are read from.
 #[derive(Debug)]
-pub struct Rows {
+pub(super) struct Rows {
     values: BatchValues,
     left: Range<usize>,
 }
@@ -191,12 +191,12 @@ impl Rows {
     ///
     /// # Errors
     /// When a column is of a type that no result has.
-    pub fn new(batch: &RecordBatch) -> Result<Self, unum_sql::Error> {
+    pub(super) fn new(batch: &RecordBatch) -> Result<Self, unum_sql::Error> {
         Ok(Self { values: BatchValues::of(batch)?, left: 0..batch.num_rows() })
     }
 
     /// Whether some are not put yet.
-    pub fn are_left(&self) -> bool {
+    pub(super) fn are_left(&self) -> bool {
         !self.left.is_empty()
     }
 
@@ -204,7 +204,7 @@ impl Rows {
     ///
     /// # Errors
     /// As of [`Rows::new`].
-    pub fn encode(&mut self, form: Form, mut sink: impl FnMut(&[u8]) -> bool) -> Result<(), unum_sql::Error> {
+    pub(super) fn encode(&mut self, form: Form, mut sink: impl FnMut(&[u8]) -> bool) -> Result<(), unum_sql::Error> {
         let (columns, types) = (self.values.columns()?, self.values.types().collect::<Vec<_>>());
         let (mut packet, mut left) = (Vec::new(), self.left.clone());
         for row in left.by_ref() {
@@ -297,7 +297,7 @@ fn moment(time: NaiveDateTime) -> Binary {
 }
 
 /// The rows of two columns of text.
-pub fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, unum_sql::Error> {
+pub(super) fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, unum_sql::Error> {
     let rows = Rows::new(batch)?;
     let columns = rows.values.columns()?;
     let [first, second] = columns.as_slice() else { return Ok(Vec::new()) };

@@ -50,7 +50,7 @@ pub struct Services {
 
 /// A connection of somebody who came in.
 #[derive(Debug)]
-pub struct Session<'a> {
+pub(super) struct Session<'a> {
     services: &'a Services,
     connection: &'a OpenConnection,
     wire: Wire,
@@ -99,7 +99,7 @@ impl From<unum_sql::Error> for Ended {
 
 impl<'a> Session<'a> {
     /// The session of a guest, who and his client can do so much.
-    pub fn new(
+    pub(super) fn new(
         (services, connection): (&'a Services, &'a OpenConnection),
         mut wire: Wire,
         (host, shown, both): (IpAddr, Option<Principal>, CapabilityFlags),
@@ -124,7 +124,7 @@ impl<'a> Session<'a> {
     }
 
     /// Answers until the client goes, or has to.
-    pub async fn run(mut self, schema: Option<String>, stop: &CancellationToken) -> Result<(), Broken> {
+    pub(super) async fn run(mut self, schema: Option<String>, stop: &CancellationToken) -> Result<(), Broken> {
         if let Some(schema) = schema {
             match self.use_schema(&schema).await {
                 Ok(()) => {}

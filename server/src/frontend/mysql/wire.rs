@@ -12,7 +12,7 @@ use unum_proto::model::Principal;
 use unum_proto::pki::tls::Certificates;
 
 use super::compression::{Compressed, Method};
-pub use super::packet::{Broken, PACKET_BYTES_MAX};
+pub(super) use super::packet::{Broken, PACKET_BYTES_MAX};
 use super::packet::{HEAD_BYTES, PAYLOAD_BYTES_MAX, length};
 use crate::frontend::connections::Connection;
 use crate::frontend::revocations::Revocations;

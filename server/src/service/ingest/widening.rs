@@ -8,7 +8,7 @@ use crate::service::builtin_tables;
 const NOTES_MAX: usize = 8;
 
 /// Compares a push with the catalog before it is applied. The notes name no other node, which the publisher may not see.
-pub fn notes(state: &State, push: &Push) -> Vec<String> {
+pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
     let mut notes = Vec::new();
     let node = &push.node.key;
     for pushed in &push.tables {

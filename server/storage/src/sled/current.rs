@@ -32,12 +32,12 @@ fn stores(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
 }
 
 /// Whether there is no store.
-pub fn is_none(dir: &Path) -> Result<bool, Error> {
+pub(super) fn is_none(dir: &Path) -> Result<bool, Error> {
     Ok(stores(dir)?.is_empty())
 }
 
 /// The directory of the store that is in use, or will be. Others, which a crash left behind, are removed.
-pub fn find(dir: &Path) -> Result<PathBuf, Error> {
+pub(super) fn find(dir: &Path) -> Result<PathBuf, Error> {
     let (path, stores) = (dir.join(FILE), stores(dir)?);
     let is_there = |number: u64| stores.iter().any(|(known, _)| *known == number);
     let current = match std::fs::read_to_string(&path) {
@@ -64,13 +64,13 @@ pub fn find(dir: &Path) -> Result<PathBuf, Error> {
 }
 
 /// A directory for a new store.
-pub fn next(dir: &Path) -> Result<PathBuf, Error> {
+pub(super) fn next(dir: &Path) -> Result<PathBuf, Error> {
     let last = stores(dir)?.into_iter().map(|(number, _)| number).max();
     Ok(dir.join(format!("{FIRST}.{}", last.unwrap_or(0) + 1)))
 }
 
 /// Writes the name of a store, which is not yet the one in use.
-pub fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
+pub(super) fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
     let path = dir.join(WRITTEN);
     let name = store.file_name().unwrap_or_default().to_string_lossy();
     let written = File::create(&path).and_then(|mut file| {
@@ -82,7 +82,7 @@ pub fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
 }
 
 /// From now on it is the one in use, after a loss of power, too.
-pub fn take_over(dir: &Path) -> Result<(), Error> {
+pub(super) fn take_over(dir: &Path) -> Result<(), Error> {
     let path = dir.join(FILE);
     std::fs::rename(dir.join(WRITTEN), &path).map_err(|e| io(&path, &e))?;
     sync_dir(dir)

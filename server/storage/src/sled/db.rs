@@ -27,7 +27,7 @@ type Trees = (sled::Db, [sled::Tree; 3]);
 
 /// An open directory.
 #[derive(Debug)]
-pub struct SledDb {
+pub(super) struct SledDb {
     pub dir: PathBuf,
     trees: [sled::Tree; 3],
     db: sled::Db,
@@ -37,7 +37,7 @@ pub struct SledDb {
 
 impl SledDb {
     /// Opens or makes the trees in a directory, with what they have on the medium.
-    pub fn open(dir: PathBuf) -> Result<Self, Error> {
+    pub(super) fn open(dir: PathBuf) -> Result<Self, Error> {
         std::fs::create_dir_all(&dir).map_err(|e| io(&dir, &e))?;
         remove_half_made_snapshots(&dir)?;
         let (db, trees) = open_or_set_snapshots_aside(&dir)?;
@@ -50,17 +50,17 @@ impl SledDb {
         Ok(opened)
     }
 
-    pub fn tree(&self, tree: Tree) -> &sled::Tree {
+    pub(super) fn tree(&self, tree: Tree) -> &sled::Tree {
         &self.trees[tree as usize]
     }
 
-    pub fn scan(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Pairs, Error> {
+    pub(super) fn scan(&self, tree: Tree, from: &[u8], to: &[u8]) -> Result<Pairs, Error> {
         let pairs: Pairs = self.tree(tree).range(from..to).map(pair).collect::<Result<_, _>>().map_err(from_sled)?;
         self.settle(tree, pairs.iter().map(|(key, value)| (key, value.len())))?;
         Ok(pairs)
     }
 
-    pub fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    pub(super) fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let value = self.tree(tree).get(key).map_err(from_sled)?.map(|value| value.to_vec());
         self.settle(tree, value.iter().map(|value| (key, value.len())))?;
         Ok(value)
@@ -77,7 +77,7 @@ impl SledDb {
     }
 
     /// What a tree has after that key, up to so many bytes, but one pair at least.
-    pub fn after(&self, tree: Tree, key: Option<&[u8]>, bytes: usize) -> Result<Pairs, Error> {
+    pub(super) fn after(&self, tree: Tree, key: Option<&[u8]>, bytes: usize) -> Result<Pairs, Error> {
         let from = key.map_or(Bound::Unbounded, Bound::Excluded);
         let mut left = Some(bytes);
         let fits = |pair: &Result<(Vec<u8>, Vec<u8>), _>| {
@@ -92,7 +92,7 @@ impl SledDb {
         Ok(pairs)
     }
 
-    pub fn write(&self, tree: Tree, writes: impl IntoIterator<Item = Write>) -> Result<(), Error> {
+    pub(super) fn write(&self, tree: Tree, writes: impl IntoIterator<Item = Write>) -> Result<(), Error> {
         let (mut batch, mut large) = (sled::Batch::default(), Vec::new());
         for (key, value) in writes {
             match value {
@@ -109,7 +109,7 @@ impl SledDb {
         self.settle(tree, large.into_iter())
     }
 
-    pub fn sync(&self) -> Result<(), Error> {
+    pub(super) fn sync(&self) -> Result<(), Error> {
         self.db.flush().map_err(from_sled)?;
         if planted(Bug::AckBeforeSync) {
             return Ok(());
@@ -118,7 +118,7 @@ impl SledDb {
     }
 
     /// Closes it and removes its directory. sled's own threads write there until they give its lock up.
-    pub fn remove(self) -> Result<(), Error> {
+    pub(super) fn remove(self) -> Result<(), Error> {
         let Self { dir, trees, db, file } = self;
         drop((trees, db));
         let started = Instant::now();
@@ -134,7 +134,7 @@ fn pair(pair: Result<(sled::IVec, sled::IVec), sled::Error>) -> Result<(Vec<u8>,
 }
 
 /// The entries of a directory are on the medium when it returns.
-pub fn sync_dir(dir: &Path) -> Result<(), Error> {
+pub(super) fn sync_dir(dir: &Path) -> Result<(), Error> {
     File::open(dir).and_then(|open| open.sync_all()).map_err(|e| io(dir, &e))
 }
 
@@ -202,11 +202,11 @@ fn files(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, Erro
     Ok(paths.into_iter().filter(named).collect())
 }
 
-pub fn io(path: &Path, error: &std::io::Error) -> Error {
+pub(super) fn io(path: &Path, error: &std::io::Error) -> Error {
     Error::Io(format!("{}: {error}", path.display()))
 }
 
-pub fn from_sled(error: sled::Error) -> Error {
+pub(super) fn from_sled(error: sled::Error) -> Error {
     match error {
         sled::Error::Corruption { .. } | sled::Error::ReportableBug(_) => Error::Corrupt(error.to_string()),
         // Every build so far has written the same: it is not another version's, it is damaged.

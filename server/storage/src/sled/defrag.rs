@@ -16,7 +16,7 @@ const UNSYNCED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// A store that does not have all yet.
 #[derive(Debug)]
-pub struct Defragmenter {
+pub(super) struct Defragmenter {
     pub opened: SledDb,
     /// The tree that is copied, by its place in [`TREES`], and the last key that was: all up to there is here.
     at: (usize, Option<Vec<u8>>),
@@ -24,7 +24,7 @@ pub struct Defragmenter {
 }
 
 impl Defragmenter {
-    pub fn begin(dir: PathBuf) -> Result<Self, Error> {
+    pub(super) fn begin(dir: PathBuf) -> Result<Self, Error> {
         Ok(Self { opened: SledDb::open(dir)?, at: (0, None), unsynced_bytes: 0 })
     }
 
@@ -35,19 +35,19 @@ impl Defragmenter {
     }
 
     /// What was written to the store in use.
-    pub fn follow(&self, tree: Tree, writes: &[Write]) -> Result<(), Error> {
+    pub(super) fn follow(&self, tree: Tree, writes: &[Write]) -> Result<(), Error> {
         let here: Vec<_> = writes.iter().filter(|(key, _)| self.has(tree, key)).cloned().collect();
         if here.is_empty() { Ok(()) } else { self.opened.write(tree, here) }
     }
 
     /// What comes next of the store in use; none when it has all.
-    pub fn wants(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
+    pub(super) fn wants(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
         let (at, last) = &self.at;
         TREES.get(*at).map(|tree| from.after(*tree, last.as_deref(), bytes)).transpose()
     }
 
     /// Takes that.
-    pub fn take(&mut self, pairs: Pairs) -> Result<(), Error> {
+    pub(super) fn take(&mut self, pairs: Pairs) -> Result<(), Error> {
         let (at, _) = self.at;
         let Some((last, _)) = pairs.last() else {
             self.at = (at + 1, None);

@@ -26,7 +26,7 @@ const SET_LIMIT_PER_4_KEYS: Duration = Duration::from_secs(1);
 
 /// Whose settings they are, and who sets them.
 #[derive(Debug)]
-pub struct Settings {
+pub(super) struct Settings {
     pub sources: Vec<Numbered>,
     pub shared: Shared,
     pub feeder: Feeder,
@@ -52,7 +52,7 @@ struct Setter {
 type Known = BTreeMap<String, (usize, ConfigEntry)>;
 
 /// What SQL wants of the node is set by its sources, as long as the name is this agent's.
-pub fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
+pub(super) fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
     let file = |source: &Numbered| {
         Some(DatabaseFile::of(&source.spec, program)?.map(|file| (source.number, Mutex::new(file))))
     };

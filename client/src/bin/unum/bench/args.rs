@@ -15,7 +15,7 @@ use crate::Connection;
 /// bench_tidb, bench_tiflash and bench_tikv. These nodes remain in the catalog, so use a dedicated cluster.
 /// The fleet workload pushes nodes of the type bench_fleet instead, and record only reads.
 #[derive(Debug, Args)]
-pub struct BenchArgs {
+pub(crate) struct BenchArgs {
     /// Workload to run.
     #[arg(value_enum)]
     pub(super) work: Work,
@@ -92,7 +92,7 @@ fn interval(text: &str) -> Result<Duration, String> {
 
 /// What `unum bench` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Work {
+pub(super) enum Work {
     /// Select all columns of one node by ID, with a different ID each time.
     PointSelect,
     /// Select one value by key from a two-column table.
@@ -117,7 +117,7 @@ pub enum Work {
 
 /// How results are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub enum ReportFormat {
+pub(super) enum ReportFormat {
     /// Human-readable table.
     #[default]
     Table,
@@ -127,7 +127,7 @@ pub enum ReportFormat {
 
 /// Which replica is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Which {
+pub(super) enum Which {
     /// The leader.
     Leader,
     /// The first follower.

@@ -24,7 +24,7 @@ const DESCRIPTORS_BESIDE: u64 = 128;
 
 /// Fans out again and again; an operation is a whole fan-out. `hanging` of the endpoints take the call and never answer:
 /// an answer without them is not an error, for that is all that a fan-out can do.
-pub async fn run(
+pub(super) async fn run(
     nodes: u32,
     row: &TableSnapshot,
     hanging: u32,

@@ -17,7 +17,7 @@ const DIGITS: u8 = 3;
 
 /// What came of a load.
 #[derive(Debug, Clone)]
-pub struct Measured {
+pub(super) struct Measured {
     /// Latencies of what succeeded, microseconds.
     pub latencies: Histogram<u64>,
     /// What failed.
@@ -31,11 +31,11 @@ pub struct Measured {
 /// Takes down what comes of a load. Clones share it: a histogram is large, and one for each of 10,000 nodes would be
 /// most of what a bench does.
 #[derive(Debug, Clone)]
-pub struct Recorder(Arc<Mutex<Measured>>);
+pub(super) struct Recorder(Arc<Mutex<Measured>>);
 
 impl Recorder {
     /// Nothing yet.
-    pub fn new() -> Self {
+    pub(super) fn new() -> Self {
         let latencies = Histogram::new_with_bounds(1, LATENCY_US_MAX, DIGITS).expect("the bounds are legal");
         let measured = Measured { latencies, errors: 0, first_error: None, took: Duration::ZERO };
         Self(Arc::new(Mutex::new(measured)))
@@ -46,7 +46,7 @@ impl Recorder {
     }
 
     /// One operation more, which began then, or should have.
-    pub fn add<T>(&self, since: Instant, result: Result<T, Error>) {
+    pub(super) fn add<T>(&self, since: Instant, result: Result<T, Error>) {
         let took = since.elapsed();
         match result {
             Ok(_) => self.measured().latencies.saturating_record(took.as_micros() as u64),
@@ -61,7 +61,7 @@ impl Recorder {
     }
 
     /// All of it, once what ran side by side since then has ended.
-    pub async fn sum(self, tasks: Vec<tokio::task::JoinHandle<()>>, started: Instant) -> Measured {
+    pub(super) async fn sum(self, tasks: Vec<tokio::task::JoinHandle<()>>, started: Instant) -> Measured {
         for task in tasks {
             if let Err(panicked) = task.await {
                 self.failed(panicked.to_string());
@@ -74,7 +74,7 @@ impl Recorder {
 }
 
 /// Does something with each item, so many at a time; the results are in the order of the items.
-pub async fn each<T, R>(
+pub(super) async fn each<T, R>(
     items: Vec<T>,
     at_a_time: usize,
     what: impl AsyncFn(T) -> Result<R, Error>,

@@ -20,7 +20,7 @@ use std::time::Duration;
 use unum_host::Program;
 use unum_sdk::Error;
 
-pub use self::args::BenchArgs;
+pub(crate) use self::args::BenchArgs;
 use self::args::{Which, Work};
 use self::clients::Clients;
 use self::load::Measured;
@@ -33,7 +33,7 @@ use self::work::Askers;
 /// How often a node pushes in the mixed work.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 
-pub async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
+pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
         if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet) {
             return Err(Error::Refused(format!(

@@ -22,7 +22,7 @@ const PROCESSES: i64 = 2;
 const LABELS: i64 = 5;
 
 /// Nodes that do not exist, each with this host's `node_info` under its own name.
-pub struct Nodes {
+pub(super) struct Nodes {
     count: u32,
     template: TableSnapshot,
     /// Bytes that a row has too few.
@@ -35,7 +35,7 @@ pub struct Nodes {
 
 /// What each of them pushes.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Pushed {
+pub(super) struct Pushed {
     /// So many tables.
     pub tables: u8,
     /// A value under its id besides.
@@ -72,7 +72,7 @@ impl Texts {
 
 impl Nodes {
     /// So many nodes, with rows of so many bytes.
-    pub async fn new(program: &Program, count: u32, row_bytes: u32, pushed: Pushed) -> Result<Self, Error> {
+    pub(super) async fn new(program: &Program, count: u32, row_bytes: u32, pushed: Pushed) -> Result<Self, Error> {
         let (template, _) = HostTables::new(program, 0).collect_info(&description(0)?).await?;
         let bytes: usize = template.rows[0].iter().map(Value::bytes).sum();
         let row_bytes = row_bytes as usize;
@@ -81,17 +81,17 @@ impl Nodes {
     }
 
     /// How many there are.
-    pub fn count(&self) -> u32 {
+    pub(super) fn count(&self) -> u32 {
         self.count
     }
 
     /// The id of one of them.
-    pub fn id(number: u32) -> String {
+    pub(super) fn id(number: u32) -> String {
         format!("n{number:06}")
     }
 
     /// `node_info` of one of them; `busy` tells one push from the next.
-    pub fn node_info(&self, number: u32, busy: u64) -> TableSnapshot {
+    pub(super) fn node_info(&self, number: u32, busy: u64) -> TableSnapshot {
         let mut table = self.template.clone();
         let position = |name: &str| table.schema.position(name);
         let cells = [
@@ -137,7 +137,7 @@ impl Nodes {
     }
 
     /// What one of them pushes the `turn`-th time.
-    pub fn tables(&self, number: u32, turn: u64) -> Result<Vec<TableSnapshot>, Error> {
+    pub(super) fn tables(&self, number: u32, turn: u64) -> Result<Vec<TableSnapshot>, Error> {
         let Pushed { tables, value, unchanged } = self.pushed;
         let turn = if unchanged { 0 } else { turn };
         let mut all = vec![self.node_info(number, turn)];
@@ -154,7 +154,7 @@ impl Nodes {
     }
 
     /// Pushes each node once; returns their publishers in order.
-    pub async fn push_all(&self, clients: &Clients<'_>) -> Result<Vec<Publisher>, Error> {
+    pub(super) async fn push_all(&self, clients: &Clients<'_>) -> Result<Vec<Publisher>, Error> {
         let connections = clients.shared(self.count as usize, PUBLISHERS_PER_CONNECTION)?;
         // Those of an earlier bench are live for a day.
         let publisher =

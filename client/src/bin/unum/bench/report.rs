@@ -10,7 +10,7 @@ use super::server_metrics::Usage;
 
 /// One work's result.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub(super) struct Report {
     system: &'static str,
     work: String,
     replica: String,
@@ -40,7 +40,7 @@ pub struct Report {
 
 impl Report {
     /// What was measured of a work, and what the replicas used meanwhile.
-    pub fn new(work: &str, args: &BenchArgs, measured: Measured, used: Option<Usage>) -> Self {
+    pub(super) fn new(work: &str, args: &BenchArgs, measured: Measured, used: Option<Usage>) -> Self {
         let Measured { latencies, errors, first_error, took } = measured;
         let name =
             |value: Option<clap::builder::PossibleValue>| value.map_or_else(String::new, |v| v.get_name().to_owned());
@@ -75,7 +75,7 @@ fn round(number: f64) -> f64 {
 
 impl ReportFormat {
     /// All results, without a newline at the end.
-    pub fn render(self, reports: &[Report]) -> String {
+    pub(super) fn render(self, reports: &[Report]) -> String {
         match self {
             Self::Json => {
                 let line = |report| serde_json::to_string(report).expect("numbers and text encode");

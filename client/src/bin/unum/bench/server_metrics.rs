@@ -14,7 +14,7 @@ const BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// What all replicas together used.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Usage {
+pub(super) struct Usage {
     /// CPU time, seconds.
     pub cpu_s: f64,
     /// Bytes that went to the disk.
@@ -27,7 +27,7 @@ pub struct Usage {
 
 impl Usage {
     /// What the replicas at these HTTP addresses used since they started; none if no address is named.
-    pub async fn of_all(addresses: &[String]) -> Result<Option<Self>, Error> {
+    pub(super) async fn of_all(addresses: &[String]) -> Result<Option<Self>, Error> {
         let mut sum = Self::default();
         for addr in addresses {
             let refused =
@@ -45,7 +45,7 @@ impl Usage {
     }
 
     /// What was used since then.
-    pub fn since(&self, before: &Self) -> Self {
+    pub(super) fn since(&self, before: &Self) -> Self {
         Self {
             cpu_s: self.cpu_s - before.cpu_s,
             written_bytes: self.written_bytes - before.written_bytes,

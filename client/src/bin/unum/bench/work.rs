@@ -47,7 +47,7 @@ fn rows_min(work: Work, nodes: u32) -> usize {
 }
 
 /// The clients that select, and how long each may wait.
-pub struct Askers {
+pub(super) struct Askers {
     pub clients: Vec<Asking>,
     pub timeout: Duration,
 }
@@ -82,7 +82,7 @@ impl Selected {
 }
 
 /// One statement after the other's answer, on each client.
-pub async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, time: Duration) -> Measured {
+pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, time: Duration) -> Measured {
     let selected = Selected { work, nodes: nodes.count(), within: askers.timeout };
     let (recorder, started) = (Recorder::new(), Instant::now());
     let task = |(mut client, first): (Asking, u32)| {
@@ -103,7 +103,7 @@ pub async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, time: Durat
 }
 
 /// Point selects, each at its time: one that waits for a client counts its waiting.
-pub async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64, time: Duration) -> Measured {
+pub(super) async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64, time: Duration) -> Measured {
     let selected = Selected { work: Work::PointSelect, nodes: nodes.count(), within: askers.timeout };
     let count = askers.clients.len();
     let (recorder, started) = (Recorder::new(), Instant::now());
@@ -128,7 +128,7 @@ pub async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64, time: 
 }
 
 /// Pushes: at a rate each node at its times, otherwise `in_flight` at a time, a node after the other.
-pub async fn push(
+pub(super) async fn push(
     nodes: &Arc<Nodes>,
     publishers: Vec<Publisher>,
     rate: Option<f64>,

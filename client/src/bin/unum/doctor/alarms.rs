@@ -3,17 +3,17 @@
 use super::report::Verdict::{self, Failed, Warning};
 use super::survey::Alarm;
 
-pub const QUORUM: &str = "quorum";
-pub const PEER_LATENCY: &str = "peer latency";
-pub const DISK: &str = "disk";
-pub const CERTIFICATES: &str = "certificates";
-pub const OTHER: &str = "other alarms";
+pub(super) const QUORUM: &str = "quorum";
+pub(super) const PEER_LATENCY: &str = "peer latency";
+pub(super) const DISK: &str = "disk";
+pub(super) const CERTIFICATES: &str = "certificates";
+pub(super) const OTHER: &str = "other alarms";
 
 const REISSUE: &str = "run `unum cert issue replica/ID --host HOST --authority DIR --out DIR`, install the files and \
                        send SIGHUP; see docs/SECURITY.md#certificate-expiry-and-rotation";
 
 /// Returns the name of the check, the verdict and the remedy.
-pub fn classify(alarm: &Alarm) -> (&'static str, Verdict, &'static str) {
+pub(super) fn classify(alarm: &Alarm) -> (&'static str, Verdict, &'static str) {
     match alarm.name.as_str() {
         "silent" => (QUORUM, Failed, "start that replica and check that its peer port is open, or replace it"),
         "no_leader" => (QUORUM, Failed, "start the missing voters and check that their peer ports are open"),

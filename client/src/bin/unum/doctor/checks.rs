@@ -22,7 +22,7 @@ const VERSION_WITHOUT_LATENCY: &str = "0.1.0";
 const FIX_QUORUM: &str = "resolve the problems under quorum, then run `unum doctor` again";
 const FIX_QUERY: &str = "resolve that error, then run `unum doctor` again";
 
-pub fn all(survey: &Survey) -> Vec<Check> {
+pub(super) fn all(survey: &Survey) -> Vec<Check> {
     let disk = Check::new(DISK, "no replica reports a full or slow disk");
     vec![
         with_alarms(quorum(survey), QUORUM, survey),

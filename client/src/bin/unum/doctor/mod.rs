@@ -12,7 +12,7 @@ use unum_sdk::{Certificates, Error};
 use self::report::Verdict;
 use crate::{Connection, print};
 
-pub async fn run(connection: Connection) -> Result<(), Error> {
+pub(crate) async fn run(connection: Connection) -> Result<(), Error> {
     // An invalid certificate is a finding here, so it must not stop the examination.
     let certificates = connection.certificates()?;
     let survey = survey::collect(&connection, certificates.clone()).await?;

@@ -14,7 +14,7 @@ use crate::Connection;
 const CLOCK_READINGS: usize = 3;
 
 #[derive(Debug)]
-pub struct Survey {
+pub(super) struct Survey {
     /// The replicas that responded, each once.
     pub replicas: Vec<Replica>,
     /// The endpoints that did not respond, with the reason.
@@ -27,7 +27,7 @@ pub struct Survey {
 }
 
 #[derive(Debug)]
-pub struct Replica {
+pub(super) struct Replica {
     pub status: ReplicaStatus,
     pub clock: Result<Clock, String>,
     /// The alarms that this replica raised. Its copies of other replicas' alarms can be outdated.
@@ -36,7 +36,7 @@ pub struct Replica {
 
 /// A replica's wall clock relative to this host's.
 #[derive(Debug, Clone, Copy)]
-pub struct Clock {
+pub(super) struct Clock {
     /// Positive if the replica is ahead.
     pub offset_s: f64,
     /// Half of the round trip, which bounds the measurement error.
@@ -44,7 +44,7 @@ pub struct Clock {
 }
 
 #[derive(Debug)]
-pub struct Alarm {
+pub(super) struct Alarm {
     pub name: String,
     pub value: u64,
     pub message: String,
@@ -52,23 +52,23 @@ pub struct Alarm {
 
 impl Survey {
     /// The status of the replica with the most recent knowledge of the cluster.
-    pub fn newest(&self) -> Option<&ReplicaStatus> {
+    pub(super) fn newest(&self) -> Option<&ReplicaStatus> {
         let statuses = self.replicas.iter().map(|replica| &replica.status);
         statuses.max_by_key(|status| (status.cluster_id.is_some(), status.revision, status.term))
     }
 
-    pub fn members(&self) -> &[MemberStatus] {
+    pub(super) fn members(&self) -> &[MemberStatus] {
         self.newest().map_or(&[], |status| &status.members)
     }
 
     /// The members that did not respond.
-    pub fn missing(&self) -> Vec<ReplicaId> {
+    pub(super) fn missing(&self) -> Vec<ReplicaId> {
         let ids = self.members().iter().map(|member| member.id);
         ids.filter(|id| !self.replicas.iter().any(|replica| replica.status.replica == *id)).collect()
     }
 }
 
-pub async fn collect(connection: &Connection, certificates: Option<Certificates>) -> Result<Survey, Error> {
+pub(super) async fn collect(connection: &Connection, certificates: Option<Certificates>) -> Result<Survey, Error> {
     let builder = connection.builders(certificates.clone())?;
     let not_asked = || "no replica responded".to_owned();
     let mut survey = Survey {
@@ -162,6 +162,6 @@ async fn read_alarms(client: &Client, status: &ReplicaStatus) -> Result<Vec<Alar
 }
 
 /// This host's wall clock.
-pub fn unix_time() -> Duration {
+pub(super) fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

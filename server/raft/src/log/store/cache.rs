@@ -15,7 +15,7 @@ const CACHE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The log's state in memory.
 #[derive(Debug, Default)]
-pub struct Shared {
+pub(super) struct Shared {
     pub vote: Option<Vote>,
     /// The last entry that is known to be committed.
     pub committed: Option<LogId>,
@@ -44,7 +44,7 @@ struct Cached {
 }
 
 /// What an entry costs in memory and, roughly, in the store.
-pub fn entry_bytes(entry: &Entry) -> usize {
+pub(super) fn entry_bytes(entry: &Entry) -> usize {
     const OVERHEAD: usize = 64;
     OVERHEAD
         + match &entry.payload {
@@ -55,38 +55,38 @@ pub fn entry_bytes(entry: &Entry) -> usize {
 
 impl Shared {
     /// A log with nothing after its last purged entry.
-    pub fn new(vote: Option<Vote>, purged: Option<(LogId, u64)>) -> Self {
+    pub(super) fn new(vote: Option<Vote>, purged: Option<(LogId, u64)>) -> Self {
         Self { vote, purged, last: purged, ..Self::default() }
     }
 
     /// Whether nothing was ever written.
-    pub fn is_new(&self) -> bool {
+    pub(super) fn is_new(&self) -> bool {
         self.vote.is_none() && self.last.is_none()
     }
 
     /// The index past the last entry.
-    pub fn end(&self) -> u64 {
+    pub(super) fn end(&self) -> u64 {
         self.last.map_or(0, |(last, _)| last.index + 1)
     }
 
     /// The first index that was not purged.
-    pub fn start(&self) -> u64 {
+    pub(super) fn start(&self) -> u64 {
         self.purged.map_or(0, |(purged, _)| purged.index + 1)
     }
 
     /// The chain up to the last entry.
-    pub fn last_chain(&self) -> u64 {
+    pub(super) fn last_chain(&self) -> u64 {
         self.last.map_or(chain::SEED, |(_, chain)| chain)
     }
 
     /// What the store must at least have once all this is synced.
-    pub fn high_water(&self) -> HighWater {
+    pub(super) fn high_water(&self) -> HighWater {
         let committed = self.committed.min(self.last.map(|(last, _)| last));
         HighWater { last: self.last, vote: self.vote, committed }
     }
 
     /// Adds an entry at the end.
-    pub fn push(&mut self, entry: Entry, chain: u64) {
+    pub(super) fn push(&mut self, entry: Entry, chain: u64) {
         let bytes = entry_bytes(&entry);
         let term = entry.log_id.leader_id.term;
         if self.terms.last_key_value().is_none_or(|(_, last)| *last != term) {
@@ -100,34 +100,34 @@ impl Shared {
     }
 
     /// The cached entries in `[start, end)`; none if the first of them is not cached.
-    pub fn cached(&self, start: u64, end: u64) -> Option<impl Iterator<Item = Entry> + '_> {
+    pub(super) fn cached(&self, start: u64, end: u64) -> Option<impl Iterator<Item = Entry> + '_> {
         (self.first_cached(end) <= start).then(|| self.cache.range(start..end).map(|(_, cached)| cached.entry.clone()))
     }
 
     /// The first index that is cached; `end` if none is.
-    pub fn first_cached(&self, end: u64) -> u64 {
+    pub(super) fn first_cached(&self, end: u64) -> u64 {
         self.cache.keys().next().copied().unwrap_or(end)
     }
 
     /// The chain up to an entry, if it is known without asking the store.
-    pub fn chain_at(&self, index: u64) -> Option<u64> {
+    pub(super) fn chain_at(&self, index: u64) -> Option<u64> {
         let end = [self.purged, self.last].into_iter().flatten().find(|(log_id, _)| log_id.index == index);
         end.map(|(_, chain)| chain).or_else(|| self.cache.get(&index).map(|cached| cached.chain))
     }
 
     /// The term of an entry that is there.
-    pub fn term_at(&self, index: u64) -> Option<u64> {
+    pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         let is_there = (self.start()..self.end()).contains(&index);
         self.terms.range(..=index).next_back().filter(|_| is_there).map(|(_, term)| *term)
     }
 
     /// The fingerprint of the entry at this index, unless it is purged or missing.
-    pub fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
+    pub(super) fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
         Some(Fingerprint { id: log_id(self.term_at(index)?, index), hash: *self.hashes.get(&index)? })
     }
 
     /// Removes entries after `last`.
-    pub fn truncate(&mut self, last: Option<(LogId, u64)>) {
+    pub(super) fn truncate(&mut self, last: Option<(LogId, u64)>) {
         let from = last.map_or(0, |(last, _)| last.index + 1);
         self.forget(from..);
         self.written = self.written.min(from);
@@ -138,7 +138,7 @@ impl Shared {
     }
 
     /// Removes entries up to `purged`, which may be past the last one.
-    pub fn purge(&mut self, purged: (LogId, u64)) {
+    pub(super) fn purge(&mut self, purged: (LogId, u64)) {
         self.forget(..=purged.0.index);
         self.sizes = self.sizes.split_off(&(purged.0.index + 1));
         self.hashes = self.hashes.split_off(&(purged.0.index + 1));
@@ -163,7 +163,7 @@ impl Shared {
     }
 
     /// Drops the oldest cached entries below `written` until the bound holds.
-    pub fn evict(&mut self, written: u64) {
+    pub(super) fn evict(&mut self, written: u64) {
         self.written = self.written.max(written.min(self.end()));
         while self.cache_bytes > CACHE_BYTES_MAX {
             match self.cache.first_key_value() {
@@ -175,7 +175,7 @@ impl Shared {
 
     /// Drops the cached entries that were there already when this was last called: whoever still wants them is late. A replica that has little
     /// to do keeps nothing for nobody.
-    pub fn cool(&mut self) {
+    pub(super) fn cool(&mut self) {
         self.forget(..self.old.min(self.written));
         self.old = self.end();
     }
@@ -185,19 +185,19 @@ impl Shared {
     }
 
     /// Bytes of all entries that were not purged.
-    pub fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         self.bytes_after(self.start().saturating_sub(1))
     }
 
     /// Bytes of the entries after `index`.
-    pub fn bytes_after(&self, index: u64) -> u64 {
+    pub(super) fn bytes_after(&self, index: u64) -> u64 {
         let up_to = self.sizes.range(..=index).next_back().map(|(_, bytes)| *bytes);
         // Without an entry before it, all that is left is after it; the first one's own bytes do not matter.
         self.total_bytes() - up_to.or_else(|| self.sizes.first_key_value().map(|(_, bytes)| *bytes)).unwrap_or(0)
     }
 
     /// The index past the last entry from `start` on that still fits so many bytes; always past one.
-    pub fn end_within(&self, start: u64, end: u64, bytes_max: usize) -> u64 {
+    pub(super) fn end_within(&self, start: u64, end: u64, bytes_max: usize) -> u64 {
         let before = self.sizes.range(..start).next_back().map_or(0, |(_, bytes)| *bytes);
         let limit = before.saturating_add(bytes_max as u64);
         let fits = self.sizes.range(start..end).take_while(|(_, bytes)| **bytes <= limit).last();
@@ -205,7 +205,7 @@ impl Shared {
     }
 
     /// The last index that may go when at most so many bytes and entries are to stay.
-    pub fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
+    pub(super) fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
         let total = self.total_bytes();
         let by_bytes =
             self.sizes.iter().rev().find(|(_, bytes)| total - **bytes >= keep_bytes).map(|(index, _)| *index);

@@ -10,25 +10,25 @@ use crate::log::codec;
 use crate::types::LogId;
 
 /// Before the first entry.
-pub const SEED: u64 = 0;
+pub(super) const SEED: u64 = 0;
 
 /// The chain up to an entry whose bytes are `entry`, after the chain `before`.
-pub fn link(before: u64, entry: &[u8]) -> u64 {
+pub(super) fn link(before: u64, entry: &[u8]) -> u64 {
     xxh3_64_with_seed(entry, before)
 }
 
 /// The chain up to an entry that this replica never had.
-pub fn anew(log_id: &LogId) -> u64 {
+pub(super) fn anew(log_id: &LogId) -> u64 {
     xxh3_64(&codec::encode_purged(log_id, SEED))
 }
 
 /// An entry's record: the chain, then the entry.
-pub fn encode(chain: u64, entry: &[u8]) -> Vec<u8> {
+pub(super) fn encode(chain: u64, entry: &[u8]) -> Vec<u8> {
     [&chain.to_be_bytes()[..], entry].concat()
 }
 
 /// The chain and the entry of a record.
-pub fn decode(record: &[u8]) -> Result<(u64, &[u8]), Error> {
+pub(super) fn decode(record: &[u8]) -> Result<(u64, &[u8]), Error> {
     let (chain, entry) =
         record.split_first_chunk::<8>().ok_or_else(|| Error::Corrupt("a log entry is too short".into()))?;
     Ok((u64::from_be_bytes(*chain), entry))

@@ -39,50 +39,50 @@ const OPENED_ENTRIES: u64 = 32;
 
 /// The log of one replica. Clones read and write the same log.
 #[derive(Debug, Clone)]
-pub struct LogStore {
+pub(crate) struct LogStore {
     store: Store,
     shared: Arc<Mutex<Shared>>,
 }
 
 /// How much log there is.
 #[derive(Debug, Clone)]
-pub struct LogUsage(Arc<Mutex<Shared>>);
+pub(crate) struct LogUsage(Arc<Mutex<Shared>>);
 
 impl LogUsage {
     /// Bytes of all entries, roughly.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.0.lock().bytes()
     }
 
     /// Bytes of the entries after `index`, roughly.
-    pub fn bytes_after(&self, index: u64) -> u64 {
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
         self.0.lock().bytes_after(index)
     }
 
     /// The index past the last entry.
-    pub fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.0.lock().end()
     }
 
     /// See [`Shared::cool`].
-    pub fn cool(&self) {
+    pub(crate) fn cool(&self) {
         self.0.lock().cool();
     }
 
     /// The last index that may go when at most so many bytes and entries are to stay.
-    pub fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
+    pub(crate) fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
         self.0.lock().purgeable(keep_bytes, keep_entries)
     }
 }
 
 /// What this replica has promised to others, or will before it answers them.
 #[derive(Debug, Clone)]
-pub struct StoredVote(Arc<Mutex<Shared>>);
+pub(crate) struct StoredVote(Arc<Mutex<Shared>>);
 
 impl StoredVote {
     /// The vote in the store. Nothing that was answered to another replica belongs to a later term: openraft answers
     /// after the vote is saved.
-    pub fn vote(&self) -> Option<Vote> {
+    pub(crate) fn vote(&self) -> Option<Vote> {
         self.0.lock().vote
     }
 }
@@ -131,7 +131,7 @@ impl LoggedTerms {
 
 impl LogStore {
     /// Opens the log that is in the store, and checks it.
-    pub fn open(store: Store) -> Result<Self, Error> {
+    pub(crate) fn open(store: Store) -> Result<Self, Error> {
         let mark = store.high_water().map(|bytes| codec::decode_high_water(&bytes)).transpose()?;
         let marked = mark.and_then(|mark| mark.last).map(|(last, _)| last.index);
         let (mut shared, chain_at_mark) = read(&store, marked)?;
@@ -150,32 +150,32 @@ impl LogStore {
     }
 
     /// How much log there is, now and later.
-    pub fn usage(&self) -> LogUsage {
+    pub(crate) fn usage(&self) -> LogUsage {
         LogUsage(Arc::clone(&self.shared))
     }
 
     /// What is promised, now and later.
-    pub fn stored_vote(&self) -> StoredVote {
+    pub(crate) fn stored_vote(&self) -> StoredVote {
         StoredVote(Arc::clone(&self.shared))
     }
 
     /// The terms of its entries, now and later.
-    pub fn logged_terms(&self) -> LoggedTerms {
+    pub(crate) fn logged_terms(&self) -> LoggedTerms {
         LoggedTerms(Arc::clone(&self.shared))
     }
 
     /// Whether nothing was ever written.
-    pub fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.shared().is_new()
     }
 
     /// The last purged entry.
-    pub fn purged(&self) -> Option<LogId> {
+    pub(crate) fn purged(&self) -> Option<LogId> {
         self.shared().purged.map(|(purged, _)| purged)
     }
 
     /// The vote, and the chain up to the last entry.
-    pub fn vote_and_chain(&self) -> (Option<Vote>, u64) {
+    pub(crate) fn vote_and_chain(&self) -> (Option<Vote>, u64) {
         let shared = self.shared();
         (shared.vote, shared.last_chain())
     }

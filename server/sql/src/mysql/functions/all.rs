@@ -7,7 +7,7 @@ use crate::mysql::functions::{
 };
 
 /// The functions of each topic.
-pub static TOPICS: &[&[Definition]] = &[
+pub(crate) static TOPICS: &[&[Definition]] = &[
     bits::FUNCTIONS,
     hash::FUNCTIONS,
     misc::FUNCTIONS,
@@ -24,16 +24,16 @@ pub static TOPICS: &[&[Definition]] = &[
 ];
 
 /// All functions.
-pub fn all() -> impl Iterator<Item = &'static Definition> {
+pub(crate) fn all() -> impl Iterator<Item = &'static Definition> {
     TOPICS.iter().chain(json::FUNCTIONS).copied().flatten()
 }
 
 /// Whether all arguments of a function are numbers.
-pub fn takes_numbers(name: &str) -> bool {
+pub(crate) fn takes_numbers(name: &str) -> bool {
     number::FUNCTIONS.iter().chain(number_format::FUNCTIONS).any(|definition| definition.name == name)
 }
 
 /// The function of that name, which is in lower case.
-pub fn find(name: &str) -> Option<&'static Definition> {
+pub(crate) fn find(name: &str) -> Option<&'static Definition> {
     all().find(|definition| definition.name == name)
 }

@@ -5,7 +5,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] =
+pub(crate) static FUNCTIONS: &[Definition] =
     &[Definition::new("bit_count", "bit_count(bits)", (1, 1), returns::int, bit_count)];
 
 /// Those of all bytes of what is binary, else of the number's 64.

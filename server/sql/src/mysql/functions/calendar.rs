@@ -5,7 +5,7 @@
 use chrono::{Datelike, Days, Duration, Months, NaiveDate, NaiveDateTime, NaiveTime};
 
 /// Names of the months.
-pub const MONTHS: [&str; 12] = [
+pub(crate) const MONTHS: [&str; 12] = [
     "January",
     "February",
     "March",
@@ -20,18 +20,18 @@ pub const MONTHS: [&str; 12] = [
     "December",
 ];
 /// Names of the days of a week, from Monday.
-pub const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+pub(crate) const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
 /// The last year.
-pub const YEAR_MAX: i32 = 9999;
+pub(crate) const YEAR_MAX: i32 = 9999;
 
 /// The name of a date's month.
-pub fn month_name(date: NaiveDate) -> &'static str {
+pub(crate) fn month_name(date: NaiveDate) -> &'static str {
     MONTHS.get(date.month0() as usize).copied().unwrap_or_default()
 }
 
 /// The name of a date's day of the week.
-pub fn weekday_name(date: NaiveDate) -> &'static str {
+pub(crate) fn weekday_name(date: NaiveDate) -> &'static str {
     WEEKDAYS.get(date.weekday().num_days_from_monday() as usize).copied().unwrap_or_default()
 }
 
@@ -39,7 +39,7 @@ pub fn weekday_name(date: NaiveDate) -> &'static str {
 const DAYS_OF_YEAR_0: i64 = 365;
 
 /// Days since the year 0 (`TO_DAYS`).
-pub fn day_number(date: NaiveDate) -> i64 {
+pub(crate) fn day_number(date: NaiveDate) -> i64 {
     match date.year() {
         // MySQL's year 0 is no leap year, chrono's is.
         0 => i64::from(date.ordinal()) - i64::from(date.month() > 2),
@@ -48,7 +48,7 @@ pub fn day_number(date: NaiveDate) -> i64 {
 }
 
 /// The date of a number of days since the year 0 (`FROM_DAYS`), which has 365 here; none before it, and past the last year.
-pub fn date_of_number(days: i64) -> Option<NaiveDate> {
+pub(crate) fn date_of_number(days: i64) -> Option<NaiveDate> {
     const DAYS_TO_MARCH: i64 = 59;
     match days {
         1..=DAYS_OF_YEAR_0 => NaiveDate::from_yo_opt(0, u32::try_from(days + i64::from(days > DAYS_TO_MARCH)).ok()?),
@@ -63,14 +63,14 @@ pub fn date_of_number(days: i64) -> Option<NaiveDate> {
 const DAY_MICROS: i128 = 86_400_000_000;
 
 /// Microseconds since the year 0.
-pub fn micros_since_year_0(time: NaiveDateTime) -> i128 {
+pub(crate) fn micros_since_year_0(time: NaiveDateTime) -> i128 {
     let of_day =
         time.signed_duration_since(time.date().and_time(NaiveTime::MIN)).num_microseconds().unwrap_or_default();
     i128::from(day_number(time.date())) * DAY_MICROS + i128::from(of_day)
 }
 
 /// The time so many microseconds later; none before the year 0, and past the last year.
-pub fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
+pub(crate) fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
     let micros = micros_since_year_0(time).checked_add(micros)?;
     let date = date_of_number(i64::try_from(micros.div_euclid(DAY_MICROS)).ok()?)?;
     let of_day = Duration::microseconds(i64::try_from(micros.rem_euclid(DAY_MICROS)).ok()?);
@@ -78,7 +78,7 @@ pub fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
 }
 
 /// A date that there is: the February of the year 0 has 28 days here.
-pub fn in_calendar(date: NaiveDate) -> NaiveDate {
+pub(crate) fn in_calendar(date: NaiveDate) -> NaiveDate {
     match (date.year(), date.month(), date.day()) {
         (0, 2, 29) => date.with_day(28).unwrap_or(date),
         _ => date,
@@ -86,7 +86,7 @@ pub fn in_calendar(date: NaiveDate) -> NaiveDate {
 }
 
 /// A year of two digits is between 1970 and 2069.
-pub fn full_year(year: i64) -> i64 {
+pub(crate) fn full_year(year: i64) -> i64 {
     match year {
         0..70 => year + 2000,
         70..100 => year + 1900,
@@ -95,12 +95,12 @@ pub fn full_year(year: i64) -> i64 {
 }
 
 /// The last day of that month.
-pub fn last_day(date: NaiveDate) -> Option<NaiveDate> {
+pub(crate) fn last_day(date: NaiveDate) -> Option<NaiveDate> {
     date.with_day(1)?.checked_add_months(Months::new(1))?.checked_sub_days(Days::new(1)).map(in_calendar)
 }
 
 /// The week of a year and the year that it belongs to, in MySQL's modes 0 to 7 (`WEEK(date, mode)`).
-pub fn week(date: NaiveDate, mode: i64) -> (u32, i32) {
+pub(crate) fn week(date: NaiveDate, mode: i64) -> (u32, i32) {
     let monday_first = mode & 1 != 0;
     let mut week_of_other_year = mode & 2 != 0;
     // Week 1 is the one with the year's first day of the week, or the one with four days.

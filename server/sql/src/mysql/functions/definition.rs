@@ -11,10 +11,10 @@ use crate::mysql::value::{Clock, Decimal, Number, Value};
 use crate::mysql::warnings;
 
 /// Bytes of one result: many times the largest value that a node pushes.
-pub const RESULT_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const RESULT_BYTES_MAX: usize = 1024 * 1024;
 
 /// One function.
-pub struct Definition {
+pub(crate) struct Definition {
     /// Its name, in lower case.
     pub name: &'static str,
     /// How it is written.
@@ -30,17 +30,17 @@ pub struct Definition {
 }
 
 /// The value of a function for one row.
-pub type Eval = for<'a> fn(&Call<'a>) -> Outcome;
+pub(crate) type Eval = for<'a> fn(&Call<'a>) -> Outcome;
 
 /// What an evaluation comes to.
-pub type Outcome = Result<Value<'static>, Stop>;
+pub(crate) type Outcome = Result<Value<'static>, Stop>;
 
 /// Any number of arguments.
-pub const ANY: usize = usize::MAX;
+pub(crate) const ANY: usize = usize::MAX;
 
 impl Definition {
     /// A function of exactly these numbers of arguments.
-    pub const fn new(
+    pub(crate) const fn new(
         name: &'static str,
         usage: &'static str,
         (least, most): (usize, usize),
@@ -53,7 +53,7 @@ impl Definition {
 
 /// What is known of an argument before there are rows.
 #[derive(Debug, Clone)]
-pub struct Argument {
+pub(crate) struct Argument {
     /// Its type.
     pub data_type: Type,
     /// Its value, if it is the same for all rows.
@@ -62,14 +62,14 @@ pub struct Argument {
 
 impl Argument {
     /// Its value as a whole number, if it is the same for all rows and is one.
-    pub fn constant_int(&self) -> Option<i64> {
+    pub(crate) fn constant_int(&self) -> Option<i64> {
         self.constant.as_ref()?.to_i64()
     }
 }
 
 /// Why there is no value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stop {
+pub(crate) enum Stop {
     /// The result is NULL.
     Null,
     /// The statement ends with this error.
@@ -78,25 +78,25 @@ pub enum Stop {
 
 impl Stop {
     /// An error.
-    pub fn error(what: impl Into<String>) -> Self {
+    pub(crate) fn error(what: impl Into<String>) -> Self {
         Self::Error(what.into())
     }
 }
 
 /// A value that may not be there: the result is NULL without it.
-pub fn some<T>(value: Option<T>) -> Result<T, Stop> {
+pub(crate) fn some<T>(value: Option<T>) -> Result<T, Stop> {
     value.ok_or(Stop::Null)
 }
 
 /// What a call keeps from row to row.
 #[derive(Debug, Default)]
-pub struct Memo {
+pub(crate) struct Memo {
     regex: RefCell<Option<(String, Regex)>>,
 }
 
 /// A call for one row.
 #[derive(Debug)]
-pub struct Call<'a> {
+pub(crate) struct Call<'a> {
     /// The function's name, for errors.
     pub name: &'a str,
     /// The arguments.
@@ -110,17 +110,17 @@ pub struct Call<'a> {
 /// Arguments as the function needs them. Each ends the evaluation with NULL if the argument is NULL, or not that.
 impl<'a> Call<'a> {
     /// How many there are.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.args.len()
     }
 
     /// The argument, which may be NULL.
-    pub fn any(&self, at: usize) -> &'a Value<'a> {
+    pub(crate) fn any(&self, at: usize) -> &'a Value<'a> {
         self.args.get(at).unwrap_or(&Value::Null)
     }
 
     /// An argument that is not NULL.
-    pub fn value(&self, at: usize) -> Result<&'a Value<'a>, Stop> {
+    pub(crate) fn value(&self, at: usize) -> Result<&'a Value<'a>, Stop> {
         match self.any(at) {
             Value::Null => Err(Stop::Null),
             value => Ok(value),
@@ -128,57 +128,57 @@ impl<'a> Call<'a> {
     }
 
     /// As text.
-    pub fn text(&self, at: usize) -> Result<Cow<'a, str>, Stop> {
+    pub(crate) fn text(&self, at: usize) -> Result<Cow<'a, str>, Stop> {
         some(self.any(at).to_text())
     }
 
     /// As bytes.
-    pub fn bytes(&self, at: usize) -> Result<Cow<'a, [u8]>, Stop> {
+    pub(crate) fn bytes(&self, at: usize) -> Result<Cow<'a, [u8]>, Stop> {
         some(self.any(at).to_bytes())
     }
 
     /// As a BIGINT.
-    pub fn int(&self, at: usize) -> Result<i64, Stop> {
+    pub(crate) fn int(&self, at: usize) -> Result<i64, Stop> {
         some(self.any(at).to_i64())
     }
 
     /// As a whole number of 64 bits, signed or not.
-    pub fn whole(&self, at: usize) -> Result<i128, Stop> {
+    pub(crate) fn whole(&self, at: usize) -> Result<i128, Stop> {
         some(self.any(at).to_whole())
     }
 
     /// As 64 bits.
-    pub fn bits(&self, at: usize) -> Result<u64, Stop> {
+    pub(crate) fn bits(&self, at: usize) -> Result<u64, Stop> {
         some(self.any(at).to_bits())
     }
 
     /// As a number.
-    pub fn number(&self, at: usize) -> Result<Number, Stop> {
+    pub(crate) fn number(&self, at: usize) -> Result<Number, Stop> {
         some(self.any(at).to_number())
     }
 
     /// As a double.
-    pub fn double(&self, at: usize) -> Result<f64, Stop> {
+    pub(crate) fn double(&self, at: usize) -> Result<f64, Stop> {
         some(self.any(at).to_f64())
     }
 
     /// As a decimal.
-    pub fn decimal(&self, at: usize) -> Result<Decimal, Stop> {
+    pub(crate) fn decimal(&self, at: usize) -> Result<Decimal, Stop> {
         some(self.any(at).to_decimal())
     }
 
     /// As a date and time, with its digits of a second.
-    pub fn datetime(&self, at: usize) -> Result<(NaiveDateTime, u8), Stop> {
+    pub(crate) fn datetime(&self, at: usize) -> Result<(NaiveDateTime, u8), Stop> {
         self.moment(at, "datetime", Value::to_datetime)
     }
 
     /// As a date.
-    pub fn date(&self, at: usize) -> Result<NaiveDate, Stop> {
+    pub(crate) fn date(&self, at: usize) -> Result<NaiveDate, Stop> {
         self.moment(at, "datetime", Value::to_date)
     }
 
     /// As a time of day, or a span of time, with its digits of a second.
-    pub fn time(&self, at: usize) -> Result<(Clock, u8), Stop> {
+    pub(crate) fn time(&self, at: usize) -> Result<(Clock, u8), Stop> {
         self.moment(at, "time", Value::to_time)
     }
 
@@ -193,7 +193,7 @@ impl<'a> Call<'a> {
     }
 
     /// A regular expression, which is nearly always the same for all rows.
-    pub fn with_regex<T>(&self, pattern: &str, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
+    pub(crate) fn with_regex<T>(&self, pattern: &str, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
         let mut last = self.memo.regex.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| known != pattern) {
             let regex = Regex::new(pattern)
@@ -207,7 +207,7 @@ impl<'a> Call<'a> {
     }
 
     /// Whether a result of so many bytes may be made; to be asked before it is.
-    pub fn allow(&self, bytes: usize) -> Result<(), Stop> {
+    pub(crate) fn allow(&self, bytes: usize) -> Result<(), Stop> {
         if bytes > RESULT_BYTES_MAX {
             return Err(Stop::error(format!(
                 "{} result exceeds {RESULT_BYTES_MAX} bytes for one row; use shorter values",

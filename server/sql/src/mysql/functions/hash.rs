@@ -10,7 +10,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("md5", "md5(text)", (1, 1), returns::text, |call| digits(&Md5::digest(call.bytes(0)?))),
     Definition::new("sha", "sha(text)", (1, 1), returns::text, |call| digits(&Sha1::digest(call.bytes(0)?))),
     Definition::new("sha1", "sha1(text)", (1, 1), returns::text, |call| digits(&Sha1::digest(call.bytes(0)?))),

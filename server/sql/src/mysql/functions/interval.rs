@@ -6,15 +6,15 @@ use crate::mysql::functions::calendar::{YEAR_MAX, in_calendar, later, micros_sin
 use crate::mysql::value::{Decimal, Value};
 
 /// Microseconds of a second.
-pub const SECOND: i64 = 1_000_000;
+pub(crate) const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;
 const HOUR: i64 = 60 * MINUTE;
 /// Microseconds of a day.
-pub const DAY: i64 = 24 * HOUR;
+pub(crate) const DAY: i64 = 24 * HOUR;
 
 /// A unit of time in INTERVAL, TIMESTAMPDIFF and EXTRACT. One of several parts is known by those that it is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
+pub(crate) enum Unit {
     /// So many microseconds.
     Micros(i64),
     /// So many months, whose lengths differ.
@@ -27,7 +27,7 @@ pub enum Unit {
 
 impl Unit {
     /// The unit of that name, in any case.
-    pub fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         const ALL: &[i64] = &[DAY, HOUR, MINUTE, SECOND, 1];
         let parts = |from: usize, to: usize| ALL.get(from..=to).map(Self::Parts);
         Some(match name.to_ascii_uppercase().as_str() {
@@ -56,7 +56,7 @@ impl Unit {
     }
 
     /// Whether a date stays one when such units are added to it.
-    pub fn is_of_days(self) -> bool {
+    pub(crate) fn is_of_days(self) -> bool {
         match self {
             Self::Months(_) | Self::YearMonth => true,
             Self::Micros(micros) => micros >= DAY,
@@ -65,12 +65,12 @@ impl Unit {
     }
 
     /// Whether its length is that of the months it meets.
-    pub fn is_of_months(self) -> bool {
+    pub(crate) fn is_of_months(self) -> bool {
         matches!(self, Self::Months(_) | Self::YearMonth)
     }
 
     /// Whether it has fractions of a second whatever the count.
-    pub fn has_micros(self) -> bool {
+    pub(crate) fn has_micros(self) -> bool {
         match self {
             Self::Micros(micros) => micros == 1,
             Self::Parts(parts) => parts.last() == Some(&1),
@@ -81,14 +81,14 @@ impl Unit {
 
 /// A span of time: one of the two is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Interval {
+pub(crate) struct Interval {
     months: i64,
     micros: i128,
 }
 
 impl Interval {
     /// So many of a unit; none of NULL, and of a text that is none.
-    pub fn of(count: &Value<'_>, unit: Unit) -> Option<Self> {
+    pub(crate) fn of(count: &Value<'_>, unit: Unit) -> Option<Self> {
         match unit {
             Unit::Micros(SECOND) => {
                 // Here further digits are cut off.
@@ -111,17 +111,17 @@ impl Interval {
     }
 
     /// The same, backwards.
-    pub fn negated(self) -> Self {
+    pub(crate) fn negated(self) -> Self {
         Self { months: self.months.saturating_neg(), micros: -self.micros }
     }
 
     /// Its microseconds; none if they are too many.
-    pub fn micros(self) -> Option<i64> {
+    pub(crate) fn micros(self) -> Option<i64> {
         i64::try_from(self.micros).ok()
     }
 
     /// The time so much later; none outside the years 0 to 9999.
-    pub fn after(self, time: NaiveDateTime) -> Option<NaiveDateTime> {
+    pub(crate) fn after(self, time: NaiveDateTime) -> Option<NaiveDateTime> {
         let distance = Months::new(u32::try_from(self.months.unsigned_abs()).ok()?);
         let time = if self.months < 0 { time.checked_sub_months(distance) } else { time.checked_add_months(distance) }?;
         let time = in_calendar(time.date()).and_time(time.time());
@@ -131,7 +131,7 @@ impl Interval {
 }
 
 /// Seconds as microseconds, the seventh digit rounded.
-pub fn micros_of(seconds: Decimal) -> Option<i128> {
+pub(crate) fn micros_of(seconds: Decimal) -> Option<i128> {
     seconds.rescaled(6)?.unscaled().to_i128()
 }
 
@@ -153,7 +153,7 @@ fn composite(text: &str, wanted: usize, has_micros: bool) -> Option<(i64, Vec<i6
 }
 
 /// Whole units from `a` to `b`.
-pub fn difference(unit: Unit, a: NaiveDateTime, b: NaiveDateTime) -> Option<i64> {
+pub(crate) fn difference(unit: Unit, a: NaiveDateTime, b: NaiveDateTime) -> Option<i64> {
     let micros = || i64::try_from(micros_since_year_0(b) - micros_since_year_0(a)).ok();
     match unit {
         Unit::Micros(length) => micros()?.checked_div(length),

@@ -10,12 +10,12 @@ use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
 /// Whether a call is about bytes: one argument that is makes all of them so.
-pub fn is_binary(call: &Call<'_>) -> bool {
+pub(super) fn is_binary(call: &Call<'_>) -> bool {
     call.returns == Type::Bytes || call.args.iter().any(|arg| matches!(arg, Value::Bytes(_)))
 }
 
 /// The letters of an argument; ends the evaluation if it is NULL.
-pub fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, Stop> {
+pub(super) fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, Stop> {
     match is_binary(call) {
         true => Ok(Cow::Owned(call.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())),
         false => call.text(at),
@@ -23,7 +23,7 @@ pub fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, Stop> {
 }
 
 /// The result that those letters are.
-pub fn made(call: &Call<'_>, text: impl Into<String>) -> Outcome {
+pub(super) fn made(call: &Call<'_>, text: impl Into<String>) -> Outcome {
     let text = text.into();
     match call.returns {
         // What is no byte comes from no argument, so that nothing is lost here.
@@ -33,6 +33,6 @@ pub fn made(call: &Call<'_>, text: impl Into<String>) -> Outcome {
 }
 
 /// The number that a count of letters is as a result.
-pub fn count(number: usize) -> Outcome {
+pub(super) fn count(number: usize) -> Outcome {
     Ok(Value::Int(i64::try_from(number).unwrap_or(i64::MAX)))
 }

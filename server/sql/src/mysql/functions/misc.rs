@@ -8,7 +8,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("interval_of", "interval(number, bound, …)", (2, ANY), returns::int, interval_of),
     Definition::new("charset", "charset(text)", (1, 1), returns::text, |call| named(call, "utf8mb4")),
     Definition::new("collation", "collation(text)", (1, 1), returns::text, |call| named(call, "utf8mb4_bin")),

@@ -4,28 +4,28 @@
 //! `returns` are shared helpers; the other modules group functions by topic. The planner handles operators, aggregates,
 //! conditionals, and functions that need the clock or the session.
 
-pub mod all;
-pub mod bits;
-pub mod calendar;
+pub(crate) mod all;
+pub(crate) mod bits;
+pub(crate) mod calendar;
 #[cfg(test)]
 mod checks;
-pub mod definition;
-pub mod hash;
-pub mod interval;
-pub mod json;
+pub(crate) mod definition;
+pub(crate) mod hash;
+pub(crate) mod interval;
+pub(crate) mod json;
 mod letters;
-pub mod misc;
-pub mod net;
-pub mod number;
-pub mod number_format;
-pub mod readable;
+pub(crate) mod misc;
+pub(crate) mod net;
+pub(crate) mod number;
+pub(crate) mod number_format;
+pub(crate) mod readable;
 mod returns;
 #[cfg(test)]
 mod stress_tests;
-pub mod text;
-pub mod text_codes;
-pub mod text_search;
-pub mod time;
-pub mod time_arithmetic;
-pub mod time_format;
-pub mod zone;
+pub(crate) mod text;
+pub(crate) mod text_codes;
+pub(crate) mod text_search;
+pub(crate) mod time;
+pub(crate) mod time_arithmetic;
+pub(crate) mod time_format;
+pub(crate) mod zone;

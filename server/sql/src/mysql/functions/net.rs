@@ -7,7 +7,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("inet_aton", "inet_aton(text)", (1, 1), returns::uint, inet_aton),
     Definition::new("inet_ntoa", "inet_ntoa(number)", (1, 1), returns::text, inet_ntoa),
     Definition::new("inet6_aton", "inet6_aton(text)", (1, 1), returns::bytes, inet6_aton),

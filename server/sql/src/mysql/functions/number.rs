@@ -8,7 +8,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Number, SCALE_MAX, Value};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("abs", "abs(number)", (1, 1), same_number, abs),
     Definition::new("sign", "sign(number)", (1, 1), returns::int, sign),
     Definition::new("ceil", "ceil(number)", (1, 1), whole_number, |call| whole(call, Decimal::ceil, f64::ceil)),
@@ -80,7 +80,7 @@ fn number(call: &Call<'_>, at: usize) -> Result<Number, Stop> {
 }
 
 /// An exact result as the type that was announced.
-pub fn exact(call: &Call<'_>, decimal: Decimal) -> Outcome {
+pub(crate) fn exact(call: &Call<'_>, decimal: Decimal) -> Outcome {
     match call.returns {
         Type::Decimal(_, scale) => Ok(Value::Decimal(some(decimal.rescaled(scale))?)),
         Type::Double => Ok(Value::Double(decimal.to_f64())),
@@ -173,7 +173,7 @@ fn rounded(call: &Call<'_>, cut: bool) -> Outcome {
 }
 
 /// A decimal with so many digits behind the point at most, or zeros in front of it.
-pub fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decimal {
+pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decimal {
     if let Ok(digits) = u8::try_from(digits) {
         return match (digits < decimal.scale(), cut) {
             (false, _) => decimal,
@@ -192,7 +192,7 @@ pub fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decimal {
 }
 
 /// A double with so many digits behind the point: a half goes to the even neighbour, as in the C library.
-pub fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
+pub(crate) fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
     let to_whole = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
     let ten: f64 = format!("1e{}", digits.unsigned_abs().min(400)).parse().unwrap_or(f64::INFINITY);
     if digits < 0 {

@@ -6,7 +6,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::{Number, Value};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] =
+pub(crate) static FUNCTIONS: &[Definition] =
     &[Definition::new("format", "format(number, digits[, locale])", (2, 3), returns::text, format)];
 
 /// How a locale writes numbers.

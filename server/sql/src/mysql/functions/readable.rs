@@ -5,7 +5,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("format_bytes", "format_bytes(bytes)", (1, 1), returns::text, |call| {
         Ok(Value::text(with_unit(call.double(0)?, 1024.0, &BYTES)))
     }),

@@ -9,47 +9,47 @@ use crate::mysql::types::Type;
 const DIGITS_MAX: u8 = 6;
 
 /// BIGINT.
-pub fn int(_: &[Argument]) -> Type {
+pub(super) fn int(_: &[Argument]) -> Type {
     Type::Int
 }
 
 /// A condition: BIGINT where it is a number, true or false in JSON.
-pub fn bool(_: &[Argument]) -> Type {
+pub(super) fn bool(_: &[Argument]) -> Type {
     Type::Bool
 }
 
 /// BIGINT UNSIGNED.
-pub fn uint(_: &[Argument]) -> Type {
+pub(super) fn uint(_: &[Argument]) -> Type {
     Type::UInt
 }
 
 /// DOUBLE.
-pub fn double(_: &[Argument]) -> Type {
+pub(super) fn double(_: &[Argument]) -> Type {
     Type::Double
 }
 
 /// TEXT.
-pub fn text(_: &[Argument]) -> Type {
+pub(super) fn text(_: &[Argument]) -> Type {
     Type::Text
 }
 
 /// BLOB.
-pub fn bytes(_: &[Argument]) -> Type {
+pub(super) fn bytes(_: &[Argument]) -> Type {
     Type::Bytes
 }
 
 /// JSON.
-pub fn json(_: &[Argument]) -> Type {
+pub(super) fn json(_: &[Argument]) -> Type {
     Type::Json
 }
 
 /// DATE.
-pub fn date(_: &[Argument]) -> Type {
+pub(super) fn date(_: &[Argument]) -> Type {
     Type::Date
 }
 
 /// Text of texts; bytes if some of the arguments are bytes.
-pub fn letters(args: &[Argument]) -> Type {
+pub(super) fn letters(args: &[Argument]) -> Type {
     match args.iter().any(|arg| arg.data_type == Type::Bytes) {
         true => Type::Bytes,
         false => Type::Text,
@@ -57,7 +57,7 @@ pub fn letters(args: &[Argument]) -> Type {
 }
 
 /// The digits of a second that a type has: 0, 3 or 6.
-pub fn unit_digits(digits: u8) -> u8 {
+pub(super) fn unit_digits(digits: u8) -> u8 {
     match digits {
         0 => 0,
         1..=3 => 3,
@@ -66,7 +66,7 @@ pub fn unit_digits(digits: u8) -> u8 {
 }
 
 /// The digits of a second that an argument has when it is read as a time: a constant text has those written in it.
-pub fn second_digits(arg: Option<&Argument>) -> u8 {
+pub(super) fn second_digits(arg: Option<&Argument>) -> u8 {
     let Some(arg) = arg else { return 0 };
     if let (true, Some(constant)) = (arg.data_type.is_textual(), &arg.constant) {
         // A text may be read either way, and has a fraction where it is read the right way.
@@ -78,11 +78,11 @@ pub fn second_digits(arg: Option<&Argument>) -> u8 {
 }
 
 /// TIME with the digits of the first argument.
-pub fn time(args: &[Argument]) -> Type {
+pub(super) fn time(args: &[Argument]) -> Type {
     Type::Time(second_digits(args.first()))
 }
 
 /// TIME with the digits of whichever argument has the most.
-pub fn time_of_all(args: &[Argument]) -> Type {
+pub(super) fn time_of_all(args: &[Argument]) -> Type {
     Type::Time(args.iter().map(|arg| second_digits(Some(arg))).max().unwrap_or(0))
 }

@@ -9,7 +9,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("concat", "concat(text, …)", (1, ANY), returns::letters, concat),
     Definition::new("concat_ws", "concat_ws(separator, text, …)", (2, ANY), returns::letters, concat_ws),
     Definition::new("substr", "substr(text, from[, length])", (2, 3), returns::letters, substr),

@@ -9,7 +9,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("ascii", "ascii(text)", (1, 1), returns::int, ascii),
     Definition::new("ord", "ord(text)", (1, 1), returns::int, ord),
     Definition::new("char", "char(number, …)", (1, ANY), returns::bytes, |call| {
@@ -256,7 +256,7 @@ const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 /// Bytes in base 64, in lines of at most 76 characters if that is asked for.
-pub fn base64_text(bytes: &[u8], in_lines: bool) -> String {
+pub(crate) fn base64_text(bytes: &[u8], in_lines: bool) -> String {
     const LINE_BYTES: usize = 76 / 4 * 3;
     match in_lines {
         true => bytes.chunks(LINE_BYTES).map(|line| BASE64.encode(line)).collect::<Vec<_>>().join("\n"),

@@ -15,7 +15,7 @@ use crate::mysql::running::is_over;
 use crate::mysql::value::{Number, Value};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("instr", "instr(text, substring)", (2, 2), returns::int, |call| located(call, 1, 0, 1)),
     Definition::new("locate", "locate(substring, text[, from])", (2, 3), returns::int, locate),
     Definition::new("field", "field(value, value, …)", (2, ANY), returns::int, field),
@@ -157,7 +157,7 @@ fn first_part(pattern: &str, escape: Option<char>) -> Option<(Part, &str)> {
 const WAYS_UNWATCHED: u32 = 1024;
 
 /// Whether a text is like a pattern.
-pub fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -> bool {
+pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -> bool {
     // One way back is enough: what an earlier `%` could take besides, the last one can as well.
     let mut way_back: Option<(&str, &str)> = None;
     let mut ways = 0;

@@ -13,7 +13,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Decimal, TIME_MICROS_MAX, Value, is_timestamp};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("year", "year(date)", (1, 1), returns::int, |call| int(call.date(0)?.year())),
     Definition::new("quarter", "quarter(date)", (1, 1), returns::int, |call| int(call.date(0)?.month0() / 3 + 1)),
     Definition::new("month", "month(date)", (1, 1), returns::int, |call| int(call.date(0)?.month())),
@@ -71,12 +71,12 @@ fn int(number: impl Into<i64>) -> Outcome {
 }
 
 /// A TIME of the digits that were announced.
-pub fn clock(call: &Call<'_>, clock: Clock) -> Outcome {
+pub(crate) fn clock(call: &Call<'_>, clock: Clock) -> Outcome {
     Ok(Value::Time(clock, call.returns.second_digits()))
 }
 
 /// Whether a value is a date rather than a span of time where it could be either.
-pub fn is_datetime(value: &Value<'_>) -> bool {
+pub(crate) fn is_datetime(value: &Value<'_>) -> bool {
     match value {
         Value::Date(_) | Value::DateTime(..) => true,
         Value::Time(..) => false,

@@ -11,7 +11,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, TIME_MICROS_MAX, Value, date_text, datetime_text, has_clock, time_text};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new(
         "date_add",
         "date_add(time, INTERVAL count unit)",

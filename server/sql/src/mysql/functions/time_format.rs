@@ -9,7 +9,7 @@ use crate::mysql::value::Clock;
 
 /// What is formatted: a date and a time of day, or a time alone.
 #[derive(Debug, Clone, Copy)]
-pub struct Moment {
+pub(crate) struct Moment {
     date: Option<NaiveDate>,
     clock: Clock,
 }
@@ -27,7 +27,7 @@ impl From<Clock> for Moment {
 }
 
 /// A moment as MySQL's letters say, which are not those of C. None where they ask for the name of a day of no date.
-pub fn format(moment: Moment, format: &str) -> Option<String> {
+pub(crate) fn format(moment: Moment, format: &str) -> Option<String> {
     let mut out = String::with_capacity(format.len() + 8);
     if moment.clock < Clock::ZERO {
         out.push('-');
@@ -99,7 +99,7 @@ fn ordinal_suffix(day: u32) -> &'static str {
 }
 
 /// The type of what a format reads: a DATE, a TIME, or both.
-pub fn format_type(format: &str) -> Type {
+pub(crate) fn format_type(format: &str) -> Type {
     const DATE: &str = "MVUXYWabcjmvuxyDdew";
     const TIME: &str = "fHISThiklprs";
     let letters = || format.split('%').skip(1).filter_map(|behind| behind.chars().next());
@@ -169,7 +169,7 @@ impl<'a> Rest<'a> {
 
 /// `STR_TO_DATE`: the time that a text says by a format, as the date and the time of day that it has. What the text ends
 /// before is 0, and what is behind the format does not count. None if they do not match, or say no time.
-pub fn parse_format(text: &str, format: &str) -> Option<(Option<NaiveDate>, Clock)> {
+pub(crate) fn parse_format(text: &str, format: &str) -> Option<(Option<NaiveDate>, Clock)> {
     let mut read = Read::default();
     read_format(&mut Rest(text), format, &mut read)?;
     if read.hour_of_half {
@@ -284,7 +284,7 @@ fn read_letter(rest: &mut Rest<'_>, letter: char, read: &mut Read) -> Option<()>
 }
 
 /// A date and a time of day as one.
-pub fn joined(date: NaiveDate, clock: Clock) -> Option<NaiveDateTime> {
+pub(crate) fn joined(date: NaiveDate, clock: Clock) -> Option<NaiveDateTime> {
     let time = date.and_hms_opt(0, 0, 0)?.checked_add_signed(chrono::Duration::microseconds(clock.micros()))?;
     (time.year() <= calendar::YEAR_MAX && time.nanosecond() < 1_000_000_000).then_some(time)
 }

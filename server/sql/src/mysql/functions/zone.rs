@@ -14,7 +14,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Value};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp),
     Definition::new("from_unixtime_in", "from_unixtime(seconds)", (2, 2), from_unixtime_type, from_unixtime),
     Definition::new("convert_tz", "convert_tz(time, from, to)", (3, 3), |args| datetime_type(args, 0), convert_tz),
@@ -45,7 +45,7 @@ const SECONDS_MAX: i64 = 32_536_771_199;
 
 /// A zone of time.
 #[derive(Debug, Clone, Copy)]
-pub enum Zone {
+pub(crate) enum Zone {
     /// So many seconds ahead of UTC.
     Fixed(i64),
     /// With the rules of a place.
@@ -54,7 +54,7 @@ pub enum Zone {
 
 impl Zone {
     /// `+02:00` between -13:59 and +14:00, `SYSTEM`, which is UTC, or a name in any case.
-    pub fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         if name.starts_with(['+', '-']) {
             return offset(name).map(Self::Fixed);
         }
@@ -66,7 +66,7 @@ impl Zone {
     }
 
     /// The time in this zone at a time of UTC.
-    pub fn local(self, utc: NaiveDateTime) -> Option<NaiveDateTime> {
+    pub(crate) fn local(self, utc: NaiveDateTime) -> Option<NaiveDateTime> {
         let ahead = match self {
             Self::Fixed(seconds) => seconds,
             Self::Named(zone) => zone.offset_from_utc_datetime(&utc).fix().local_minus_utc().into(),
@@ -76,7 +76,7 @@ impl Zone {
 
     /// The time of UTC at a time in this zone. One that there is twice is the first; one that clocks skip is the instant
     /// at which they do.
-    pub fn utc(self, local: NaiveDateTime) -> Option<NaiveDateTime> {
+    pub(crate) fn utc(self, local: NaiveDateTime) -> Option<NaiveDateTime> {
         let zone = match self {
             Self::Fixed(seconds) => return local.checked_sub_signed(Duration::seconds(seconds)),
             Self::Named(zone) => zone,

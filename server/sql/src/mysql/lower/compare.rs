@@ -23,7 +23,7 @@ use crate::optimizer::workarounds::is_enabled;
 
 /// `left op right`. What has no column stands on the right: DataFusion takes `2 = v` and `v = 2` for two conditions that
 /// cannot both hold (docs/design/sql.md).
-pub fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.turned(), left) } else { (left, op, right) };
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
@@ -76,7 +76,7 @@ fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
 }
 
 /// A side of a comparison. Text that is no time is before all times.
-pub fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> {
     let own = type_of(&expr, schema)?;
     match own {
         own if common.has_date() && own.is_textual() => Evaluated::call(&MOMENT, common, vec![expr]),
@@ -86,7 +86,7 @@ pub fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> {
 }
 
 /// Several values compared with each other, as BETWEEN does: all are doubles if one is, or if text stands beside a number.
-pub fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
+pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let types = exprs.iter().map(|expr| type_of(expr, schema)).collect::<Result<Vec<_>>>()?;
     let is_of = |wanted: fn(Type) -> bool| types.iter().any(|one| wanted(*one));
     let are_doubles = is_of(|one| one == Type::Double) || (is_of(Type::is_textual) && is_of(is_number));
@@ -102,7 +102,7 @@ pub fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
 }
 
 /// Both sides of an equality, each by itself: for joins.
-pub fn comparable(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
+pub(super) fn comparable(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     Ok(match form(type_left, type_right) {
@@ -182,7 +182,7 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
 }
 
 /// What FIELD compares: all texts, all numbers, or else all as doubles; a literal NULL is none of the numbers.
-pub fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
+pub(super) fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let types = args.iter().map(|arg| type_of(arg, schema)).collect::<Result<Vec<_>>>()?;
     let is_text = |one: &Type| one.is_textual() || *one == Type::Null;
     let is_mixed = types.iter().any(|one| is_number(*one)) && types.iter().any(is_text);
@@ -199,7 +199,7 @@ pub fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
 }
 
 /// Whether a type is of numbers.
-pub fn is_number(data_type: Type) -> bool {
+pub(super) fn is_number(data_type: Type) -> bool {
     matches!(data_type, Type::Bool | Type::Int | Type::UInt | Type::Decimal(..) | Type::Double)
 }
 
@@ -232,7 +232,7 @@ fn opened(left: &Expr, type_left: Type, right: &Expr, type_right: Type) -> Optio
 }
 
 /// `value IN (items)`: lists of one form, and single comparisons for the rest.
-pub fn in_list(value: Expr, items: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn in_list(value: Expr, items: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
     let mut lists: Vec<(Expr, Vec<Expr>)> = Vec::new();
     let mut conditions = Vec::new();
     for item in items {
@@ -255,7 +255,7 @@ pub fn in_list(value: Expr, items: Vec<Expr>, schema: &DFSchema) -> Result<Expr>
 }
 
 /// All of them between one operator: a tree as low as it can be.
-pub fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
+pub(super) fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
     let mut queue: VecDeque<Expr> = exprs.into();
     while queue.len() > 1 {
         let mut next = VecDeque::with_capacity(queue.len() / 2 + 1);
@@ -271,7 +271,7 @@ pub fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
 }
 
 /// `value [NOT] IN (SELECT …)`.
-pub fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema: &DFSchemaRef) -> Result<Expr> {
+pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema: &DFSchemaRef) -> Result<Expr> {
     let inner = Arc::clone(subquery.subquery.schema());
     let (qualifier, field) = inner.qualified_field(0);
     let (value, column) = (plain(value, schema)?, plain(Expr::Column(Column::from((qualifier, field))), &inner)?);

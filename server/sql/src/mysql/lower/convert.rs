@@ -13,7 +13,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
 /// The value of a literal; none of anything else.
-pub fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
+pub(super) fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
     match expr {
         Expr::Literal(scalar, _) => value_of(scalar).map(Some),
         Expr::Alias(alias) => literal_value(&alias.expr),
@@ -22,7 +22,7 @@ pub fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
 }
 
 /// An expression as one of a type.
-pub fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
+pub(crate) fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
     let from = type_of(&expr, schema)?;
     if from == to {
         return Ok(expr);
@@ -46,7 +46,7 @@ pub fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
 }
 
 /// An expression as what is shown of it: without hidden digits.
-pub fn plain(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn plain(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     let shown = type_of(&expr, schema)?.plain();
     convert(expr, shown, schema)
 }
@@ -66,7 +66,7 @@ fn is_plain(from: Type, to: Type) -> bool {
 }
 
 /// A condition: anything but 0.
-pub fn truth(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn truth(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     if let Some(value) = literal_value(&expr)? {
         return columns::literal(&value.to_bool().map_or(Value::Null, Value::bool), Type::Bool)
             .map(|literal| Expr::Literal(literal, None));

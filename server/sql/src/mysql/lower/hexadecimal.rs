@@ -51,12 +51,17 @@ const NUMBERS: &[(&str, &[usize])] = &[
 ];
 
 /// Which arguments are hexadecimal literals, before any is lowered: bytes that a call comes to are none.
-pub fn typed(args: &[Expr]) -> Vec<bool> {
+pub(super) fn typed(args: &[Expr]) -> Vec<bool> {
     args.iter().map(|arg| matches!(arg, Expr::Literal(ScalarValue::Binary(Some(_)), _))).collect()
 }
 
 /// The arguments of a call with hexadecimal literals as numbers, where it takes numbers.
-pub fn as_numbers(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema: &DFSchema) -> Result<Vec<Expr>> {
+pub(super) fn as_numbers(
+    callee: Callee,
+    args: Vec<Expr>,
+    hexadecimals: &[bool],
+    schema: &DFSchema,
+) -> Result<Vec<Expr>> {
     if !hexadecimals.contains(&true) {
         return Ok(args);
     }
@@ -80,7 +85,7 @@ pub fn as_numbers(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema
 
 /// The arguments of a call with hexadecimal literals as text, where a text of a column's stands beside them: it says what
 /// the letters of all are, as long as no bytes do that are more than a literal. What is no UTF-8 stays bytes.
-pub fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema: &DFSchema) -> Result<Vec<Expr>> {
+pub(super) fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema: &DFSchema) -> Result<Vec<Expr>> {
     let is_hexadecimal = |at: usize| hexadecimals.get(at) == Some(&true);
     if !hexadecimals.contains(&true) || !is_of_letters(callee) {
         return Ok(args);
@@ -189,14 +194,14 @@ fn of_function(name: &str, at: usize, types: &[Type]) -> bool {
 }
 
 /// Whether a function reads the argument at a position as a number.
-pub fn is_number_of(name: &str, at: usize) -> bool {
+pub(super) fn is_number_of(name: &str, at: usize) -> bool {
     takes_numbers(name)
         || matches!(name, "char" | "char_text")
         || NUMBERS.iter().any(|(known, positions)| *known == name && positions.contains(&at))
 }
 
 /// The number that the bytes of a literal are: those that do not fit are left out in front, as MySQL does.
-pub fn number_of(literal: Expr) -> Result<Expr> {
+pub(super) fn number_of(literal: Expr) -> Result<Expr> {
     let Some(Value::Bytes(bytes)) = literal_value(&literal)? else { return Ok(literal) };
     let fitting = &bytes[bytes.len().saturating_sub(size_of::<u64>())..];
     let number = fitting.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));

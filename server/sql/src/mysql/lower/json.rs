@@ -9,10 +9,10 @@ use super::types::{literal, type_of};
 use crate::mysql::types::Type;
 
 /// In the metadata of a BOOLEAN column of a table.
-pub const BOOLEAN_COLUMN: &str = "unum.boolean";
+pub(crate) const BOOLEAN_COLUMN: &str = "unum.boolean";
 
 /// Whether a function puts its arguments into a JSON document.
-pub fn holds_json(name: &str) -> bool {
+pub(super) fn holds_json(name: &str) -> bool {
     const HOLDING: [&str; 9] = [
         "json_array",
         "json_arrayagg",
@@ -28,7 +28,7 @@ pub fn holds_json(name: &str) -> bool {
 }
 
 /// Whether the argument at a position of such a function is a value, and no document that is changed and no key.
-pub fn is_value(name: &str, at: usize) -> bool {
+pub(super) fn is_value(name: &str, at: usize) -> bool {
     match name {
         "json_array" => true,
         "json_object" => at % 2 == 1,
@@ -37,7 +37,7 @@ pub fn is_value(name: &str, at: usize) -> bool {
 }
 
 /// In JSON a condition is `true` or `false`; a column of a table that is BOOLEAN is a number, as in MySQL.
-pub fn json_condition(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn json_condition(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_column = match &expr {
         Expr::Column(column) => {
             schema.field_from_column(column).is_ok_and(|field| field.metadata().contains_key(BOOLEAN_COLUMN))

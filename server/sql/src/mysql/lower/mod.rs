@@ -16,16 +16,16 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field};
 use chrono::{DateTime, Utc};
 use compare::comparable;
-pub use convert::convert;
+pub(crate) use convert::convert;
 use convert::plain;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, ExprSchema, NullEquality, Result, ScalarValue, internal_err};
 use datafusion::logical_expr::expr::{AggregateFunction, Cast, InSubquery, ScalarFunction, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Distinct, Expr, GroupingSet, LogicalPlan, Projection, RecursiveQuery, Subquery, Union};
-pub use json::BOOLEAN_COLUMN;
+pub(crate) use json::BOOLEAN_COLUMN;
 use types::literal;
-pub use types::type_of;
+pub(crate) use types::type_of;
 
 use super::call::Evaluated;
 use super::conversion::DISPLAYED_FLOAT;
@@ -38,7 +38,7 @@ const UTC: &str = "UTC";
 
 /// What a plan is lowered with.
 #[derive(Debug)]
-pub struct Lowering {
+pub(crate) struct Lowering {
     /// The instant at which the statement began.
     now: DateTime<Utc>,
     /// The zone of the session.
@@ -53,17 +53,17 @@ pub struct Lowering {
 
 impl Lowering {
     /// Of a statement that began at this instant, in a session of this zone.
-    pub fn new(now: DateTime<Utc>, zone: &str) -> Self {
+    pub(crate) fn new(now: DateTime<Utc>, zone: &str) -> Self {
         Self { now, zone: zone.to_owned(), asked_for_now: false, literals: HashMap::new(), outer: Vec::new() }
     }
 
     /// The same of a statement in which literals were left open. Those that no value of a column's type is are put back.
-    pub fn with_literals(self, literals: HashMap<String, ScalarValue>) -> Self {
+    pub(crate) fn with_literals(self, literals: HashMap<String, ScalarValue>) -> Self {
         Self { literals, ..self }
     }
 
     /// The plan with DataFusion's operators.
-    pub fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
+    pub(crate) fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
         let plan = match plan {
             LogicalPlan::Union(union) => return merged_union(union),
@@ -329,7 +329,7 @@ fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
 
 /// The result as its reader gets it: a condition is a number, JSON and times of day are text, no digit is hidden. A column of a table that is
 /// BOOLEAN stays so.
-pub fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
     let schema = Arc::clone(plan.schema());
     let wanted = |field: &Field| match Type::from(field.data_type()) {
         Type::Bool if !field.metadata().contains_key(BOOLEAN_COLUMN) => Some(Type::Int),

@@ -6,7 +6,7 @@ use super::select::{name, output_names};
 use crate::mysql::expr::null;
 
 /// What a SELECT inside another one makes is called as it was typed, as in MySQL: `a + 1` can be asked for in backticks.
-pub fn name_as_typed(query: &mut Query) {
+pub(crate) fn name_as_typed(query: &mut Query) {
     let mut body = query.body.as_mut();
     let select = loop {
         match body {

@@ -8,19 +8,19 @@ use sqlparser::ast::{
 use crate::mysql::expr::{call, null};
 
 /// The table that a subquery becomes.
-pub const QUERY: &str = "#query";
+pub(crate) const QUERY: &str = "#query";
 
 /// A name in backticks, that nobody can have typed.
-pub fn name(text: &str) -> Ident {
+pub(crate) fn name(text: &str) -> Ident {
     Ident::with_quote('`', text)
 }
 
-pub fn column_name(position: usize) -> String {
+pub(crate) fn column_name(position: usize) -> String {
     format!("#{}", position + 1)
 }
 
 /// A SELECT of these items from a query, whose columns are `#1`, `#2`, ….
-pub fn select_from(items: Vec<SelectItem>, mut query: Query, columns: usize) -> Select {
+pub(crate) fn select_from(items: Vec<SelectItem>, mut query: Query, columns: usize) -> Select {
     if columns > 0 {
         name_items(&mut query.body);
     }
@@ -53,7 +53,7 @@ fn name_items(body: &mut SetExpr) {
     }
 }
 
-pub fn empty_select() -> Select {
+pub(crate) fn empty_select() -> Select {
     Select {
         select_token: sqlparser::ast::helpers::attached_token::AttachedToken::empty(),
         optimizer_hints: Vec::new(),
@@ -83,7 +83,7 @@ pub fn empty_select() -> Select {
 }
 
 /// A query that is nothing but this body.
-pub fn query_of(body: SetExpr) -> Query {
+pub(crate) fn query_of(body: SetExpr) -> Query {
     Query {
         with: None,
         body: Box::new(body),
@@ -99,7 +99,7 @@ pub fn query_of(body: SetExpr) -> Query {
 }
 
 /// `COUNT(*)` and its like.
-pub fn call_star(function: &str) -> Expr {
+pub(crate) fn call_star(function: &str) -> Expr {
     let mut made = call(function, Vec::new());
     if let Expr::Function(Function { args: FunctionArguments::List(list), .. }) = &mut made {
         list.args.push(sqlparser::ast::FunctionArg::Unnamed(sqlparser::ast::FunctionArgExpr::Wildcard));
@@ -108,7 +108,7 @@ pub fn call_star(function: &str) -> Expr {
 }
 
 /// The names of a body's columns, as far as they are plain.
-pub fn output_names(body: &SetExpr) -> Vec<Option<Ident>> {
+pub(crate) fn output_names(body: &SetExpr) -> Vec<Option<Ident>> {
     match body {
         SetExpr::Select(select) => select
             .projection

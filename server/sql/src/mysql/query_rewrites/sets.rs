@@ -22,7 +22,7 @@ fn width(body: &SetExpr) -> Option<usize> {
 }
 
 /// `EXCEPT ALL` and `INTERSECT ALL`: which of several equal rows it is counts, too.
-pub fn numbered_set_operation(body: &mut SetExpr) -> Result<(), Error> {
+pub(crate) fn numbered_set_operation(body: &mut SetExpr) -> Result<(), Error> {
     let SetExpr::SetOperation { op: op @ (SetOperator::Except | SetOperator::Intersect), set_quantifier, left, right } =
         body
     else {

@@ -6,17 +6,17 @@ use std::fmt;
 use arrow::datatypes::i256;
 
 /// Digits of a DECIMAL.
-pub const DIGITS_MAX: u8 = 65;
+pub(crate) const DIGITS_MAX: u8 = 65;
 /// Digits behind the point.
-pub const SCALE_MAX: u8 = 30;
+pub(crate) const SCALE_MAX: u8 = 30;
 /// Digits that a division has more behind the point than what is divided: `div_precision_increment`.
-pub const DIVISION_DIGITS: u8 = 4;
+pub(crate) const DIVISION_DIGITS: u8 = 4;
 
 /// Digits of a word of MySQL's decimals: quotients end at one.
 const WORD_DIGITS: u8 = 9;
 
 /// Digits of a quotient that are calculated with and not shown: what Arrow's longest decimal has place for.
-pub const HIDDEN_MAX: u8 = 10;
+pub(crate) const HIDDEN_MAX: u8 = 10;
 
 /// An exact decimal.
 #[derive(Debug, Clone, Copy)]
@@ -232,7 +232,7 @@ impl Decimal {
 }
 
 /// Digits behind the point that a quotient of two decimals with so many each is calculated with.
-pub fn quotient_digits(over: u8, under: u8) -> u8 {
+pub(crate) fn quotient_digits(over: u8, under: u8) -> u8 {
     let words = |digits: u8| digits.div_ceil(WORD_DIGITS) * WORD_DIGITS;
     let spare = words(over) - over + words(under) - under;
     words(words(over) + words(under) + DIVISION_DIGITS.saturating_sub(spare))

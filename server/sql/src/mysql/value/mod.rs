@@ -11,14 +11,14 @@ mod temporal;
 use std::borrow::Cow;
 
 use chrono::{NaiveDate, NaiveDateTime};
-pub use decimal::{DIGITS_MAX, DIVISION_DIGITS, Decimal, HIDDEN_MAX, SCALE_MAX, quotient_digits};
-pub use number::Number;
-pub use numeric_text::{leading_number, leading_whole};
-pub use temporal::{
+pub(crate) use decimal::{DIGITS_MAX, DIVISION_DIGITS, Decimal, HIDDEN_MAX, SCALE_MAX, quotient_digits};
+pub(crate) use number::Number;
+pub(crate) use numeric_text::{leading_number, leading_whole};
+pub(crate) use temporal::{
     Clock, TIME_MICROS_MAX, date_number, has_clock, is_timestamp, parse_datetime, parse_number as datetime_of_number,
     parse_time, time_of_number, time_text,
 };
-pub use unum_common::text::{date_text, datetime_text, double_text};
+pub(crate) use unum_common::text::{date_text, datetime_text, double_text};
 
 use super::warnings;
 

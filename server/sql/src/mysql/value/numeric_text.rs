@@ -4,7 +4,7 @@ use super::decimal::Decimal;
 use super::number::Number;
 
 /// The number that a text begins with, 0 if it begins with none; and whether there was nothing else in it.
-pub fn leading_number(text: &str) -> (Number, bool) {
+pub(crate) fn leading_number(text: &str) -> (Number, bool) {
     let trimmed = text.trim_start_matches([' ', '\t', '\n', '\r', '\u{b}', '\u{c}']);
     let length = number_length(trimmed.as_bytes());
     let (number, rest) = trimmed.split_at(length);
@@ -22,7 +22,7 @@ pub fn leading_number(text: &str) -> (Number, bool) {
 }
 
 /// The whole number that a text begins with, 0 if it begins with none. A fraction and an exponent do not count: `1e3` is 1.
-pub fn leading_whole(text: &str) -> i128 {
+pub(crate) fn leading_whole(text: &str) -> i128 {
     let text = text.trim_start_matches([' ', '\t', '\n', '\r', '\u{b}', '\u{c}']);
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),

@@ -10,7 +10,7 @@ const DIGITS_MAX: u8 = 6;
 const SECOND: i64 = 1_000_000;
 
 /// The longest TIME: 838:59:59.
-pub const TIME_MICROS_MAX: i64 = (838 * 3_600 + 59 * 60 + 59) * SECOND;
+pub(crate) const TIME_MICROS_MAX: i64 = (838 * 3_600 + 59 * 60 + 59) * SECOND;
 
 /// A time of day, or a span of time, of either sign: microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,7 +60,7 @@ fn with_fraction(sign: i128, whole: i128, micros: i64, digits: u8) -> Decimal {
 }
 
 /// The digits of a date, or of a date and time with so many digits of a second, as a number.
-pub fn date_number(time: NaiveDateTime, digits: Option<u8>) -> Decimal {
+pub(crate) fn date_number(time: NaiveDateTime, digits: Option<u8>) -> Decimal {
     let date = i128::from(time.year()) * 10_000 + i128::from(time.month()) * 100 + i128::from(time.day());
     match digits {
         None => Decimal::new(i256::from_i128(date), 0),
@@ -72,7 +72,7 @@ pub fn date_number(time: NaiveDateTime, digits: Option<u8>) -> Decimal {
 }
 
 /// A time rounded to a whole second. The last second of the year 9999 is not rounded up.
-pub fn nearest_second(time: NaiveDateTime) -> NaiveDateTime {
+pub(super) fn nearest_second(time: NaiveDateTime) -> NaiveDateTime {
     let rounded = later(time, SECOND / 2).unwrap_or(time);
     rounded.with_nanosecond(0).unwrap_or(rounded)
 }
@@ -82,7 +82,7 @@ fn micros_of(time: NaiveDateTime) -> i64 {
 }
 
 /// A TIME as text, with so many digits of a second.
-pub fn time_text(clock: Clock, digits: u8) -> String {
+pub(crate) fn time_text(clock: Clock, digits: u8) -> String {
     let (hours, minutes, seconds, micros) = clock.parts();
     let sign = if clock.0 < 0 { "-" } else { "" };
     let mut text = format!("{sign}{hours:02}:{minutes:02}:{seconds:02}");
@@ -135,7 +135,7 @@ fn later(time: NaiveDateTime, micros: i64) -> Option<NaiveDateTime> {
 /// Text as a date and time, and how many digits of a second it has; none if it does not begin with one.
 ///
 /// `2024-3-1`, `2024/03/01 12:00`, `2024-03-01T12:00:00.5`, `20240301120000`, `240301`: any sign separates.
-pub fn parse_datetime(text: &str) -> Option<(NaiveDateTime, u8)> {
+pub(crate) fn parse_datetime(text: &str) -> Option<(NaiveDateTime, u8)> {
     let mut reader = Reader(text.trim_start());
     let first = reader.digits();
     match first.len() {
@@ -202,7 +202,7 @@ fn separated(year_text: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8
 }
 
 /// A number as a date and time: 20240301 or 240301120000, with a fraction of a second.
-pub fn parse_number(number: Decimal) -> Option<(NaiveDateTime, u8)> {
+pub(crate) fn parse_number(number: Decimal) -> Option<(NaiveDateTime, u8)> {
     let whole = number.truncated(0).unscaled().to_i128().filter(|whole| *whole >= 101)?;
     let digits = match whole {
         0..=999_999 => format!("{whole:06}"),
@@ -228,7 +228,7 @@ fn fraction_of(number: Decimal) -> Option<(i64, u8)> {
 }
 
 /// Whether a text is written as a date with a time of day, whatever that is.
-pub fn has_clock(text: &str) -> bool {
+pub(crate) fn has_clock(text: &str) -> bool {
     const DATE_DIGITS: usize = 8;
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -244,7 +244,7 @@ pub fn has_clock(text: &str) -> bool {
 }
 
 /// Whether a text that could be a span of time is a date with a time of day: only what is long enough is.
-pub fn is_timestamp(text: &str) -> bool {
+pub(crate) fn is_timestamp(text: &str) -> bool {
     const LENGTH: usize = 12;
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -254,7 +254,7 @@ pub fn is_timestamp(text: &str) -> bool {
 }
 
 /// Text as a time of day or a span of time: `-1 02:03:04.5`, `02:03`, `20304`, or that of a date and time.
-pub fn parse_time(text: &str) -> Option<(Clock, u8)> {
+pub(crate) fn parse_time(text: &str) -> Option<(Clock, u8)> {
     let text = text.trim_start();
     let (negative, unsigned) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let mut reader = Reader(unsigned);
@@ -287,7 +287,7 @@ pub fn parse_time(text: &str) -> Option<(Clock, u8)> {
 }
 
 /// A number as a time: 20304 is 02:03:04.
-pub fn time_of_number(number: Decimal) -> Option<(Clock, u8)> {
+pub(crate) fn time_of_number(number: Decimal) -> Option<(Clock, u8)> {
     let whole = i64::try_from(number.abs().truncated(0).unscaled().to_i128()?).ok()?;
     let (micros, digits) = fraction_of(number)?;
     if whole >= 10_000_000_000 {

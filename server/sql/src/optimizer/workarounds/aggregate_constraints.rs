@@ -18,7 +18,7 @@ use super::property_mask::{Forgets, PropertyMask};
 
 /// The rule. It has to come before all that knows of orders.
 #[derive(Debug)]
-pub struct MaskAggregateConstraints;
+pub(crate) struct MaskAggregateConstraints;
 
 impl PhysicalOptimizerRule for MaskAggregateConstraints {
     fn name(&self) -> &str {

@@ -16,10 +16,10 @@ use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 
 /// The rule.
 #[derive(Debug)]
-pub struct SplitFilterProjection;
+pub(crate) struct SplitFilterProjection;
 
 /// The rule of DataFusion's that it has to run before.
-pub const BEFORE: &str = "ProjectionPushdown";
+pub(crate) const BEFORE: &str = "ProjectionPushdown";
 
 impl PhysicalOptimizerRule for SplitFilterProjection {
     fn name(&self) -> &str {

@@ -10,7 +10,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Limit, LogicalPlan, lit};
 
 /// The plan with its aggregates so.
-pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     below(plan, false)
 }
 

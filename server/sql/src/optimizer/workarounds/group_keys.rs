@@ -33,7 +33,7 @@ use crate::mysql::expr::call;
 const MARK: &str = "#keys_end";
 
 /// Puts a mark behind the keys of each GROUP BY to which something may be added: that of a table alone has no groups below.
-pub fn mark(statement: &mut Ast) {
+pub(crate) fn mark(statement: &mut Ast) {
     #[derive(Default)]
     struct Marks {
         /// Names of common table expressions, in lower case.
@@ -72,12 +72,12 @@ pub fn mark(statement: &mut Ast) {
 }
 
 /// The function that is the mark.
-pub fn marker() -> ScalarUDF {
+pub(crate) fn marker() -> ScalarUDF {
     ScalarUDF::from(Mark(Signature::nullary(Volatility::Volatile)))
 }
 
 /// The plan without marks. What DataFusion added behind one goes, too, where what it knew may be wrong.
-pub fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_mark = |expr: &Expr| matches!(expr, Expr::ScalarFunction(call) if call.func.name() == MARK);
     let mut has_less = false;
     let unmarked = plan.transform_up_with_subqueries(|plan| {
@@ -127,7 +127,7 @@ fn has_mistaken_groups(plan: &LogicalPlan) -> bool {
 }
 
 /// The plan with keys of which nothing is known where rows come of a join of groups.
-pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let kept = plan.transform_up_with_subqueries(|plan| {
         let (input, keys): (_, HashSet<Column>) = match &plan {
             LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() => {
@@ -160,7 +160,7 @@ fn joins_groups(plan: &LogicalPlan) -> bool {
 }
 
 /// The rows of a plan with these columns as they are, and nothing known of them.
-pub fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> Result<LogicalPlan> {
+pub(crate) fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> Result<LogicalPlan> {
     let as_it_is = Arc::new(ScalarUDF::from(AsItIs(Signature::any(1, Volatility::Immutable))));
     let column = |column: Column| {
         let expr = Expr::Column(column.clone());

@@ -17,13 +17,13 @@ use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
 /// The name of the rule that this one replaces.
-pub const REPLACES: &str = "simplify_expressions";
+pub(crate) const REPLACES: &str = "simplify_expressions";
 
 const BARRIER: &str = "#in_list_barrier";
 
 /// DataFusion's `SimplifyExpressions`, without the rewrites that combine IN lists.
 #[derive(Debug)]
-pub struct SimplifyKeepingNulls;
+pub(crate) struct SimplifyKeepingNulls;
 
 impl OptimizerRule for SimplifyKeepingNulls {
     fn name(&self) -> &str {

@@ -17,7 +17,7 @@ use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMerge
 
 /// The rule.
 #[derive(Debug)]
-pub struct RestoreMergeOrder;
+pub(crate) struct RestoreMergeOrder;
 
 impl PhysicalOptimizerRule for RestoreMergeOrder {
     fn name(&self) -> &str {

@@ -16,7 +16,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
 /// The rule. It has to come before DataFusion's last check.
 #[derive(Debug)]
-pub struct AddMissingSort;
+pub(crate) struct AddMissingSort;
 
 impl PhysicalOptimizerRule for AddMissingSort {
     fn name(&self) -> &str {

@@ -17,7 +17,7 @@ use super::property_mask::{Forgets, PropertyMask};
 
 /// The rule. It has to come before all that knows of orders.
 #[derive(Debug)]
-pub struct MaskOuterJoinConstants;
+pub(crate) struct MaskOuterJoinConstants;
 
 impl PhysicalOptimizerRule for MaskOuterJoinConstants {
     fn name(&self) -> &str {

@@ -12,7 +12,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Exe
 
 /// What is not known any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Forgets {
+pub(crate) enum Forgets {
     /// Anything.
     All,
     /// Which columns have each value once.
@@ -21,7 +21,7 @@ pub enum Forgets {
 
 /// The rows of its input.
 #[derive(Debug)]
-pub struct PropertyMask {
+pub(crate) struct PropertyMask {
     input: Arc<dyn ExecutionPlan>,
     forgets: Forgets,
     properties: Arc<PlanProperties>,
@@ -29,7 +29,7 @@ pub struct PropertyMask {
 
 impl PropertyMask {
     /// The rows of that input, with less known of them.
-    pub fn new(input: Arc<dyn ExecutionPlan>, forgets: Forgets) -> Self {
+    pub(crate) fn new(input: Arc<dyn ExecutionPlan>, forgets: Forgets) -> Self {
         let known = match forgets {
             Forgets::All => EquivalenceProperties::new(input.schema()),
             Forgets::Constraints => input.equivalence_properties().clone().with_constraints(Constraints::default()),

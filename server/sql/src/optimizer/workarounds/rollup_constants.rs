@@ -16,7 +16,7 @@ use super::property_mask::{Forgets, PropertyMask};
 
 /// The rule. It must run before the rules that add or remove sorts.
 #[derive(Debug)]
-pub struct MaskRollupInput;
+pub(crate) struct MaskRollupInput;
 
 impl PhysicalOptimizerRule for MaskRollupInput {
     fn name(&self) -> &str {

@@ -12,7 +12,7 @@ use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, Window};
 
 /// The plan with columns in place of conditions that something is sorted by.
-pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut made = 0;
     let named = plan.transform_up_with_subqueries(|plan| match plan {
         LogicalPlan::Window(Window { input, window_expr, .. }) => {

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, WindowFunctionDefinition};
 use super::group_keys::as_they_are;
 
 /// The plan without such claims.
-pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let forgotten = plan.transform_up_with_subqueries(|plan| match plan {
         LogicalPlan::Window(window) if window.window_expr.iter().any(is_aggregate) => {
             // Behind the columns that it passes on, its own.

@@ -26,7 +26,7 @@ const ANSWERS_MAX: usize = 10_000;
 
 /// One subquery.
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub(super) struct Asked {
     /// The subquery, with slots for what it asks of the row.
     pub plan: Arc<dyn ExecutionPlan>,
     /// What is asked.
@@ -41,7 +41,7 @@ pub struct Asked {
 
 /// The operator.
 #[derive(Debug)]
-pub struct ApplyExec {
+pub(super) struct ApplyExec {
     input: Arc<dyn ExecutionPlan>,
     asked: Vec<Asked>,
     schema: SchemaRef,
@@ -50,7 +50,7 @@ pub struct ApplyExec {
 
 impl ApplyExec {
     /// An operator over these rows.
-    pub fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<Asked>, schema: SchemaRef) -> Self {
+    pub(super) fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<Asked>, schema: SchemaRef) -> Self {
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&schema)),
             // A subquery has one set of slots, so two partitions running it would overwrite each other's values.

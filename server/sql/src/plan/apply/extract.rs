@@ -15,7 +15,7 @@ use super::outer::Replace;
 use super::slots::Slots;
 
 /// Whether a plan asks subqueries for each row.
-pub fn has_any(plan: &LogicalPlan) -> bool {
+pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
     let is_apply = |plan: &LogicalPlan| match plan {
         LogicalPlan::Extension(extension) => extension.node.as_any().downcast_ref::<Apply>().is_some(),
         _ => false,
@@ -24,7 +24,7 @@ pub fn has_any(plan: &LogicalPlan) -> bool {
 }
 
 /// The plan with no subquery in an expression but for those that are plain conditions.
-pub fn extract(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn extract(plan: LogicalPlan) -> Result<LogicalPlan> {
     Extraction::default().plan(plan)
 }
 

@@ -23,14 +23,14 @@ use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext
 use datafusion::logical_expr::{LogicalPlan, UserDefinedLogicalNode};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
-pub use extract::{extract, has_any};
+pub(super) use extract::{extract, has_any};
 
 use self::exec::{ApplyExec, Asked};
 use self::node::{Apply, Kind};
 
 /// Plans what DataFusion plans, and subqueries that are asked for each row.
 #[derive(Debug)]
-pub struct Planning;
+pub(super) struct Planning;
 
 #[async_trait]
 impl QueryPlanner for Planning {

@@ -13,7 +13,7 @@ use super::slots::Slots;
 
 /// What is asked of a subquery.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
-pub enum Kind {
+pub(super) enum Kind {
     /// Its one value, or NULL of no row.
     Scalar,
     /// Whether it has a row.
@@ -29,7 +29,7 @@ pub enum Kind {
 
 /// One subquery.
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub(super) struct Asked {
     /// The subquery, with slots for what it asks of the row.
     pub plan: LogicalPlan,
     /// What is asked.
@@ -53,7 +53,7 @@ impl Asked {
 
 /// The operator.
 #[derive(Debug, Clone)]
-pub struct Apply {
+pub(super) struct Apply {
     /// The rows that ask.
     pub input: LogicalPlan,
     /// What they ask.
@@ -64,7 +64,7 @@ pub struct Apply {
 
 impl Apply {
     /// An operator over these rows.
-    pub fn new(input: LogicalPlan, subqueries: Vec<Asked>) -> Result<Self> {
+    pub(super) fn new(input: LogicalPlan, subqueries: Vec<Asked>) -> Result<Self> {
         let own = input.schema();
         let mut fields: Vec<_> = own.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
         fields.extend(subqueries.iter().map(|asked| (None, Arc::new(asked.field()))));
@@ -73,7 +73,7 @@ impl Apply {
     }
 
     /// As a plan.
-    pub fn into_plan(self) -> LogicalPlan {
+    pub(super) fn into_plan(self) -> LogicalPlan {
         LogicalPlan::Extension(Extension { node: Arc::new(self) })
     }
 }

@@ -61,7 +61,7 @@ impl Hash for OuterValue {
 }
 
 /// Puts slots for the columns of the rows around a subquery.
-pub struct Replace<'a> {
+pub(super) struct Replace<'a> {
     /// The rows around.
     pub schema: &'a DFSchemaRef,
     /// Their slots.
@@ -72,7 +72,7 @@ pub struct Replace<'a> {
 
 impl Replace<'_> {
     /// In a whole plan, with the subqueries in it.
-    pub fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
+    pub(super) fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
         let plan = match plan {
             LogicalPlan::Extension(extension) => match extension.node.as_any().downcast_ref::<Apply>() {

@@ -5,19 +5,19 @@ use parking_lot::Mutex;
 
 /// Which columns of the row a subquery asks for, and their values for the row that asks it now.
 #[derive(Debug, Default)]
-pub struct Slots {
+pub(super) struct Slots {
     columns: Mutex<Vec<Column>>,
     values: Mutex<Vec<ScalarValue>>,
 }
 
 impl Slots {
     /// The columns, by slot.
-    pub fn columns(&self) -> Vec<Column> {
+    pub(super) fn columns(&self) -> Vec<Column> {
         self.columns.lock().clone()
     }
 
     /// The slot of a column.
-    pub fn slot(&self, column: &Column) -> usize {
+    pub(super) fn slot(&self, column: &Column) -> usize {
         let mut columns = self.columns.lock();
         match columns.iter().position(|known| known == column) {
             Some(slot) => slot,
@@ -29,12 +29,12 @@ impl Slots {
     }
 
     /// The values of the row that asks now.
-    pub fn set(&self, values: Vec<ScalarValue>) {
+    pub(super) fn set(&self, values: Vec<ScalarValue>) {
         *self.values.lock() = values;
     }
 
     /// The value in a slot; none if no row asks.
-    pub fn get(&self, slot: usize) -> Option<ScalarValue> {
+    pub(super) fn get(&self, slot: usize) -> Option<ScalarValue> {
         self.values.lock().get(slot).cloned()
     }
 }

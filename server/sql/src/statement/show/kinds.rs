@@ -4,7 +4,7 @@ use crate::statement::select::ResultKind;
 
 /// What a SHOW shows.
 #[derive(Debug)]
-pub struct Show {
+pub(crate) struct Show {
     /// The headings, and where each comes from. `{named}` stands for the schema or the user.
     pub(super) columns: &'static [(&'static str, &'static str)],
     pub(super) from: &'static str,
@@ -44,7 +44,7 @@ const METADATA: Show = Show {
     is_status: false,
 };
 
-pub static DATABASES: Show = Show {
+pub(crate) static DATABASES: Show = Show {
     columns: &[("Database", "schema_name")],
     from: "information_schema.schemata",
     order: "schema_name",
@@ -52,9 +52,9 @@ pub static DATABASES: Show = Show {
     ..METADATA
 };
 
-pub static TABLES: Show = Show { columns: &[("Tables_in_{named}", "table_name")], ..TABLES_LIKE };
+pub(crate) static TABLES: Show = Show { columns: &[("Tables_in_{named}", "table_name")], ..TABLES_LIKE };
 
-pub static FULL_TABLES: Show =
+pub(crate) static FULL_TABLES: Show =
     Show { columns: &[("Tables_in_{named}", "table_name"), ("Table_type", "table_type")], ..TABLES_LIKE };
 pub(super) const TABLES_LIKE: Show = Show {
     from: "information_schema.tables",
@@ -64,7 +64,7 @@ pub(super) const TABLES_LIKE: Show = Show {
     ..METADATA
 };
 
-pub static TABLE_STATUS: Show = Show {
+pub(crate) static TABLE_STATUS: Show = Show {
     columns: &[
         ("Name", "table_name"),
         ("Engine", "engine"),
@@ -97,7 +97,7 @@ const OF_A_TABLE: Show = Show {
     ..METADATA
 };
 
-pub static COLUMNS: Show = Show {
+pub(crate) static COLUMNS: Show = Show {
     columns: &[
         ("Field", "column_name"),
         ("Type", "column_type"),
@@ -109,7 +109,7 @@ pub static COLUMNS: Show = Show {
     ..OF_A_TABLE
 };
 
-pub static FULL_COLUMNS: Show = Show {
+pub(crate) static FULL_COLUMNS: Show = Show {
     columns: &[
         ("Field", "column_name"),
         ("Type", "column_type"),
@@ -124,7 +124,7 @@ pub static FULL_COLUMNS: Show = Show {
     ..OF_A_TABLE
 };
 
-pub static CREATE_TABLE: Show = Show {
+pub(crate) static CREATE_TABLE: Show = Show {
     columns: &[("Table", "table_name"), ("Create Table", "create_statement")],
     from: "information_schema.create_statements",
     order: "table_name",
@@ -154,11 +154,11 @@ const OF_VARIABLES: Show = Show {
     ..METADATA
 };
 
-pub static VARIABLES: Show = Show { from: "information_schema.session_variables", ..OF_VARIABLES };
+pub(crate) static VARIABLES: Show = Show { from: "information_schema.session_variables", ..OF_VARIABLES };
 
-pub static STATUS: Show = Show { from: "information_schema.session_status", ..OF_VARIABLES };
+pub(crate) static STATUS: Show = Show { from: "information_schema.session_status", ..OF_VARIABLES };
 
-pub static GRANTS: Show = Show {
+pub(crate) static GRANTS: Show = Show {
     columns: &[("Grants for {named}", "statement")],
     from: "information_schema.grants",
     order: "concat(is_role, ' ', statement)",
@@ -167,7 +167,7 @@ pub static GRANTS: Show = Show {
     ..METADATA
 };
 
-pub static PRIVILEGES: Show = Show {
+pub(crate) static PRIVILEGES: Show = Show {
     columns: &[("Privilege", "privilege"), ("Context", "granted_on"), ("Comment", "about")],
     from: "information_schema.privileges",
     order: "privilege",
@@ -175,7 +175,7 @@ pub static PRIVILEGES: Show = Show {
     ..METADATA
 };
 
-pub static WARNINGS: Show = Show {
+pub(crate) static WARNINGS: Show = Show {
     columns: &[("Level", "level"), ("Code", "code"), ("Message", "message")],
     from: "information_schema.session_warnings",
     order: "ordinal_position",
@@ -188,7 +188,7 @@ pub static WARNINGS: Show = Show {
 const OF_QUERIES: Show =
     Show { from: "information_schema.processlist", order: "id", like: "Id", is_status: true, ..METADATA };
 
-pub static PROCESSLIST: Show = Show {
+pub(crate) static PROCESSLIST: Show = Show {
     columns: &[
         ("Id", "id"),
         ("User", "user"),
@@ -202,7 +202,7 @@ pub static PROCESSLIST: Show = Show {
     ..OF_QUERIES
 };
 
-pub static FULL_PROCESSLIST: Show = Show {
+pub(crate) static FULL_PROCESSLIST: Show = Show {
     columns: &[
         ("Id", "id"),
         ("User", "user"),
@@ -216,7 +216,7 @@ pub static FULL_PROCESSLIST: Show = Show {
     ..OF_QUERIES
 };
 
-pub static INDEX: Show = Show {
+pub(crate) static INDEX: Show = Show {
     columns: &[
         ("Table", "table_name"),
         ("Non_unique", "non_unique"),
@@ -240,7 +240,7 @@ pub static INDEX: Show = Show {
     ..OF_A_TABLE
 };
 
-pub static ENGINES: Show = Show {
+pub(crate) static ENGINES: Show = Show {
     columns: &[
         ("Engine", "engine"),
         ("Support", "support"),
@@ -255,7 +255,7 @@ pub static ENGINES: Show = Show {
     ..METADATA
 };
 
-pub static PLUGINS: Show = Show {
+pub(crate) static PLUGINS: Show = Show {
     columns: &[
         ("Name", "plugin_name"),
         ("Status", "plugin_status"),
@@ -278,7 +278,7 @@ const OF_REPLICATION: Show = Show {
     ..METADATA
 };
 
-pub static REPLICA_STATUS: Show = Show {
+pub(crate) static REPLICA_STATUS: Show = Show {
     columns: &[
         ("Replica_IO_State", "trigger_name"),
         ("Source_Host", "trigger_name"),
@@ -292,7 +292,7 @@ pub static REPLICA_STATUS: Show = Show {
     ..OF_REPLICATION
 };
 
-pub static SLAVE_STATUS: Show = Show {
+pub(crate) static SLAVE_STATUS: Show = Show {
     columns: &[
         ("Slave_IO_State", "trigger_name"),
         ("Master_Host", "trigger_name"),
@@ -307,7 +307,7 @@ pub static SLAVE_STATUS: Show = Show {
     ..OF_REPLICATION
 };
 
-pub static LOG_STATUS: Show = Show {
+pub(crate) static LOG_STATUS: Show = Show {
     columns: &[
         ("File", "trigger_name"),
         ("Position", "trigger_name"),
@@ -319,7 +319,7 @@ pub static LOG_STATUS: Show = Show {
     ..OF_REPLICATION
 };
 
-pub static CHARACTER_SETS: Show = Show {
+pub(crate) static CHARACTER_SETS: Show = Show {
     columns: &[
         ("Charset", "character_set_name"),
         ("Description", "description"),
@@ -332,7 +332,7 @@ pub static CHARACTER_SETS: Show = Show {
     ..METADATA
 };
 
-pub static COLLATIONS: Show = Show {
+pub(crate) static COLLATIONS: Show = Show {
     columns: &[
         ("Collation", "collation_name"),
         ("Charset", "character_set_name"),
@@ -348,7 +348,7 @@ pub static COLLATIONS: Show = Show {
     ..METADATA
 };
 
-pub static ROUTINES: Show = Show {
+pub(crate) static ROUTINES: Show = Show {
     columns: &[
         ("Db", "routine_schema"),
         ("Name", "routine_name"),
@@ -368,7 +368,7 @@ pub static ROUTINES: Show = Show {
     ..METADATA
 };
 
-pub static TRIGGERS: Show = Show {
+pub(crate) static TRIGGERS: Show = Show {
     columns: &[
         ("Trigger", "trigger_name"),
         ("Event", "event_manipulation"),
@@ -389,7 +389,7 @@ pub static TRIGGERS: Show = Show {
     ..METADATA
 };
 
-pub static EVENTS: Show = Show {
+pub(crate) static EVENTS: Show = Show {
     columns: &[
         ("Db", "event_schema"),
         ("Name", "event_name"),
@@ -414,7 +414,7 @@ pub static EVENTS: Show = Show {
     ..METADATA
 };
 
-pub static OPEN_TABLES: Show = Show {
+pub(crate) static OPEN_TABLES: Show = Show {
     columns: &[("Database", "table_schema"), ("Table", "table_name"), ("In_use", "0"), ("Name_locked", "0")],
     from: "information_schema.tables",
     order: "concat(table_schema, ' ', table_name)",
@@ -423,7 +423,7 @@ pub static OPEN_TABLES: Show = Show {
     ..METADATA
 };
 
-pub static CREATE_DATABASE: Show = Show {
+pub(crate) static CREATE_DATABASE: Show = Show {
     columns: &[
         ("Database", "schema_name"),
         ("Create Database", "concat('CREATE DATABASE `', schema_name, '` /*!40100 DEFAULT CHARACTER SET utf8mb4 */')"),
@@ -436,7 +436,7 @@ pub static CREATE_DATABASE: Show = Show {
 };
 
 /// In TiDB's shape. LIKE goes by the name of the setting.
-pub static CONFIG: Show = Show {
+pub(crate) static CONFIG: Show = Show {
     columns: &[("Type", "type"), ("Instance", "instance"), ("Name", "`key`"), ("Value", "value")],
     from: "information_schema.cluster_config",
     order: "concat(type, ' ', instance, ' ', `key`)",

@@ -13,7 +13,7 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::TokenWithSpan;
 
-pub use self::kinds::*;
+pub(super) use self::kinds::*;
 use super::account;
 use super::column_names::ColumnNames;
 use super::select::Select;

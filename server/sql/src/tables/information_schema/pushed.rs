@@ -8,7 +8,7 @@ use unum_proto::schemas;
 use crate::tables::view::{Columns, View};
 
 /// Whether docs/TABLES.md has a pushed table of that name, which is there as soon as it has a row.
-pub fn is_documented(name: &str) -> bool {
+pub(crate) fn is_documented(name: &str) -> bool {
     name == AUDIT_TABLE || schemas::HOST_TABLES.contains(&name) || schemas::current::table(name).is_some()
 }
 
@@ -19,11 +19,11 @@ pub fn instance(node: &Node) -> &str {
 }
 
 /// A column: its name, type and comment.
-pub type Column = (&'static str, DataType, &'static str);
+pub(crate) type Column = (&'static str, DataType, &'static str);
 
 /// Columns of a pushed table under the names that TiDB writes, and before them whose row it is. A name that the table lacks does not
 /// compile.
-pub const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
+pub(crate) const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
     let mut columns = [INSTANCE; N];
     let mut at = 1;
     while at < N {
@@ -34,11 +34,11 @@ pub const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) ->
 }
 
 /// The column that names a row's node.
-pub const INSTANCE: Column =
+pub(crate) const INSTANCE: Column =
     ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set");
 
 /// The pushed column `source` under TiDB's `name`. A column that the table lacks does not compile.
-pub const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
+pub(crate) const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
     let mut found = 0;
     while !source.eq_ignore_ascii_case(pushed[found].0) {
         found += 1;
@@ -47,10 +47,10 @@ pub const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Colum
 }
 
 /// TiDB's name of a column, and the pushed column that fills it.
-pub type Mapping = (&'static str, &'static str);
+pub(crate) type Mapping = (&'static str, &'static str);
 
 /// The columns of a mapping.
-pub const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
+pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
     let (mut columns, mut at) = ([INSTANCE; N], 0);
     while at < N {
         if !mapping[at].0.eq_ignore_ascii_case(INSTANCE.0) {
@@ -62,12 +62,12 @@ pub const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [
 }
 
 /// The rows of all nodes of the pushed table `name`, with these columns. TYPE and INSTANCE are the node's.
-pub fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
+pub(crate) fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
     mapped_rows(view, name, columns, &[])
 }
 
 /// Like [`rows`], where `mapping` names the pushed columns.
-pub fn mapped_rows(view: &View, name: &str, columns: &[Column], mapping: &[Mapping]) -> Vec<Row> {
+pub(crate) fn mapped_rows(view: &View, name: &str, columns: &[Column], mapping: &[Mapping]) -> Vec<Row> {
     let table = name.parse::<TableName>().ok().and_then(|name| view.table(&name));
     let Some(table) = table else { return Vec::new() };
     let position = |(name, ..): &Column| {

@@ -37,7 +37,7 @@ const QUERIES: [(&str, &str, &str); 3] = [
 ];
 
 /// `unum bench record`.
-pub async fn record(args: &BenchArgs) -> Result<(), Error> {
+pub(super) async fn record(args: &BenchArgs) -> Result<(), Error> {
     let (Some(node), [path]) = (&args.of_node, &args.recording[..]) else {
         return Err(Error::Refused("record needs --of-node TYPE/ID and one --recording FILE".to_owned()));
     };
@@ -71,7 +71,7 @@ struct Node {
 }
 
 /// `unum bench fleet`.
-pub async fn run(args: &BenchArgs, clients: &Clients<'_>) -> Result<Vec<Report>, Error> {
+pub(super) async fn run(args: &BenchArgs, clients: &Clients<'_>) -> Result<Vec<Report>, Error> {
     if args.recording.is_empty() {
         return Err(Error::Refused("fleet needs --recording FILE; create one with `unum bench record`".to_owned()));
     }

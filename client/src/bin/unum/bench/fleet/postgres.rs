@@ -22,7 +22,7 @@ type Parameter = Box<dyn ToSql + Send + Sync>;
 /// The reading that is stored, if any, and the one that replaces it.
 type Step = (Option<usize>, usize);
 
-pub struct Postgres {
+pub(super) struct Postgres {
     writers: Vec<Mutex<Writer>>,
     /// One for each kind of query.
     readers: Vec<tokio_postgres::Client>,
@@ -57,7 +57,12 @@ async fn connect(url: &str) -> Result<tokio_postgres::Client, Error> {
 
 impl Postgres {
     /// Recreates the schema `unum_bench` and opens the connections.
-    pub async fn new(url: &str, recordings: &[Recording], writers: usize, readers: usize) -> Result<Self, Error> {
+    pub(super) async fn new(
+        url: &str,
+        recordings: &[Recording],
+        writers: usize,
+        readers: usize,
+    ) -> Result<Self, Error> {
         let client = connect(url).await?;
         if client.query_one("SHOW fsync", &[]).await.map_err(failed)?.get::<_, &str>(0) != "on" {
             return Err(Error::Refused("PostgreSQL would not be durable; set fsync = on".to_owned()));
@@ -84,12 +89,12 @@ impl Postgres {
     }
 
     /// Updates the planner's statistics.
-    pub async fn analyze(&self) -> Result<(), Error> {
+    pub(super) async fn analyze(&self) -> Result<(), Error> {
         self.writers[0].lock().await.client.batch_execute("ANALYZE").await.map_err(failed)
     }
 
     /// Replaces a node's rows of the reading `step.0` of a recording with those of `step.1`.
-    pub async fn write(
+    pub(super) async fn write(
         &self,
         (node, number): (&NodeKey, u32),
         (kind, recording): (usize, &Recording),
@@ -126,7 +131,7 @@ impl Postgres {
     }
 
     /// Returns the number of result rows.
-    pub async fn query(&self, reader: usize, sql: &str) -> Result<usize, Error> {
+    pub(super) async fn query(&self, reader: usize, sql: &str) -> Result<usize, Error> {
         Ok(self.readers[reader].query(sql, &[]).await.map_err(failed)?.len())
     }
 }

@@ -22,13 +22,13 @@ const VARIED_FROM: u64 = 100;
 
 /// All tables of a node after each of its pushes. A table has the same schema in all readings.
 #[derive(Debug)]
-pub struct Recording {
+pub(super) struct Recording {
     pub readings: Vec<Vec<TableSnapshot>>,
 }
 
 impl Recording {
     /// Reads a node's tables from a cluster after each of its pushes.
-    pub async fn record(client: &Client, node: &NodeKey, time: Duration) -> Result<Self, Error> {
+    pub(super) async fn record(client: &Client, node: &NodeKey, time: Duration) -> Result<Self, Error> {
         let (end, mut readings, mut last) = (Instant::now() + time, Vec::new(), None);
         while Instant::now() < end {
             let revision = last_push(client, node).await?;
@@ -63,7 +63,7 @@ impl Recording {
         Ok(Self { readings: readings.into_iter().map(shared).collect() })
     }
 
-    pub fn save(&self, path: &Path) -> Result<(), Error> {
+    pub(super) fn save(&self, path: &Path) -> Result<(), Error> {
         let bytes = postcard::to_extend(&self.readings, MAGIC.to_vec()).expect("model types always encode");
         let written = match bytes.len() as u64 {
             ..=FILE_BYTES_MAX => write_private(path, &bytes).map_err(|error| error.to_string()),
@@ -72,7 +72,7 @@ impl Recording {
         written.map_err(|why| Error::Refused(format!("cannot write {}: {why}", path.display())))
     }
 
-    pub fn load(path: &Path) -> Result<Self, Error> {
+    pub(super) fn load(path: &Path) -> Result<Self, Error> {
         let read = || {
             let mut bytes = Vec::new();
             let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
@@ -85,19 +85,19 @@ impl Recording {
     }
 
     /// The reading for a turn. Replay runs forward and backward, so consecutive turns differ as real readings do.
-    pub fn index(&self, turn: usize) -> usize {
+    pub(super) fn index(&self, turn: usize) -> usize {
         let period = 2 * (self.readings.len() - 1);
         (turn % period).min(period - turn % period)
     }
 
-    pub fn has_table(&self, name: &str) -> bool {
+    pub(super) fn has_table(&self, name: &str) -> bool {
         self.readings[0].iter().any(|table| table.schema.name.as_str() == name)
     }
 }
 
 /// A recorded row as the node with this number pushes it. Numbers and times differ between nodes, so that batches and
 /// snapshots do not compress better than those of a real fleet. What is unchanged between two readings stays unchanged.
-pub fn varied(schema: &TableSchema, row: &[Value], (node, number): (&NodeKey, u32)) -> Vec<Value> {
+pub(super) fn varied(schema: &TableSchema, row: &[Value], (node, number): (&NodeKey, u32)) -> Vec<Value> {
     // From 1/1024 to 1.
     let share = u64::from(number.wrapping_mul(2_654_435_761) >> 22) + 1;
     let vary = |value: &Value| match *value {

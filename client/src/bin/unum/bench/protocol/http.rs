@@ -24,7 +24,7 @@ struct Answer {
 
 /// One connection.
 #[derive(Debug)]
-pub struct Asking {
+pub(crate) struct Asking {
     sender: SendRequest<Full<Bytes>>,
     host: String,
     consistency: Consistency,

@@ -20,7 +20,7 @@ const MYSQL_PORT: u16 = 6;
 
 /// What is spoken with the replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub enum Protocol {
+pub(super) enum Protocol {
     /// Unum's native gRPC protocol, as used by the SDK.
     #[default]
     Grpc,
@@ -34,7 +34,7 @@ pub enum Protocol {
 
 /// A value for the one `?` of a statement.
 #[derive(Debug)]
-pub struct Bound {
+pub(super) struct Bound {
     /// What is read of the answer by our own client; the others have read all of it when it is there.
     pub column: &'static str,
     pub value: String,
@@ -42,7 +42,7 @@ pub struct Bound {
 
 /// One client, which has one statement at a time.
 #[derive(Debug)]
-pub enum Asking {
+pub(super) enum Asking {
     /// Ours.
     Grpc(Client),
     /// One of MySQL.
@@ -55,7 +55,7 @@ pub enum Asking {
 
 impl Asking {
     /// So many clients that are connected, in turn over the endpoints. Those whose protocol has one connection for several share it.
-    pub async fn connect(protocol: Protocol, clients: &Clients<'_>, count: usize) -> Result<Vec<Self>, Error> {
+    pub(super) async fn connect(protocol: Protocol, clients: &Clients<'_>, count: usize) -> Result<Vec<Self>, Error> {
         let consistency = clients.consistency;
         let endpoint = |number: usize| clients.endpoints[number % clients.endpoints.len()].as_str();
         let mut all = Vec::with_capacity(count);
@@ -87,12 +87,12 @@ impl Asking {
     }
 
     /// Whether it asks again after an error. The others' connections may have half an answer.
-    pub fn goes_on(&self) -> bool {
+    pub(super) fn goes_on(&self) -> bool {
         matches!(self, Self::Grpc(_))
     }
 
     /// Asks, and reads what comes; returns how many rows it had.
-    pub async fn ask(&mut self, sql: &str, bound: Option<&Bound>, within: Duration) -> Result<usize, Error> {
+    pub(super) async fn ask(&mut self, sql: &str, bound: Option<&Bound>, within: Duration) -> Result<usize, Error> {
         let value = bound.map(|bound| bound.value.as_str());
         let asked = async {
             match self {

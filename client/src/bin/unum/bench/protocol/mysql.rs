@@ -6,7 +6,7 @@ use unum_sdk::{Consistency, Error};
 
 /// One connection.
 #[derive(Debug)]
-pub struct Asking(Conn);
+pub(crate) struct Asking(Conn);
 
 impl Asking {
     pub(super) async fn connect((host, port): (&str, u16), consistency: Consistency) -> Result<Self, Error> {

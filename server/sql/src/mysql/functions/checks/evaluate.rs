@@ -6,7 +6,7 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Value, parse_datetime, parse_time};
 
 /// The type and the value of a call: `lpad('a', 5, 'b')`. An error is `ERROR` and its message.
-pub fn evaluate(call: &str) -> (String, String) {
+pub(super) fn evaluate(call: &str) -> (String, String) {
     let mut reader = Reader(call);
     let outcome = reader.value();
     assert!(reader.0.trim().is_empty(), "{call}: {:?} is left", reader.0);

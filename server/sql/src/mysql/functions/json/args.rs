@@ -7,13 +7,13 @@ use crate::mysql::value::Value;
 
 /// The document of an argument; ends the evaluation with NULL if it is none: a text of one node that is no JSON does not
 /// end a statement over all.
-pub fn document(call: &Call<'_>, at: usize) -> Result<Json, Stop> {
+pub(super) fn document(call: &Call<'_>, at: usize) -> Result<Json, Stop> {
     let text = call.text(at)?;
     Json::parse(&text).map_err(|_| Stop::Null)
 }
 
 /// The path of an argument; ends the evaluation if it is NULL or none.
-pub fn path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
+pub(super) fn path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     let text = call.text(at)?;
     Path::parse(&text).map_err(|at| {
         Stop::error(format!("Invalid JSON path expression. The error is around character position {at}."))
@@ -21,7 +21,7 @@ pub fn path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
 }
 
 /// A path that leads to one place at most.
-pub fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
+pub(super) fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     let path = path(call, at)?;
     match path.is_many() {
         true => Err(Stop::error(
@@ -32,7 +32,7 @@ pub fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
 }
 
 /// Whether an argument that says `one` or `all` says `all`.
-pub fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
+pub(super) fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
     let text = call.text(at)?;
     match text.to_ascii_lowercase().as_str() {
         "one" => Ok(false),
@@ -42,7 +42,7 @@ pub fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
 }
 
 /// A document as a result.
-pub fn shown(call: &Call<'_>, json: &Json) -> Outcome {
+pub(super) fn shown(call: &Call<'_>, json: &Json) -> Outcome {
     let text = json.to_string();
     call.allow(text.len())?;
     Ok(Value::Json(text.into()))

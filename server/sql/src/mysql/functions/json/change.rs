@@ -8,7 +8,7 @@ use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_set", "json_set(document, path, value, …)", (3, ANY), returns::json, |call| {
         changed(call, |document, steps, value| set(document, steps, value, true, true))
     }),

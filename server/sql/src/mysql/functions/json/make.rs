@@ -10,14 +10,14 @@ use crate::mysql::functions::text_codes::base64_text;
 use crate::mysql::value::{Value, datetime_text, time_text};
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_array", "json_array(value, …)", (0, ANY), returns::json, array),
     Definition::new("json_object", "json_object(key, value, …)", (0, ANY), returns::json, object),
     Definition::new("json_quote", "json_quote(text)", (1, 1), returns::text, quote),
 ];
 
 /// The JSON of a value: text is a string, what is JSON already is itself.
-pub fn json_of(value: &Value<'_>) -> Result<Json, Stop> {
+pub(crate) fn json_of(value: &Value<'_>) -> Result<Json, Stop> {
     /// Digits of a second of times in JSON.
     const DIGITS: u8 = 6;
     Ok(match value {

@@ -8,7 +8,7 @@ use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_merge", "json_merge(document, document, …)", (2, ANY), returns::json, preserve),
     Definition::new("json_merge_preserve", "json_merge_preserve(document, …)", (2, ANY), returns::json, preserve),
     Definition::new("json_merge_patch", "json_merge_patch(document, …)", (2, ANY), returns::json, patch),

@@ -5,18 +5,18 @@
 
 mod args;
 mod change;
-pub mod make;
+pub(crate) mod make;
 mod merge;
 mod parse;
-pub mod path;
+pub(crate) mod path;
 mod read;
 mod search;
-pub mod value;
+pub(crate) mod value;
 
-pub use read::json_scalar;
+pub(crate) use read::json_scalar;
 
 use crate::mysql::functions::definition::Definition;
 
 /// The functions of all files here.
-pub static FUNCTIONS: &[&[Definition]] =
+pub(crate) static FUNCTIONS: &[&[Definition]] =
     &[change::FUNCTIONS, make::FUNCTIONS, merge::FUNCTIONS, read::FUNCTIONS, search::FUNCTIONS];

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use crate::mysql::functions::json::value::{Json, Key};
 
 /// Arrays and objects in each other, as in MySQL; it keeps the stack short as well.
-pub const DEPTH_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = 100;
 
 /// Why a text is no JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fault {
+pub(crate) struct Fault {
     /// In words.
     pub what: &'static str,
     /// At which byte.
@@ -21,7 +21,7 @@ pub struct Fault {
 
 impl Json {
     /// The document that a text is. Of keys that are the same the last one counts.
-    pub fn parse(text: &str) -> Result<Self, Fault> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Fault> {
         let mut reader = Reader { text, at: 0 };
         reader.skip_space();
         if reader.at == text.len() {

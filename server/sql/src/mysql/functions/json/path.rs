@@ -6,7 +6,7 @@ use crate::mysql::functions::json::value::{Json, Key, quoted};
 
 /// The place of an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Index {
+pub(crate) enum Index {
     /// From the first, which is 0.
     First(usize),
     /// From the last, which is 0.
@@ -15,7 +15,7 @@ pub enum Index {
 
 impl Index {
     /// The place in an array of that length; none in front of the first.
-    pub fn of(self, length: usize) -> Option<usize> {
+    pub(crate) fn of(self, length: usize) -> Option<usize> {
         match self {
             Self::First(index) => Some(index),
             Self::Last(back) => length.checked_sub(1)?.checked_sub(back),
@@ -25,7 +25,7 @@ impl Index {
 
 /// One step of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     /// `.key`
     Key(Key),
     /// `[3]`
@@ -42,14 +42,14 @@ pub enum Step {
 
 /// A path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Path {
+pub(crate) struct Path {
     /// Its steps from the document on.
     pub steps: Vec<Step>,
 }
 
 impl Path {
     /// The path of a text, or the character at which it is none.
-    pub fn parse(text: &str) -> Result<Self, usize> {
+    pub(crate) fn parse(text: &str) -> Result<Self, usize> {
         let mut rest = text.trim_start();
         let at = |rest: &str| text.get(..text.len() - rest.len()).map_or(0, |read| read.chars().count());
         rest = rest.strip_prefix('$').ok_or_else(|| at(rest).max(1))?;
@@ -68,12 +68,12 @@ impl Path {
     }
 
     /// Whether it can lead to several places.
-    pub fn is_many(&self) -> bool {
+    pub(crate) fn is_many(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Key(_) | Step::Index(_)))
     }
 
     /// The values at the path, each once, in the document's order.
-    pub fn select<'a>(&self, document: &'a Json) -> Vec<&'a Json> {
+    pub(crate) fn select<'a>(&self, document: &'a Json) -> Vec<&'a Json> {
         let mut found = vec![document];
         let mut several_ways = false;
         for step in &self.steps {
@@ -165,7 +165,7 @@ fn is_name(key: &str) -> bool {
 }
 
 /// A key as a step of a path is written.
-pub fn key_text(key: &str) -> String {
+pub(crate) fn key_text(key: &str) -> String {
     if is_name(key) { format!(".{key}") } else { format!(".{}", quoted(key)) }
 }
 

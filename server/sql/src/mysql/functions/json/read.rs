@@ -8,7 +8,7 @@ use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_extract", "json_extract(document, path, …)", (2, ANY), returns::json, extract),
     Definition::new("json_unquote", "json_unquote(json)", (1, 1), returns::text, unquote),
     Definition::new("json_valid", "json_valid(text)", (1, 1), returns::bool, valid),
@@ -128,7 +128,7 @@ fn scalar_text(call: &Call<'_>) -> Outcome {
 
 /// The value of SQL that the text of a JSON scalar is: a number, a text, 1 or 0, NULL of `null`. Arrays, objects, and what
 /// is no JSON stay what they are.
-pub fn json_scalar(json: &str) -> Value<'_> {
+pub(crate) fn json_scalar(json: &str) -> Value<'_> {
     match Json::parse(json) {
         Ok(Json::Null) => Value::Null,
         Ok(Json::Bool(truth)) => Value::bool(truth),

@@ -10,7 +10,7 @@ use crate::mysql::running::is_over;
 use crate::mysql::value::Value;
 
 /// The functions of this file.
-pub static FUNCTIONS: &[Definition] = &[
+pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_contains", "json_contains(document, candidate[, path])", (2, 3), returns::bool, contains),
     Definition::new(
         "json_contains_path",

@@ -8,7 +8,7 @@ use crate::mysql::value::{Decimal, double_text};
 
 /// A key of an object. They are sorted by length, then by their bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Key(pub String);
+pub(crate) struct Key(pub String);
 
 impl Ord for Key {
     fn cmp(&self, other: &Self) -> Ordering {
@@ -24,7 +24,7 @@ impl PartialOrd for Key {
 
 /// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Json {
+pub(crate) enum Json {
     /// `null`, which is not NULL.
     Null,
     /// `true` or `false`.
@@ -47,7 +47,7 @@ pub enum Json {
 
 impl Json {
     /// How many levels it has: a scalar has one.
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         match self {
             Self::Array(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
             Self::Object(members) => 1 + members.values().map(Self::depth).max().unwrap_or(0),
@@ -56,7 +56,7 @@ impl Json {
     }
 
     /// Its elements: what is no array is one of itself.
-    pub fn into_items(self) -> Vec<Self> {
+    pub(crate) fn into_items(self) -> Vec<Self> {
         match self {
             Self::Array(items) => items,
             other => vec![other],
@@ -75,7 +75,7 @@ impl Json {
     }
 
     /// Whether they are the same value: numbers are by what they are, not by how they are written.
-    pub fn same(&self, other: &Self) -> bool {
+    pub(crate) fn same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Int(a), Self::Int(b)) => a == b,
             (Self::UInt(a), Self::UInt(b)) => a == b,
@@ -91,7 +91,7 @@ impl Json {
     }
 
     /// In lines, with two spaces for each level. A text of more bytes than the limit ends anywhere past it.
-    pub fn pretty(&self, bytes_max: usize) -> String {
+    pub(crate) fn pretty(&self, bytes_max: usize) -> String {
         let mut out = String::new();
         self.push_pretty(0, bytes_max, &mut out);
         out
@@ -167,7 +167,7 @@ impl fmt::Display for Json {
 }
 
 /// A text as a JSON string.
-pub fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for c in text.chars() {
