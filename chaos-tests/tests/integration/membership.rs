@@ -400,7 +400,7 @@ async fn setting_of_one_replica_warns_if_an_unpublished_member_will_inherit_it()
     client.change(Change::add_member(2.into(), &free_address()?)?).await?;
     for sql in [
         "SET CONFIG 'unum_1' storage.disk_reserve_bytes = 0",
-        "UPDATE cluster_config SET value = '1' WHERE node_id = 'unum_1' AND `key` = 'storage.disk_reserve_bytes'",
+        "UPDATE cluster_config SET value = 20000 WHERE node_id = 'unum_1' AND `key` = 'limits.table_rows_max'",
     ] {
         let warnings = client.query(sql).await?.warnings;
         let is_warned = warnings.iter().any(|warning| warning.contains("will inherit this change: unum_2;"));
