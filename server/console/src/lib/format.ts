@@ -20,10 +20,14 @@ const PRECISE = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 });
 export const formatNumber = numeric((value) => (Math.abs(value) >= 100 ? WHOLE : PRECISE).format(value));
 export const formatPercent = numeric((value) => `${value.toFixed(0)}%`);
 
-/** Uses the largest unit that the value reaches. `units` is in ascending order. */
+/** The smallest value that three significant digits show as 1. */
+const ROUNDS_TO_ONE = 0.9995;
+
+/** Uses the largest unit that the rounded value reaches. `units` is in ascending order. */
 const scaled = (units: [size: number, name: string][]) =>
   numeric((value) => {
-    const [size, name] = units.findLast(([size]) => (Math.abs(value) || 1) >= size) ?? units[0] ?? [1, ''];
+    const [size, name] = units.findLast(([size]) => (Math.abs(value) || 1) >= size * ROUNDS_TO_ONE) ??
+      units[0] ?? [1, ''];
     return `${formatNumber(value / size)} ${name}`;
   });
 

@@ -15,6 +15,11 @@ test('numbers have units, and NULL is not zero', () => {
   assert.deepEqual(['1234567', 2.345678, 'text'].map(formatNumber), ['1,234,567', '2.35', '–']);
 });
 
+test('a value that rounds up to the next unit is shown in that unit', () => {
+  assert.deepEqual([0.000_999_999_999, 0.000_999, 0.9999].map(formatSeconds), ['1 ms', '999 µs', '1 s']);
+  assert.equal(formatBytes(2 ** 20 - 1), '1 MiB');
+});
+
 test('SQL times are UTC and are shown in the local zone', () => {
   assert.equal(formatTime('2020-01-01 03:12:00.123456'), '2019-12-31 23:42:00');
   assert.equal(utcOffset(Date.UTC(2020, 0)), '-03:30');
