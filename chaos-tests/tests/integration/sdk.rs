@@ -96,7 +96,8 @@ async fn an_outage_does_not_settle_an_unknown_push() -> anyhow::Result<()> {
     let mut publisher = publisher(&cluster.client(1)?.with_timeout(Duration::from_secs(1)), "a");
     until("the first push succeeds", async || publisher.push(counter(1)).await.ok()).await?;
     cluster.signal(1, "STOP")?;
-    assert!(matches!(publisher.push(counter(2)).await, Err(Error::OutcomeUnknown { .. })));
+    let pushed = publisher.push(counter(2)).await;
+    assert!(matches!(pushed, Err(Error::OutcomeUnknown { .. })), "{pushed:?}");
     cluster.kill(1)?;
     for _ in 0..2 {
         let settled = publisher.settle().await;

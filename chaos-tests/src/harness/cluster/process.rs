@@ -93,11 +93,30 @@ impl Drop for Process {
     }
 }
 
-/// Sends a signal by its name: STOP, CONT, TERM.
+/// Sends a signal by its name: STOP, CONT, TERM. For STOP, returns once the process has stopped.
 pub fn signal(process: u32, name: &str) -> anyhow::Result<()> {
     // The shell's built-in: minimal systems have no `kill` program.
     let sent = Command::new("sh").args(["-c", &format!("kill -{name} {process}")]).stderr(Stdio::null()).status()?;
     anyhow::ensure!(sent.success(), "SIG{name} was not sent");
+    if name == "STOP" && cfg!(target_os = "linux") {
+        wait_until_stopped(process)?;
+    }
+    Ok(())
+}
+
+/// The kernel delivers SIGSTOP to one thread. Until that thread is scheduled, the others can still answer requests.
+fn wait_until_stopped(process: u32) -> anyhow::Result<()> {
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    // A thread that has ended has no status. One in uninterruptible sleep stops before it returns from the kernel.
+    let is_active = |thread: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(thread.path().join("status"));
+        status.is_ok_and(|status| status.contains("State:\tR") || status.contains("State:\tS"))
+    };
+    let started = Instant::now();
+    while std::fs::read_dir(format!("/proc/{process}/task"))?.flatten().any(is_active) {
+        anyhow::ensure!(started.elapsed() < TIMEOUT, "process {process} did not stop within {TIMEOUT:?}");
+        std::thread::sleep(Duration::from_millis(1));
+    }
     Ok(())
 }
 
