@@ -11,10 +11,9 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use unum_catalog::{Outcome, State};
+use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{NodeKey, ReplicaId};
 use unum_storage::{Batch, Store, Tree, keys};
-#[cfg(any(debug_assertions, feature = "planted-bugs"))]
-use {unum_common::fault_injection::Bug, unum_common::fault_injection::planted};
 
 use crate::applied_state::AppliedState;
 use crate::log::codec;
@@ -183,7 +182,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let content = Arc::clone(&snapshot.content);
         let mut state = tokio::task::spawn_blocking(move || content.state()).await.map_err(io::Error::other)??;
         state.revision = meta.last_log_id.map_or(0, |log_id| log_id.index);
-        #[cfg(any(debug_assertions, feature = "planted-bugs"))]
         if planted(Bug::Resurrect) {
             state.keep_rows_of(&self.state);
         }
