@@ -3,6 +3,8 @@
 //! Publishers mask secrets before they leave the node. The heuristics favor false positives, because a wrongly masked
 //! value can still be read on its node.
 
+mod command_line;
+
 /// The placeholder that replaces a secret value.
 pub const MASK: &str = "******";
 
@@ -47,7 +49,7 @@ const ENDS: [&str; 11] = [
 
 /// Secret names that `apply` does not know. Add new ones here: the other lists are part of the data format, see
 /// [`is_secret_value_in_apply`].
-const LATER_ENDS: [&str; 1] = ["primaryauth"];
+const LATER_ENDS: [&str; 2] = ["primaryauth", "sshpass"];
 
 /// Settings of the supported databases that only sound like secrets. `apply` does not know this list either.
 const NOT_SECRET: [&str; 29] = [
@@ -256,7 +258,7 @@ fn words(segment: &str) -> Vec<String> {
 
 /// Whether a value is a secret, or has one in it, as far as it looks like it.
 pub fn is_secret_value(value: &str) -> bool {
-    has_secret(value, Rules::Current)
+    has_secret(value, Rules::Current) || !command_line::credentials(value).is_empty()
 }
 
 /// [`is_secret_value`] as of feature level 1. The catalog stores and hashes the result, so this rule must not change.
@@ -334,6 +336,9 @@ pub fn redacted<'a>(text: &str, secrets: impl IntoIterator<Item = &'a str>) -> S
     }
     if text.contains("-----BEGIN ") {
         return MASK.to_owned();
+    }
+    for credential in command_line::credentials(&text).into_iter().rev() {
+        text.replace_range(credential, MASK);
     }
     let mut shown = String::with_capacity(text.len());
     for word in text.split_inclusive(char::is_whitespace) {

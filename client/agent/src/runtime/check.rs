@@ -37,6 +37,9 @@ pub async fn run(path: &Path, program: &Program, print: Print) -> Result<(), Err
             Ok(reading) => {
                 print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
                 show(&source.node, &reading, print)?;
+                for pattern in source.mask_settings.unmatched(&reading) {
+                    print(&format!("  warning: {pattern:?} in mask_settings matches no setting"))?;
+                }
             }
         }
     }

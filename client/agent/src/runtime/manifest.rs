@@ -173,6 +173,7 @@ impl NodeSpec {
                 spec: spec.clone(),
                 source,
                 wanted,
+                mask_settings: entry.mask_settings.clone(),
             });
         }
         Ok(numbered)

@@ -13,6 +13,7 @@ pub mod host;
 mod kill;
 pub mod lease;
 mod manifest;
+mod masked_settings;
 mod node_info;
 mod outages;
 pub mod push_loop;

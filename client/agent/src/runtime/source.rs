@@ -16,6 +16,7 @@ use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
 
 use super::feed::{Feeder, News};
+use super::masked_settings::MaskedSettings;
 use super::outages::Outages;
 use crate::sources::{Cluster, Kind, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, Wanted, now_us};
 
@@ -141,6 +142,7 @@ pub(super) struct Numbered {
     pub spec: SourceSpec,
     pub source: Arc<dyn Source>,
     pub wanted: Wanted,
+    pub mask_settings: MaskedSettings,
 }
 
 impl Numbered {
@@ -155,7 +157,9 @@ pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
 /// Polls a source once. A timeout or panic is a failure; the next poll uses a new connection.
 pub(super) async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
-    supervised(source, source.source.read(wanted)).await?
+    let mut reading = supervised(source, source.source.read(wanted)).await??;
+    source.mask_settings.apply(&mut reading);
+    Ok(reading)
 }
 
 async fn supervised<T>(source: &Numbered, call: impl Future<Output = T>) -> Result<T, String> {
@@ -314,6 +318,7 @@ mod tests {
             spec,
             source: Arc::new(Panicking),
             wanted: Wanted::default(),
+            mask_settings: MaskedSettings::default(),
         };
         assert!(read(&source, &source.wanted).await.unwrap_err().contains("panicked"));
     }

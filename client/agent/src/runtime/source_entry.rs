@@ -10,6 +10,7 @@ use serde::de::{DeserializeSeed, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use unum_proto::schemas::processlist;
 
+use super::masked_settings::MaskedSettings;
 use crate::sources::{SourceSpec, Wanted};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -17,6 +18,7 @@ pub(super) struct SourceEntry {
     pub spec: SourceSpec,
     /// Whether `KILL … ON NODE` may kill the database's sessions.
     pub allow_kill: bool,
+    pub mask_settings: MaskedSettings,
 }
 
 impl SourceEntry {
@@ -42,9 +44,9 @@ impl<'de> Visitor<'de> for Section {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<SourceEntry, A::Error> {
-        let mut filter = Filter { map, allow_kill: false };
+        let mut filter = Filter { map, allow_kill: false, mask_settings: MaskedSettings::default() };
         let spec = SourceSpec::deserialize(MapAccessDeserializer::new(&mut filter))?;
-        Ok(SourceEntry { spec, allow_kill: filter.allow_kill })
+        Ok(SourceEntry { spec, allow_kill: filter.allow_kill, mask_settings: filter.mask_settings })
     }
 }
 
@@ -52,6 +54,7 @@ impl<'de> Visitor<'de> for Section {
 struct Filter<A> {
     map: A,
     allow_kill: bool,
+    mask_settings: MaskedSettings,
 }
 
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
@@ -63,6 +66,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
                 None => return Ok(None),
                 Some(Key::Other(key)) => return Ok(Some(key)),
                 Some(Key::AllowKill(unused)) => (self.allow_kill, seed) = (self.map.next_value()?, unused),
+                Some(Key::MaskSettings(unused)) => (self.mask_settings, seed) = (self.map.next_value()?, unused),
             }
         }
     }
@@ -76,6 +80,7 @@ struct KeySeed<K>(K);
 
 enum Key<K, V> {
     AllowKill(K),
+    MaskSettings(K),
     Other(V),
 }
 
@@ -85,6 +90,7 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         match String::deserialize(deserializer)?.as_str() {
             "allow_kill" => Ok(Key::AllowKill(self.0)),
+            "mask_settings" => Ok(Key::MaskSettings(self.0)),
             key => self.0.deserialize(key.into_deserializer()).map(Key::Other),
         }
     }

@@ -46,8 +46,8 @@ impl Filter {
     }
 }
 
-/// Whether a name is as a pattern has it, in which `*` is any text.
-fn matches(pattern: &str, name: &str) -> bool {
+/// Whether a name matches a pattern with `*` as a wildcard.
+pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == name,
         Some((before, after)) => name.strip_prefix(before).is_some_and(|rest| {

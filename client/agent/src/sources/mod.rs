@@ -37,6 +37,7 @@ pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
 pub use self::config::Updated;
+pub(crate) use self::metrics::matches as matches_pattern;
 pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;
 pub(crate) use self::rows::now_us;
 pub(crate) use self::samples::SAMPLE_INTERVAL;
