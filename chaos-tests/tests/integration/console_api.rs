@@ -243,9 +243,11 @@ async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account(
     assert_eq!([user(&other.with("Cookie", &both))?, user(&second)?], ["ann", "ann"]);
 
     let other_browser = console.log_in()?;
+    let bearer = program.with("Authorization", &format!("Bearer {}", cookie.split_once('=').unwrap().1));
+    assert_eq!(bearer.status(WHO)?, 200);
     let logout = ann.send("DELETE /v1/session", "")?;
     assert!(logout.status == 204 && cookie.starts_with(&logout.cookie()?) && logout.head.contains("=; Max-Age=0;"));
-    assert_eq!([ann.status(WHO)?, other_browser.status(WHO)?], [401, 200]);
+    assert_eq!([ann.status(WHO)?, bearer.status(WHO)?, other_browser.status(WHO)?], [401, 401, 200]);
 
     let root = cluster.client(1)?;
     root.query("ALTER USER ann IDENTIFIED BY 'correct horse'").await?;

@@ -25,7 +25,7 @@ use unum_proto::model::{Principal, ROOT, UserName, Who};
 use unum_proto::pki::tls::{Certificates, Shown};
 use unum_raft::{BarrierError, Group};
 
-use self::session::Logouts;
+use self::session::{Logouts, SessionId, session_id};
 pub(crate) use self::session::{Session, SessionToken};
 use crate::service::audit::{AuditLog, Entry, Outcome};
 use crate::service::auth::mysql_scramble;
@@ -78,6 +78,15 @@ struct Claims {
     until_us: i64,
 }
 
+/// A bearer token with a valid signature.
+#[derive(Debug, Clone)]
+struct VerifiedToken {
+    claims: Claims,
+    signers: Vec<Shown>,
+    /// Set if the token is the value of a console cookie.
+    session: Option<SessionId>,
+}
+
 /// Logs users in at one replica. Clones share it.
 #[derive(Debug, Clone)]
 pub struct LogInService(Arc<Inner>);
@@ -90,7 +99,7 @@ struct Inner {
     certificates: Option<Certificates>,
     rates: RateLimiter,
     places: Semaphore,
-    known: Mutex<HashMap<String, (Claims, Vec<Shown>)>>,
+    known: Mutex<HashMap<String, VerifiedToken>>,
     /// What is remembered of passwords that were right, and since which revision they hold.
     remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
     /// The same of those who say it again and again, by name and network, and since when it stands there.
@@ -208,21 +217,24 @@ impl LogInService {
     pub fn whose(&self, token: &str) -> Result<Principal, String> {
         let this = &self.0;
         let known = this.known.lock().get(token).cloned();
-        let (claims, signers) = match (known, &this.certificates) {
+        let VerifiedToken { claims, signers, session } = match (known, &this.certificates) {
             (Some(known), _) => known,
             (None, Some(certificates)) => {
-                let vouched: (Claims, Vec<Shown>) =
-                    certificates.vouched(token).map_err(|invalid| invalid.to_string())?;
+                let (claims, signers) = certificates.vouched(token).map_err(|invalid| invalid.to_string())?;
+                let verified = VerifiedToken { claims, signers, session: session_id(certificates, token) };
                 let mut known = this.known.lock();
                 if known.len() >= KNOWN_MAX {
                     known.clear();
                 }
-                known.insert(token.to_owned(), vouched.clone());
-                vouched
+                known.insert(token.to_owned(), verified.clone());
+                verified
             }
             (None, None) => return Err(LogInError::NotNeeded.to_string()),
         };
         this.check_token(&claims, &signers)?;
+        if let Some(session) = &session {
+            this.logouts.check(session)?;
+        }
         Ok(Principal::LoggedIn { user: claims.user, since: claims.since })
     }
 }

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use unum_common::clock;
 use unum_proto::model::{ClusterId, Principal, ReplicaId, UserName, Who};
+use unum_proto::pki::tls::Certificates;
 
 use super::{Claims, LogInError, LogInService, VALID};
 
@@ -29,6 +30,20 @@ struct Payload {
     ends_at_us: i64,
 }
 
+/// The same for all tokens of a session.
+pub(super) type SessionId = (UserName, i64);
+
+impl Payload {
+    fn id(&self) -> SessionId {
+        (self.claims.user.clone(), self.ends_at_us)
+    }
+}
+
+/// The session of a verified token. A plain login token has none.
+pub(super) fn session_id(certificates: &Certificates, token: &str) -> Option<SessionId> {
+    certificates.vouched::<Payload>(token).ok().map(|(payload, _)| payload.id())
+}
+
 /// A session whose token has been verified.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -41,10 +56,6 @@ impl Session {
     pub(crate) fn principal(&self) -> Principal {
         Principal::LoggedIn { user: self.payload.claims.user.clone(), since: self.payload.claims.since }
     }
-
-    fn id(&self) -> (UserName, i64) {
-        (self.payload.claims.user.clone(), self.payload.ends_at_us)
-    }
 }
 
 /// A signed session token.
@@ -55,7 +66,17 @@ pub(crate) struct SessionToken {
 
 /// Sessions that logged out on this replica. Without them, a late response could restore the cookie by renewing it.
 #[derive(Debug)]
-pub(super) struct Logouts(Mutex<LruCache<(UserName, i64), ()>>);
+pub(super) struct Logouts(Mutex<LruCache<SessionId, ()>>);
+
+impl Logouts {
+    /// Fails if the session has logged out.
+    pub(super) fn check(&self, session: &SessionId) -> Result<(), String> {
+        if self.0.lock().contains(session) {
+            return Err("the session has ended; log in again".to_owned());
+        }
+        Ok(())
+    }
+}
 
 impl Default for Logouts {
     fn default() -> Self {
@@ -100,11 +121,8 @@ impl LogInService {
         let (payload, signers) = certificates.vouched::<Payload>(token).map_err(|invalid| invalid.to_string())?;
         self.0.check_token(&payload.claims, &signers)?;
         let is_own = signers.first().is_some_and(|signer| signer.who == Who::Replica(self.replica()));
-        let session = Session { payload, is_own };
-        if self.0.logouts.0.lock().contains(&session.id()) {
-            return Err("the session has ended; log in again".to_owned());
-        }
-        Ok(session)
+        self.0.logouts.check(&payload.id())?;
+        Ok(Session { payload, is_own })
     }
 
     /// Returns a new token if the current one is past half of its lifetime and may be extended.
@@ -117,7 +135,7 @@ impl LogInService {
 
     /// Makes this replica reject the session's tokens. Other replicas accept them until they expire.
     pub(crate) fn close_session(&self, session: &Session) {
-        self.0.logouts.0.lock().put(session.id(), ());
+        self.0.logouts.0.lock().put(session.payload.id(), ());
     }
 
     fn sign(&self, payload: &Payload) -> Option<SessionToken> {
