@@ -14,8 +14,8 @@ chmod 755 "$root"
 
 # All mounts and processes are in private namespaces, so none of them outlives its command.
 isolated=(unshare --mount --pid --fork --kill-child)
-"${isolated[@]}" --mount-proc debootstrap --variant=minbase --include=adduser,procps,systemd bookworm "$root" \
-    ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} | tail -n 1
+"${isolated[@]}" --mount-proc debootstrap --variant=minbase --include=adduser,ca-certificates,procps,systemd \
+    bookworm "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} | tail -n 1
 install -Dm644 -t "$root/packages" "$1"/*.deb
 install "$(dirname "$0")/debian/smoke-test.sh" "$root/"
 # shellcheck disable=SC2016  # The inner shell expands $1.

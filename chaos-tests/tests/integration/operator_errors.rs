@@ -95,3 +95,24 @@ async fn warnings_of_a_script_go_to_standard_error() -> anyhow::Result<()> {
     assert!(done.stderr.starts_with("warning: ") && done.stderr.contains("authentication"), "{done:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn s3_connection_errors_give_the_cause_and_the_remedy() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    let member = cluster.member(1);
+    // The replica's HTTP port stands in for an S3 server with an untrusted certificate.
+    for (scheme, cause, remedy) in
+        [("https", "invalid peer certificate", "ca-certificates"), ("http", "scheme", "AWS_ALLOW_HTTP")]
+    {
+        let output = std::process::Command::new(binary("unum")?)
+            .args(["history", "export", "s3://bucket", "--endpoints", &member.addr, "--certs"])
+            .arg(authority.dir_of("user/root"))
+            .env_clear()
+            .envs([("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")])
+            .env("AWS_ENDPOINT", format!("{scheme}://{}", member.http_addr))
+            .output()?;
+        let error = String::from_utf8(output.stderr)?;
+        assert!(output.status.code() == Some(1) && error.contains(cause) && error.contains(remedy), "{error}");
+    }
+    Ok(())
+}

@@ -22,6 +22,12 @@ use crate::{Connection, print};
 /// Retries of one S3 request. The default of 10 takes minutes to report a wrong endpoint.
 const S3_RETRIES_MAX: usize = 5;
 
+/// Causes as the HTTP client words them, and their remedies.
+const REMEDIES: [(&str, &str); 2] = [
+    ("UnknownIssuer", "install the ca-certificates package, or set SSL_CERT_FILE to the server's CA certificate"),
+    ("URL scheme is not allowed", "use an https:// endpoint, or set AWS_ALLOW_HTTP=true"),
+];
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum HistoryCommand {
     /// Export the history as Parquet files, for DuckDB or Spark. Requires the BACKUP privilege.
@@ -63,8 +69,19 @@ struct Destination {
     bytes: u64,
 }
 
-fn failed(name: &str, cause: impl std::fmt::Display) -> Error {
-    Error::Refused(format!("cannot export to {name}: {cause}"))
+/// Reports an error with all of its causes, because an HTTP error's own text omits them.
+fn failed(name: &str, error: impl Into<Box<dyn std::error::Error>>) -> Error {
+    let error = error.into();
+    let mut message = format!("cannot export to {name}: {error}");
+    for cause in std::iter::successors(error.source(), |cause| (*cause).source()).map(ToString::to_string) {
+        if !message.contains(&cause) {
+            message.extend([": ", &cause]);
+        }
+    }
+    if let Some((_, remedy)) = REMEDIES.iter().find(|(cause, _)| message.contains(cause)) {
+        message.extend(["; ", remedy]);
+    }
+    Error::Refused(message)
 }
 
 impl Destination {
