@@ -239,3 +239,20 @@ async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> 
     assert_eq!((code, last_run.contains("replica started")), (Some(78), false), "{log}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restoring_a_role_does_not_enable_authentication() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    client.query("CREATE ROLE auditors").await?;
+    publisher(&client, "a").push(counter(1)).await?;
+    let [file, to] = ["backup", "new"].map(|name| cluster.dir().join(name).display().to_string());
+    std::fs::write(&file, client.backup(false, Vec::new()).await?.1)?;
+    cluster.kill(1)?;
+
+    let members = cluster.initial_cluster();
+    let restored = unumd(&["restore", &file, "--id", "1", "--data-dir", &to, "--initial-cluster", &members])?;
+    assert!(restored.code == Some(0) && !restored.stdout.contains("--certs"), "{restored:?}");
+    let _replica = serve(&cluster, 1, "1", &to, ["--initial-cluster", &members])?;
+    until_counts(&cluster, 1, 1).await
+}

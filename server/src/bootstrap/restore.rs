@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use unum_catalog::State;
+use unum_catalog::rbac::Kind;
 use unum_common::clock;
 use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
 use unum_raft::{Content, Contents, format_1, seed};
@@ -245,8 +246,8 @@ impl NewReplica {
         let target = Target::new(&path)?;
         let unfinished = target.staging().to_owned();
         let mut dir = DataDir::open(&unfinished, self.key_file.as_deref()).await?;
-        // Whoever has users knows who asks.
-        let is_secured = !self.insecure && (was_secured || !state.accounts.is_empty());
+        let has_users = state.accounts.values().any(|account| account.kind == Kind::User);
+        let is_secured = !self.insecure && (was_secured || has_users);
         let (index, to, key) = (state.history().clone(), unfinished.clone(), dir.store_key().cloned());
         let samples = tokio::task::spawn_blocking(move || history.install(&index, &to, key.as_ref())).await?;
         let samples = samples.context("cannot restore the history")?;
