@@ -178,3 +178,15 @@ async fn a_founder_without_its_disk_hears_of_the_group_from_whoever_has_the_othe
     assert_eq!(code, Some(78), "{log}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_reaches_its_feature_level_before_it_serves_clients() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    cluster.client(1)?.query("ALTER HISTORY SIZE 8 MIB").await?;
+    // The statement alone would lose the race only on a busy host.
+    let log = until("the start is logged", async || Some(cluster.log(1)).filter(|log| log.contains("replica started")))
+        .await?;
+    let (before, after) = log.split_once("replica started").unwrap();
+    assert!(before.contains("feature level raised") && !after.contains("feature level raised"), "{log}");
+    Ok(())
+}

@@ -25,6 +25,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long a read barrier or a commit may take.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a new cluster's first replica delays serving clients until the level is set.
+const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Between attempts to set a new cluster's level.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -51,6 +54,19 @@ impl UpgradeService {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         std::future::pending().await
+    }
+
+    /// Waits for [`Self::initialize`], so that a new cluster's first clients are not told to upgrade. It gives up after
+    /// a while, because probes and diagnostics must work without a quorum.
+    pub(crate) async fn wait_until_initialized(&self) {
+        let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
+        while self.group.state_reader().newest().level() < self.initial_level {
+            if Instant::now() >= deadline {
+                tracing::warn!("the initial feature level is not committed yet; serving clients at a lower level");
+                return;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// The committed feature level and the binary of every member.
