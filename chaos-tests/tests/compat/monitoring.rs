@@ -34,6 +34,26 @@ fn every_alert_has_a_passing_unit_test() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_pass_the_promtool_linter() -> anyhow::Result<()> {
+    if skip_unless(&["promtool", "--version"]) {
+        return Ok(());
+    }
+    let (cluster, _) = Cluster::start_secured(1).await?;
+    // Many series are absent until their first event.
+    let client = cluster.client(1)?;
+    publisher(&client, "a").push(counter(1)).await?;
+    client.query("CREATE SAMPLE").await?;
+    assert_fails(client.query("SELECT * FROM absent").await, "absent");
+    until("the rules have run", async || cluster.metric(1, "unum_rules_round_seconds_count")).await?;
+
+    let response = cluster.http_get(1, "/metrics")?;
+    let (_, metrics) = response.split_once("\r\n\r\n").context("the response has a body")?;
+    let done = run(Path::new("promtool"), &["check", "metrics"], metrics)?;
+    assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
+    Ok(())
+}
+
 struct Prometheus {
     addr: String,
     process: Process,

@@ -36,7 +36,6 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use tower::Layer;
-use unum_common::process;
 
 pub use self::auth::Trusted;
 use self::auth::{Caller, untrusted_host};
@@ -92,8 +91,7 @@ pub async fn serve_founder(
     let not_ready =
         move || async move { (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", founder.told())) };
     let render = async move |Extension(caller): Extension<Caller>| {
-        process::record();
-        if caller.is_trusted { Ok(metrics.render()) } else { Err(untrusted_host()) }
+        if caller.is_trusted { Ok(probes::metrics_text(&metrics)) } else { Err(untrusted_host()) }
     };
     let routes = Router::new().route("/", get(not_ready.clone())).route("/readyz", get(not_ready));
     let routes = routes.route("/metrics", get(render)).merge(liveness());

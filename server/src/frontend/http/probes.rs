@@ -121,7 +121,13 @@ async fn render(
         let raised = alarms.iter().filter(|alarm| alarm.kind == kind).count();
         metrics::gauge!("unum_alarms", "replica" => replica.clone(), "alarm" => kind.as_str()).set(raised as f64);
     }
-    process::record();
     metrics::counter!("unum_log_lines_lost_total").absolute(probes.log.lost());
-    Ok(probes.metrics.render())
+    Ok(metrics_text(&probes.metrics))
+}
+
+/// Renders all metrics in the Prometheus text format, with the process's current resource usage.
+pub(super) fn metrics_text(metrics: &PrometheusHandle) -> String {
+    process::record();
+    // The exporter's counters are integers, so fractional CPU seconds are recorded as a gauge.
+    metrics.render().replacen("# TYPE process_cpu_seconds_total gauge", "# TYPE process_cpu_seconds_total counter", 1)
 }
