@@ -92,3 +92,13 @@ pub fn planted(bug: Bug) -> bool {
 pub const fn planted(_: Bug) -> bool {
     false
 }
+
+/// Panics if `UNUM_PLANTED_PANIC` is set to `place`, in builds that contain the planted bugs.
+#[doc(hidden)]
+pub fn panic_if_planted(place: &str) {
+    static PLACE: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
+    if cfg!(any(debug_assertions, feature = "planted-bugs")) {
+        let planted = PLACE.get_or_init(|| std::env::var("UNUM_PLANTED_PANIC").ok());
+        assert!(planted.as_deref() != Some(place), "planted panic in {place}");
+    }
+}

@@ -19,7 +19,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::Command;
-use unum_common::fault_injection::{Bug, planted};
+use unum_common::fault_injection::{Bug, panic_if_planted, planted};
 use unum_storage::{Batch, Durability, Error, Pairs, Store, Tree, format, keys};
 
 use self::cache::{Shared, entry_bytes};
@@ -384,6 +384,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        panic_if_planted("save_committed");
         // The next entries take it along.
         self.shared().committed = committed;
         Ok(())
