@@ -12,6 +12,7 @@ import { formatTime, plural } from '../lib/format';
 import { groupBy } from '../lib/group';
 import { nodeCondition } from '../sql/nodes';
 import { integer, sql } from '../sql/template';
+import { href } from '../state/route';
 import { useTime } from '../state/time';
 import { useQuery } from '../state/useQuery';
 
@@ -34,6 +35,9 @@ interface Finding {
   acknowledged_by: string | null;
   acknowledged_at: string | null;
 }
+
+const FIELDS = sql`id, rule, severity, node_type, node_id, item, value, reference, hint, started_at, fired_at, resolved_at,
+  acknowledged_by, acknowledged_at`;
 
 /** Whether a finding has fired and is not resolved. */
 const isActive = (row: Finding) => row.fired_at !== null && ['firing', 'unknown'].includes(row.state);
@@ -98,6 +102,32 @@ const COLUMNS: Column<Finding>[] = [
   { label: 'Actions', kind: 'actions', cell: (row) => <Acknowledge finding={row} /> },
 ];
 
+/** The finding that an alert links to, whatever its state and the selected time. */
+export function LinkedFinding({ id }: { id: string }) {
+  const { isPast } = useTime();
+  const isValid = /^\d{1,19}$/.test(id);
+  const finding = useQuery<Finding>(sql`
+SELECT ${FIELDS}, state
+FROM inspection.findings WHERE ${isValid ? sql`id = ${integer(id)}` : sql`FALSE`}`);
+  const title = isValid ? `Finding ${id}` : 'Finding';
+  return (
+    <Panel
+      title={title}
+      tools={<a href={href('overview')}>Close</a>}
+      query={finding}
+      note={isPast && 'This is the latest state, not the one at the selected time.'}
+      empty={
+        isValid
+          ? 'This finding does not exist, has been removed, or is about data that you cannot read.'
+          : 'The link does not contain a valid finding ID.'
+      }
+      missing="This cluster has no rules."
+    >
+      {(rows) => <DataTable label={title} columns={COLUMNS} rows={rows} rowKey={(row) => row.id} />}
+    </Panel>
+  );
+}
+
 export function Findings({ node }: { node?: string }) {
   const time = useTime();
   const [scope, setScope] = useState<'active' | 'all'>('active');
@@ -105,8 +135,7 @@ export function Findings({ node }: { node?: string }) {
     ? sql`CASE WHEN resolved_at <= ${time.to} THEN 'resolved' WHEN fired_at <= ${time.to} THEN 'firing' ELSE 'pending' END AS state`
     : sql`state`;
   const findings = useQuery<Finding>(sql`
-SELECT id, rule, severity, node_type, node_id, item, value, reference, hint, started_at, fired_at, resolved_at,
-  acknowledged_by, acknowledged_at, ${state}
+SELECT ${FIELDS}, ${state}
 FROM inspection.findings
 WHERE started_at <= ${time.to} AND (resolved_at IS NULL OR resolved_at > ${scope === 'active' ? time.to : time.from})
   AND ${node ? nodeCondition(node) : sql`TRUE`}

@@ -250,6 +250,25 @@ test('a finding is acknowledged', async () => {
   await sees(finding, 'Acknowledged by ann');
 });
 
+test("an alert's link shows its finding after a login, and after it has resolved", async () => {
+  const [row] = await tab.query("SELECT id FROM inspection.findings WHERE rule = 'database_down' AND state = 'firing'");
+  const id = String(row?.id);
+  const linked = await Tab.open(browser, tab.url);
+  await linked.page.goto(`${tab.url}/#/overview?finding=${id}`);
+  await linked.submitLogin('ann', password);
+  await sees(linked.rows(`Finding ${id}`), 'database down', 'firing');
+  await tab.query('ALTER RULE database_down DISABLE');
+  await linked.page.reload();
+  await sees(linked.rows(`Finding ${id}`), 'database down', 'resolved');
+  await tab.query('ALTER RULE database_down ENABLE');
+  await linked.go('overview?finding=999999');
+  await sees(linked.panel('Finding 999999'), 'does not exist');
+  await linked.go('overview?finding=1x');
+  await sees(linked.panel('Finding'), 'valid finding ID');
+  linked.checkErrors();
+  await linked.page.context().close();
+});
+
 test('KILL asks first and then ends the blocking session', async () => {
   await tab.go('statements?nodes=mysql/shop_1');
   const sessions = await tab.rows('Blocking tree').locator('td:first-child b').allInnerTexts();

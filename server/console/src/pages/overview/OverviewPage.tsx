@@ -1,14 +1,17 @@
 // The Overview page: what is wrong, and what changed.
 
-import { Findings } from '../../panels/Findings';
+import { Findings, LinkedFinding } from '../../panels/Findings';
 import { LoadChart } from '../../panels/HistoryChart';
 import { RecentChanges } from '../../panels/RecentChanges';
+import type { Route } from '../../state/route';
 import { HeatMap } from './HeatMap';
 import { Replicas } from './Replicas';
 
-export function OverviewPage() {
+export function OverviewPage({ route }: { route: Route }) {
+  const finding = route.params.get('finding');
   return (
     <>
+      {finding !== null && <LinkedFinding id={finding} />}
       <Findings />
       <div class="columns">
         <div>
