@@ -162,6 +162,8 @@ async fn recovery(_: u64) -> anyhow::Result<()> {
     }
     for successor_runs in [true, false] {
         if !successor_runs {
+            let alarms = cluster.client(successor)?.status().await?.alarms;
+            ensure!(alarms.iter().any(|alarm| alarm.starts_with("old_cluster_running")), "{alarms:?}");
             cluster.kill(successor)?;
         }
         [1, 2].into_iter().try_for_each(|id| cluster.spawn(id))?;

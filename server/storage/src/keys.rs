@@ -88,6 +88,11 @@ pub fn parse_had(key: &[u8]) -> Option<ReplicaId> {
     parse_replica(key.strip_prefix(HAD_PREFIX)?)
 }
 
+/// Tree `Meta`: the alarms of this replica that an alert destination has received.
+pub fn sent_alarms(destination: u64) -> Vec<u8> {
+    format!("sent-alarms/{destination:016x}").into_bytes()
+}
+
 fn parse_replica(digits: &[u8]) -> Option<ReplicaId> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }

@@ -2,7 +2,7 @@
 //!
 //! Each replica sends its alarms with its progress reports, so they propagate even when the cluster cannot commit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -43,13 +43,29 @@ pub enum AlarmKind {
     HistorySkipped,
     /// This replica has lacked the files of some samples for a while: how many.
     HistoryIncomplete,
-    /// The leader cannot deliver findings: to how many Alertmanagers.
+    /// This replica cannot deliver alerts: to how many destinations.
     NotificationsFailing,
+    /// No member has the files of some recent samples: how many.
+    HistoryLost,
+    /// Samples expire before the retention period ends: the seconds of history that are kept.
+    HistoryRetention,
+    /// The last evaluation of some rules failed: how many.
+    RuleFailing,
+    /// Some rules returned more rows than they can record: how many.
+    RuleTruncated,
+    /// Some enabled rules have missed two evaluations: how many.
+    RuleStalled,
+    /// This replica lacks alert destinations that other members have: how many.
+    NotificationsDiffer,
+    /// The wall clock differs from those of most members, or of the alert destinations: by how many seconds.
+    ClockOffset,
+    /// A member of the cluster that `unumd recover` replaced has made contact recently.
+    OldClusterRunning,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 25] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -67,6 +83,14 @@ impl AlarmKind {
         Self::HistorySkipped,
         Self::HistoryIncomplete,
         Self::NotificationsFailing,
+        Self::HistoryLost,
+        Self::HistoryRetention,
+        Self::RuleFailing,
+        Self::RuleTruncated,
+        Self::RuleStalled,
+        Self::NotificationsDiffer,
+        Self::ClockOffset,
+        Self::OldClusterRunning,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -89,7 +113,30 @@ impl AlarmKind {
             Self::HistorySkipped => "history_skipped",
             Self::HistoryIncomplete => "history_incomplete",
             Self::NotificationsFailing => "notifications_failing",
+            Self::HistoryLost => "history_lost",
+            Self::HistoryRetention => "history_retention",
+            Self::RuleFailing => "rule_failing",
+            Self::RuleTruncated => "rule_truncated",
+            Self::RuleStalled => "rule_stalled",
+            Self::NotificationsDiffer => "notifications_differ",
+            Self::ClockOffset => "clock_offset",
+            Self::OldClusterRunning => "old_cluster_running",
         }
+    }
+
+    /// Whether the leader raises it on behalf of the cluster.
+    pub fn is_raised_by_leader(self) -> bool {
+        matches!(
+            self,
+            Self::Silent
+                | Self::CatalogFull
+                | Self::NoSigner
+                | Self::HistoryLost
+                | Self::HistoryRetention
+                | Self::RuleFailing
+                | Self::RuleTruncated
+                | Self::RuleStalled
+        )
     }
 }
 
@@ -186,8 +233,47 @@ impl fmt::Display for Alarm {
             ),
             AlarmKind::NotificationsFailing => write!(
                 f,
-                "findings cannot be delivered to {value} of the configured Alertmanagers; see this replica's log and \
-                 the [alertmanager] section of its configuration file"
+                "alerts cannot be delivered to {value} of the configured destinations; see this replica's log, or \
+                 run `unumd test-alert` on its host"
+            ),
+            AlarmKind::HistoryLost => write!(
+                f,
+                "{value} history samples are lost because no member has their files; restore the history directory \
+                 if it was moved or unmounted"
+            ),
+            AlarmKind::HistoryRetention => write!(
+                f,
+                "history keeps only {value} s, less than its RETENTION; raise ALTER HISTORY SIZE, free disk space \
+                 or exclude a table"
+            ),
+            AlarmKind::RuleFailing => write!(
+                f,
+                "{value} of the rules failed, so their problems go undetected; see the messages in \
+                 inspection.rules"
+            ),
+            AlarmKind::RuleTruncated => write!(
+                f,
+                "{value} of the rules returned too many rows, so some findings are missing; see inspection.rules"
+            ),
+            AlarmKind::RuleStalled => write!(
+                f,
+                "{value} of the rules have not run for two sample intervals; check the leader's load and log, and \
+                 `unum upgrade status`"
+            ),
+            AlarmKind::NotificationsDiffer => write!(
+                f,
+                "this replica lacks {value} of the alert destinations that other members have; give all replicas \
+                 the same [alertmanager] and [[webhook]] settings"
+            ),
+            AlarmKind::ClockOffset => write!(
+                f,
+                "this replica's clock differs from those of other hosts by {value} s, so timestamps may be wrong; \
+                 synchronize the clocks with NTP"
+            ),
+            AlarmKind::OldClusterRunning => write!(
+                f,
+                "a member of the replaced cluster was still running and has been fenced; if it had a quorum, its \
+                 data directory can contain writes that this cluster lacks"
             ),
             AlarmKind::CertificateEnds if value == 0 => {
                 write!(f, "a certificate of this replica has expired or expires within an hour; run `unum cert issue`")
@@ -203,7 +289,10 @@ impl fmt::Display for Alarm {
 
 /// What is wrong with this replica. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Alarms(Arc<Mutex<BTreeSet<Alarm>>>);
+pub(crate) struct Alarms {
+    raised: Arc<Mutex<BTreeSet<Alarm>>>,
+    pub(super) details: Arc<Mutex<BTreeMap<AlarmKind, String>>>,
+}
 
 impl Alarms {
     /// There are those of this kind from now on, and no others.
@@ -219,6 +308,6 @@ impl Alarms {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<Alarm>> {
-        self.0.lock()
+        self.raised.lock()
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unum_proto::model::ReplicaId;
-use unum_storage::Error;
+use unum_storage::{Batch, Durability, Error, Tree, keys};
 
 use super::alarm::{Alarm, AlarmKind};
 use crate::group::Group;
@@ -15,6 +15,37 @@ impl Group {
         self.alarms.set(kind, value);
     }
 
+    /// Sets a text that this replica appends to the messages of one kind of alarm, whichever member raises it.
+    pub fn set_alarm_detail(&self, kind: AlarmKind, detail: String) {
+        self.alarms.details.lock().insert(kind, detail);
+    }
+
+    /// An alarm's cause and remedy, followed by its detail.
+    pub fn alarm_message(&self, alarm: Alarm) -> String {
+        match self.alarms.details.lock().get(&alarm.kind).filter(|detail| !detail.is_empty()) {
+            Some(detail) => format!("{alarm}; {detail}"),
+            None => alarm.to_string(),
+        }
+    }
+
+    /// Reads the record of [`Group::save_sent_alarms`]. Can block on the disk.
+    ///
+    /// # Errors
+    /// When the store has failed.
+    pub fn sent_alarms(&self, destination: u64) -> Result<Option<Vec<u8>>, Error> {
+        self.store.get(Tree::Meta, &keys::sent_alarms(destination))
+    }
+
+    /// Records which of this replica's alarms an alert destination has received. Needs no quorum.
+    ///
+    /// # Errors
+    /// When the store has failed.
+    pub async fn save_sent_alarms(&self, destination: u64, record: Vec<u8>) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        batch.put(keys::sent_alarms(destination), record);
+        self.store.write_as(Tree::Meta, batch, Durability::Synced).await
+    }
+
     /// What is wrong with this replica.
     pub fn own_alarms(&self) -> Vec<Alarm> {
         let mut alarms = self.alarms.all();
@@ -23,6 +54,9 @@ impl Group {
         let left_behind = self.peers.contradicted_from().map(only_here);
         alarms.extend(left_behind.map(|value| Alarm { kind: AlarmKind::LeftBehind, value }));
         alarms.extend(self.peers.duplicate().map(|id| Alarm { kind: AlarmKind::DuplicateReplica, value: id.into() }));
+        alarms.extend(
+            self.peers.has_seen_predecessor().then_some(Alarm { kind: AlarmKind::OldClusterRunning, value: 0 }),
+        );
         alarms
     }
 
@@ -34,7 +68,7 @@ impl Group {
         said.retain(|(replica, _)| *replica != self.replica() && is_member(*replica));
         said.push((self.replica(), self.own_alarms()));
         let of_whom = |by: ReplicaId, alarm: Alarm| match alarm.kind {
-            AlarmKind::Silent if leader != Some(by) => None,
+            kind if kind.is_raised_by_leader() && leader != Some(by) => None,
             AlarmKind::Silent => Some((ReplicaId::from(alarm.value), alarm)),
             _ => Some((by, alarm)),
         };
@@ -48,7 +82,9 @@ impl Group {
 
     /// The same for people, a line each.
     pub fn alarm_lines(&self) -> Vec<String> {
-        let line = |(id, alarm): (ReplicaId, Alarm)| format!("{}: replica {id}: {alarm}", alarm.kind.as_str());
+        let line = |(id, alarm): (ReplicaId, Alarm)| {
+            format!("{}: replica {id}: {}", alarm.kind.as_str(), self.alarm_message(alarm))
+        };
         self.all_alarms().into_iter().map(line).collect()
     }
 

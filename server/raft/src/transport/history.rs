@@ -61,6 +61,15 @@ impl PeerClient {
         })
     }
 
+    /// Whether a member's disk has no space for another block. Releases before feature level 3 report `false`.
+    #[doc(hidden)]
+    pub async fn is_low_on_history_space(&self, to: To<'_>) -> Result<bool, PeerError> {
+        let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
+        let request = wire::ListHistoryRequest { cluster_id, from, to: to.replica.into(), blocks: Vec::new() };
+        let (mut client, addr) = self.history_client(to, Purpose::Leader)?;
+        Ok(in_time(&addr, LIST_TIMEOUT, client.list(request)).await?.is_low_on_space)
+    }
+
     /// Reads the next part of a member's file. It is empty at the end.
     pub async fn read_history(&self, to: To<'_>, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, PeerError> {
         let (cluster_id, from, file) = (self.cluster_id.get(), self.me.into(), Some(file.clone().into()));

@@ -98,6 +98,7 @@ impl Inbound {
             return Ok(());
         }
         if self.known.peers.predecessor().is_some_and(|predecessor| predecessor.get() == cluster_id) {
+            self.known.peers.saw_predecessor();
             let reason = StopReason::Superseded(self.known.cluster_id.to_string());
             return Err(InboundError::Superseded(Stop { replica: 0.into(), reason }));
         }

@@ -383,6 +383,14 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::HistorySkipped, wire::alarm::Kind::HistorySkipped),
     (AlarmKind::HistoryIncomplete, wire::alarm::Kind::HistoryIncomplete),
     (AlarmKind::NotificationsFailing, wire::alarm::Kind::NotificationsFailing),
+    (AlarmKind::HistoryLost, wire::alarm::Kind::HistoryLost),
+    (AlarmKind::HistoryRetention, wire::alarm::Kind::HistoryRetention),
+    (AlarmKind::RuleFailing, wire::alarm::Kind::RuleFailing),
+    (AlarmKind::RuleTruncated, wire::alarm::Kind::RuleTruncated),
+    (AlarmKind::RuleStalled, wire::alarm::Kind::RuleStalled),
+    (AlarmKind::NotificationsDiffer, wire::alarm::Kind::NotificationsDiffer),
+    (AlarmKind::ClockOffset, wire::alarm::Kind::ClockOffset),
+    (AlarmKind::OldClusterRunning, wire::alarm::Kind::OldClusterRunning),
 ];
 
 impl From<Alarm> for wire::Alarm {

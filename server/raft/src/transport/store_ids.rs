@@ -30,8 +30,8 @@ const WORD_COUNTS: Duration = Duration::from_secs(15);
 /// How long the others are asked after somebody said so.
 const DOUBT_LASTS: Duration = Duration::from_secs(5);
 
-/// How long the alarm about a clone stays after it was last seen.
-const DUPLICATE_ALARM_LASTS: Duration = Duration::from_secs(600);
+/// How long the alarm about a clone, or a member of the replaced cluster, stays after it was last seen.
+const SIGHTING_ALARM_LASTS: Duration = Duration::from_secs(600);
 
 /// What members say of this replica, each its last word, and when.
 type Words = BTreeMap<ReplicaId, (Stop, Instant)>;
@@ -62,6 +62,7 @@ pub struct Peers {
     duplicate: Arc<Mutex<Option<(ReplicaId, Instant)>>>,
     /// The cluster that this replica was recovered from.
     predecessor: Option<ClusterId>,
+    predecessor_seen_at: Arc<Mutex<Option<Instant>>>,
     /// The cluster that replaced this one, as of startup.
     successor: Option<String>,
 }
@@ -102,6 +103,7 @@ impl Peers {
         Ok(Self {
             process: rand::random::<u64>() | 1,
             duplicate: Arc::default(),
+            predecessor_seen_at: Arc::default(),
             predecessor: store.get(Tree::Meta, keys::PREDECESSOR)?.map(cluster_id).transpose()?,
             successor: store.get(Tree::Meta, keys::SUCCESSOR)?.map(|id| String::from_utf8_lossy(&id).into_owned()),
             me,
@@ -132,12 +134,22 @@ impl Peers {
     /// The replica of which a clone was seen recently.
     pub fn duplicate(&self) -> Option<ReplicaId> {
         let (replica, seen) = (*self.duplicate.lock())?;
-        (seen.elapsed() < DUPLICATE_ALARM_LASTS).then_some(replica)
+        (seen.elapsed() < SIGHTING_ALARM_LASTS).then_some(replica)
     }
 
     /// The cluster that this replica was recovered from.
     pub fn predecessor(&self) -> Option<ClusterId> {
         self.predecessor
+    }
+
+    /// Records a request from a member of that cluster.
+    pub(crate) fn saw_predecessor(&self) {
+        *self.predecessor_seen_at.lock() = Some(Instant::now());
+    }
+
+    /// Whether such a request arrived recently.
+    pub(crate) fn has_seen_predecessor(&self) -> bool {
+        self.predecessor_seen_at.lock().is_some_and(|at| at.elapsed() < SIGHTING_ALARM_LASTS)
     }
 
     /// The cluster that had replaced this one before this start.

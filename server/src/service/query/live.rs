@@ -60,7 +60,7 @@ impl Live for LiveReplica {
             replica,
             name: alarm.kind.as_str(),
             value: alarm.value,
-            message: alarm.to_string(),
+            message: self.group.alarm_message(alarm),
         };
         self.group.all_alarms().into_iter().map(row).collect()
     }
