@@ -27,6 +27,8 @@ pub async fn without_builtin_rules(cluster: &Cluster) -> anyhow::Result<Client> 
     let client = cluster.client_of_all()?;
     client.finalize_upgrade().await?;
     client.query("ALTER HISTORY OFF").await?;
+    // Rules run once per interval even without samples.
+    client.query("ALTER HISTORY INTERVAL 1 DAY").await?;
     let installed =
         async || rows(&client, "SELECT name FROM inspection.rules").await.ok().filter(|all| !all.is_empty());
     for name in until("the built-in rules are installed", installed).await? {

@@ -133,6 +133,14 @@ async fn rules_run_at_the_sample_time_within_limits() -> anyhow::Result<()> {
     assert!(status(&client, "many").await?.starts_with("truncated|"));
     assert_eq!(status(&client, "unpushed").await?, "no data|no node has pushed cluster_lock_waits");
     assert_eq!(status(&client, "sampled").await?, "no data|history.many needs two samples");
+    let alarms = async || {
+        rows(&client, "SELECT alarm FROM alarms WHERE alarm LIKE 'rule%' ORDER BY 1")
+            .await
+            .ok()
+            .filter(|all| all.len() > 1)
+    };
+    assert_eq!(until("both alarms are raised", alarms).await?, ["rule_failing", "rule_truncated"]);
+    assert!(cluster.http_get(1, "/metrics")?.contains(r#"unum_rules_unhealthy{replica="1",status="truncated"} 1"#));
     client.query("DROP RULE slow").await?;
     evaluate(&client).await?;
     let summary = "SELECT rule, COUNT(*), MAX(CASE rule WHEN 'now' THEN CAST(value AS DATETIME(6)) = last_seen_at \
@@ -243,5 +251,31 @@ async fn rules_use_their_owners_privileges_and_findings_the_readers() -> anyhow:
     evaluate(&root).await?;
     assert!(status(&root, "high").await?.starts_with("error|owner may not read cluster_counter"));
     assert_eq!(rows(whole, "SELECT state, acknowledged_by FROM inspection.findings").await?, ["unknown|owner"]);
+
+    for sql in ["DROP USER owner", "CREATE USER owner", "GRANT reader TO owner"] {
+        root.query(sql).await?;
+    }
+    evaluate(&root).await?;
+    assert!(status(&root, "high").await?.starts_with("error|the rule's owner owner was dropped"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn findings_fire_and_resolve_while_history_is_off() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    let mut node = publisher(&client, "a");
+    node.push(counter(11)).await?;
+    client.query(&format!("CREATE RULE high SEVERITY INFO FOR '1s' {HIGH_COUNTER}")).await?;
+    client.query("ALTER HISTORY INTERVAL 1 SECOND").await?;
+    for (value, expected) in [(11, "firing|NULL"), (1, "resolved|NULL")] {
+        until(expected, async || {
+            node.push(counter(value)).await.unwrap();
+            (rows(&client, "SELECT state, sample_id FROM inspection.findings").await.unwrap() == [expected])
+                .then_some(())
+        })
+        .await?;
+    }
     Ok(())
 }

@@ -153,12 +153,14 @@ impl Command {
                 (VERSION_PROTOBUF, Kind::DeltaPushes(stored::DeltaPushes { command, deltas }))
             }
             Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
-            Self::StepHistory { step, .. } => {
-                (VERSION_PROTOBUF, Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }))
-            }
-            Self::StepRules { step, .. } => {
-                (VERSION_PROTOBUF, Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }))
-            }
+            Self::StepHistory { step, .. } => (
+                version_of(crate::history::level_of(step)),
+                Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }),
+            ),
+            Self::StepRules { step, .. } => (
+                version_of(crate::rules::level_of(step)),
+                Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }),
+            ),
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
@@ -206,10 +208,16 @@ impl Command {
                 }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
-            (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None) => {
+            (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)
+                if crate::history::level_of(&step) <= level =>
+            {
                 Self::StepHistory { at_us, step }
             }
-            (Some(Kind::RuleStep(stored::RuleStep { kind: Some(step) })), None) => Self::StepRules { at_us, step },
+            (Some(Kind::RuleStep(stored::RuleStep { kind: Some(step) })), None)
+                if crate::rules::level_of(&step) <= level =>
+            {
+                Self::StepRules { at_us, step }
+            }
             _ => return Err(DecodeError::Malformed(format!("not a command of feature level {level}"))),
         })
     }

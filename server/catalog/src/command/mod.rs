@@ -335,10 +335,12 @@ impl Command {
             Self::StoredChange { change: ChangeKind::Kill(_), .. } | Self::StepKill { .. } => {
                 current.require(FeatureLevel::V2, crate::kills::FEATURE)
             }
-            Self::StoredChange { change: ChangeKind::History(_), .. } | Self::StepHistory { .. } => {
+            Self::StepHistory { step, .. } => current.require(crate::history::level_of(step), crate::history::FEATURE),
+            Self::StepRules { step, .. } => current.require(crate::rules::level_of(step), crate::rules::FEATURE),
+            Self::StoredChange { change: ChangeKind::History(_), .. } => {
                 current.require(FeatureLevel::V2, crate::history::FEATURE)
             }
-            Self::StoredChange { change: ChangeKind::Rules(_), .. } | Self::StepRules { .. } => {
+            Self::StoredChange { change: ChangeKind::Rules(_), .. } => {
                 current.require(FeatureLevel::V2, crate::rules::FEATURE)
             }
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),

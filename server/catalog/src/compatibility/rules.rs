@@ -4,16 +4,16 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    CreateRule, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions, RuleResult, RuleResults, RuleRow,
-    RuleStatus, Severity,
+    AlarmAlert, CreateRule, Delivered, Delivery, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions,
+    RuleResult, RuleResults, RuleRow, RuleStatus, Severity, UnsampledResults,
 };
 
 use super::history::sample;
 use super::recorder::{Recorder, Workload};
 use crate::Command;
 
-pub(super) const WORKLOADS: &[Workload] = &[definitions, findings, result_limits];
-pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings];
+pub(super) const WORKLOADS: &[Workload] = &[definitions, findings, result_limits, without_samples, deliveries];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings, too_many_findings_of_one_rule];
 
 pub(super) fn statement(change: Change) -> Kind {
     Kind::Rules(RuleChange { kind: Some(change) })
@@ -137,6 +137,33 @@ fn result_limits(log: &mut Recorder) {
             edit(&mut result, over);
             evaluate(log, result);
         }
+    }
+}
+
+fn without_samples(log: &mut Recorder) {
+    log.statement(creation(RuleDefinition { for_s: 60, ..rule("r") }, false));
+    let first = log.state.revision;
+    // The last two revisions are outdated and in the future.
+    for (revision, at_us) in [(first, 1), (first + 1, 60_000_001), (first, 2), (u64::MAX, 3)] {
+        let results = vec![result(log, "r", RuleStatus::Ok, 0..2)];
+        step(log, Step::UnsampledResults(UnsampledResults { revision, at_us, results }));
+    }
+}
+
+/// The last record is too large, and the one before it exceeds the number of destinations.
+fn deliveries(log: &mut Recorder) {
+    for destination in 1..=258 {
+        let item = "r".repeat(if destination == 258 { 128 * 1024 } else { 1 });
+        let delivery =
+            Some(Delivery { alarms: vec![AlarmAlert { item, ..AlarmAlert::default() }], ..Delivery::default() });
+        step(log, Step::Delivered(Delivered { destination, delivery, cluster_id: destination }));
+    }
+}
+
+fn too_many_findings_of_one_rule(log: &mut Recorder) {
+    log.statement(creation(rule("r"), false));
+    for first in [0, 990, 1980] {
+        evaluate(log, result(log, "r", RuleStatus::Truncated, first..first + 990));
     }
 }
 

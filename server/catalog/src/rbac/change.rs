@@ -205,6 +205,7 @@ impl Transition<'_> {
         let names: Vec<&UserName> = names.iter().filter(|name| self.state.account(name, kind).is_some()).collect();
         if kind == Kind::User {
             self.revoke_dropped_users(&names)?;
+            names.iter().for_each(|name| self.disown_rules(name.as_str()));
         }
         for name in &names {
             self.put_account((*name).clone(), None);

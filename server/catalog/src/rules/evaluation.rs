@@ -3,12 +3,14 @@
 //! A row opens a pending finding, which fires once it has persisted for the rule's `FOR` time. It is resolved by two
 //! consecutive clean evaluations. An error, a truncated result or stale data is not clean: the finding becomes unknown.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample};
+use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample, UnsampledResults};
 
-use super::{OPEN_MAX, RESOLVED_MAX, ROWS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
+use super::{OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, ROWS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
 use crate::apply::Transition;
 use crate::change::Changed;
 
@@ -16,6 +18,7 @@ use crate::change::Changed;
 const READS_BYTES_MAX: usize = 4096;
 
 const OVERFLOW: &str = "some rows were left out because the cluster has reached the limit of 10000 open findings";
+const RULE_OVERFLOW: &str = "some rows were left out because the rule has reached its limit of 2000 open findings";
 
 fn is_within_limits(result: &RuleResult) -> bool {
     let fits = |RuleRow { node_type, node_id, item, value, reference }: &RuleRow| {
@@ -64,6 +67,14 @@ impl Transition<'_> {
                     results.results.into_iter().for_each(|result| self.record_result(&sample, result));
                 }
             }
+            Step::UnsampledResults(UnsampledResults { revision, at_us, results }) => {
+                if revision < self.state.revision {
+                    let interval_s = self.state.history.policy().interval_s;
+                    let stand_in = Sample { id: 0, revision, at_us, interval_s, ..Sample::default() };
+                    results.into_iter().for_each(|result| self.record_result(&stand_in, result));
+                }
+            }
+            Step::Delivered(delivered) => self.record_delivery(delivered)?,
             Step::NotifiedThrough(resolution) => {
                 if resolution > counters.notified_through && resolution <= counters.last_resolution {
                     self.count(|counters| counters.notified_through = resolution);
@@ -75,9 +86,11 @@ impl Transition<'_> {
 
     fn record_result(&mut self, sample: &Sample, result: RuleResult) {
         let rules = self.state.rules.clone();
+        let is_level_3 = self.state.level() >= FeatureLevel::V3;
         // A former leader's result, or one from before the rule changed, may be committed late.
-        let is_current =
-            |rule: &&Rule| rule.version == result.rule_version && !rule.is_disabled && rule.sample_id < sample.id;
+        let is_later =
+            |rule: &Rule| rule.evaluated_revision < sample.revision && (sample.id == 0 || rule.sample_id < sample.id);
+        let is_current = |rule: &&Rule| rule.version == result.rule_version && !rule.is_disabled && is_later(rule);
         let Some(rule) = rules.rule(&result.rule).filter(is_current) else { return };
         let mut definition = rule.definition.clone().unwrap_or_default();
         let result = if is_within_limits(&result) {
@@ -89,14 +102,24 @@ impl Transition<'_> {
         definition.reads.clone_from(&result.reads);
 
         // Time without evaluations, such as an outage, counts for at most two intervals.
-        let gap_us = sample.elapsed_us.saturating_sub(rule.elapsed_us).min(sample.interval_s.saturating_mul(2_000_000));
+        let gap_us = if is_level_3 {
+            u64::try_from(sample.at_us.saturating_sub(rule.sampled_at_us)).unwrap_or(0)
+        } else {
+            sample.elapsed_us.saturating_sub(rule.elapsed_us)
+        };
+        let gap_us = gap_us.min(sample.interval_s.saturating_mul(2_000_000));
         let stale: BTreeSet<u64> = result.stale_findings.iter().copied().collect();
         // If rows share an identity, the first one counts.
         let mut rows: BTreeMap<_, _> = result.rows.iter().rev().map(|row| (identity(row), row)).collect();
         for (id, finding) in rules.open_of(&result.rule) {
             if let Some(row) = finding.row.as_ref().and_then(|row| rows.remove(&identity(row))) {
-                let held_us = if finding.last_sample_id == rule.sample_id { gap_us } else { 0 };
-                self.put_finding(id, Some(observed(finding, row, &definition, sample, held_us)));
+                let is_consecutive = if is_level_3 {
+                    finding.last_seen_at_us == rule.sampled_at_us
+                } else {
+                    finding.last_sample_id == rule.sample_id
+                };
+                let held_us = if is_consecutive { gap_us } else { 0 };
+                self.put_observed(id, finding, observed(finding, row, &definition, sample, held_us));
             } else if result.status() != RuleStatus::Ok || stale.contains(&id) {
                 self.put_finding(id, Some(Finding { is_unknown: true, cleared_at_us: None, ..finding.clone() }));
             } else if finding.fired_at_us.is_some() && finding.cleared_at_us.is_none() {
@@ -107,9 +130,13 @@ impl Transition<'_> {
             }
         }
 
-        let room = OPEN_MAX.saturating_sub(self.state.rules.open.len());
+        let (room, overflow) = if is_level_3 {
+            (OPEN_PER_RULE_MAX.saturating_sub(self.state.rules.open_of(&result.rule).count()), RULE_OVERFLOW)
+        } else {
+            (OPEN_MAX.saturating_sub(self.state.rules.open.len()), OVERFLOW)
+        };
         let (status, message) = if rows.len() > room {
-            (RuleStatus::Truncated, OVERFLOW)
+            (RuleStatus::Truncated, overflow)
         } else {
             (result.status(), result.message.as_str())
         };
@@ -123,18 +150,27 @@ impl Transition<'_> {
         };
         for row in rows.values().take(room) {
             let id = self.count(|counters| counters.last_finding += 1).last_finding;
-            self.put_finding(id, Some(observed(&new, row, &definition, sample, 0)));
+            self.put_observed(id, &new, observed(&new, row, &definition, sample, 0));
         }
         let rule = Rule {
             definition: Some(definition),
             status: status.into(),
             message: message.to_owned(),
-            sample_id: sample.id,
+            sample_id: sample.id.max(rule.sample_id),
+            evaluated_revision: if is_level_3 { sample.revision } else { 0 },
             sampled_at_us: sample.at_us,
             elapsed_us: sample.elapsed_us,
             ..rule.clone()
         };
         self.put_rule(&result.rule, Some(rule));
+    }
+
+    /// Stores a finding, and numbers it if it has just fired.
+    fn put_observed(&mut self, id: u64, before: &Finding, mut finding: Finding) {
+        if self.state.level() >= FeatureLevel::V3 && before.fired_at_us.is_none() && finding.fired_at_us.is_some() {
+            finding.firing = self.count(|counters| counters.last_firing += 1).last_firing;
+        }
+        self.put_finding(id, Some(finding));
     }
 
     /// Resolves an open finding. One that never fired is deleted.
@@ -147,9 +183,18 @@ impl Transition<'_> {
         let cleared_at_us = Some(finding.cleared_at_us.unwrap_or(at_us).max(finding.started_at_us));
         self.put_finding(id, Some(Finding { resolution, cleared_at_us, is_unknown: false, ..finding.clone() }));
         if self.state.rules.resolved.len() > RESOLVED_MAX
-            && let Some((_, earliest)) = self.state.rules.resolved.get_min().copied()
+            && let Some(id) = self.finding_to_evict()
         {
-            self.put_finding(earliest, None);
+            self.put_finding(id, None);
         }
+    }
+
+    fn finding_to_evict(&self) -> Option<u64> {
+        let rules = &self.state.rules;
+        if self.state.level() < FeatureLevel::V3 {
+            return rules.resolved.get_min().map(|(_, id)| *id);
+        }
+        let largest = rules.resolved_by_rule.values().max_by_key(|all| (all.len(), Reverse(all.get_min().copied())))?;
+        rules.resolved.get(largest.get_min()?).copied()
     }
 }

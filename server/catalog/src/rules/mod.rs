@@ -5,10 +5,12 @@
 //!
 //! - `statements`: creating, dropping and disabling rules, and acknowledging findings.
 //! - `evaluation`: how a rule's result moves its findings from pending to firing to resolved.
+//! - `delivery`: what each alert destination has received.
 //! - `record`: rules and findings as records of Raft snapshots and backups.
 //!
 //! All of this, including the limits, is part of the data format.
 
+mod delivery;
 mod evaluation;
 mod record;
 mod statements;
@@ -18,7 +20,9 @@ mod tests;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use unum_proto::stored::{Finding, Rule, RuleCounters, RuleRow, Severity};
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::rule_step::Kind as Step;
+use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severity};
 
 pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
@@ -39,14 +43,25 @@ pub const VALUE_BYTES_MAX: usize = 256;
 /// The length of a hint or an error message.
 pub const TEXT_BYTES_MAX: usize = 1024;
 
-/// Findings that are not resolved. Further rows are left out, and their rule is marked as truncated.
+/// The open findings of all rules at feature level 2. Further rows are left out, and their rule is marked as truncated.
 pub const OPEN_MAX: usize = 10_000;
 
-/// Resolved findings. Beyond this, the earliest resolved one is deleted.
+/// The open findings of each rule from level 3 on. A complete result fits beside the findings of the previous one.
+const OPEN_PER_RULE_MAX: usize = 2 * ROWS_MAX;
+
+/// Resolved findings. Beyond this, the earliest is deleted; from level 3 on, that of the rule that has the most.
 pub const RESOLVED_MAX: usize = 10_000;
 
 /// Stands in a list of tables for one whose rows depend on the reader, such as `mysql.user`.
 pub const ANY_TABLE: &str = "*";
+
+/// The feature level that introduced a step.
+pub(crate) fn level_of(step: &Step) -> FeatureLevel {
+    match step {
+        Step::Install(_) | Step::Results(_) | Step::NotifiedThrough(_) => FeatureLevel::V2,
+        Step::UnsampledResults(_) | Step::Delivered(_) => FeatureLevel::V3,
+    }
+}
 
 /// Checks that a user may change rules and acknowledge findings.
 ///
@@ -96,6 +111,10 @@ pub struct Rules {
     open: OrdSet<(String, u64)>,
     /// An index of the resolved findings, by resolution.
     resolved: OrdMap<u64, u64>,
+    /// The resolutions of each rule that has any.
+    resolved_by_rule: OrdMap<String, OrdSet<u64>>,
+    /// By destination.
+    deliveries: OrdMap<u64, Arc<Delivery>>,
 }
 
 impl State {
@@ -119,6 +138,16 @@ impl Rules {
     /// The finding with this ID.
     pub fn finding(&self, id: u64) -> Option<&Finding> {
         self.findings.get(&id).map(AsRef::as_ref)
+    }
+
+    /// The finding with this ID, for keeping it without a copy.
+    pub fn shared_finding(&self, id: u64) -> Option<Arc<Finding>> {
+        self.findings.get(&id).cloned()
+    }
+
+    /// Whether no finding was written between two versions. Takes constant time.
+    pub fn shares_findings_with(&self, other: &Self) -> bool {
+        self.findings.ptr_eq(&other.findings)
     }
 
     /// All findings, by ID.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use prost::Message;
-use unum_proto::stored::{Finding, Rule, RuleCounters};
+use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters};
 
 use super::Rules;
 use crate::apply::Transition;
@@ -12,6 +12,7 @@ use crate::state_hash::{Part, part_of};
 const COUNTERS: u8 = b'c';
 const RULE: u8 = b'r';
 const FINDING: u8 = b'f';
+const DELIVERY: u8 = b'd';
 
 /// The name of a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +23,8 @@ pub enum RuleKey {
     Rule(String),
     /// A finding, by ID.
     Finding(u64),
+    /// The progress of an alert destination, by its ID.
+    Delivery(u64),
 }
 
 /// A record.
@@ -33,6 +36,8 @@ pub enum RuleRecord {
     Rule(Arc<Rule>),
     /// See [`RuleKey::Finding`].
     Finding(Arc<Finding>),
+    /// See [`RuleKey::Delivery`].
+    Delivery(Arc<Delivery>),
 }
 
 impl RuleKey {
@@ -42,6 +47,7 @@ impl RuleKey {
             Self::Counters => vec![COUNTERS],
             Self::Rule(name) => [&[RULE][..], name.as_bytes()].concat(),
             Self::Finding(id) => [&[FINDING][..], &id.to_be_bytes()].concat(),
+            Self::Delivery(id) => [&[DELIVERY][..], &id.to_be_bytes()].concat(),
         }
     }
 
@@ -50,6 +56,7 @@ impl RuleKey {
             [COUNTERS] => Self::Counters,
             [RULE, name @ ..] => Self::Rule(std::str::from_utf8(name).ok()?.to_owned()),
             [FINDING, id @ ..] => Self::Finding(u64::from_be_bytes(id.try_into().ok()?)),
+            [DELIVERY, id @ ..] => Self::Delivery(u64::from_be_bytes(id.try_into().ok()?)),
             _ => return None,
         })
     }
@@ -62,6 +69,7 @@ impl RuleRecord {
             Self::Counters(counters) => counters.encode_to_vec(),
             Self::Rule(rule) => rule.encode_to_vec(),
             Self::Finding(finding) => finding.encode_to_vec(),
+            Self::Delivery(delivery) => delivery.encode_to_vec(),
         }
     }
 
@@ -72,6 +80,7 @@ impl RuleRecord {
             RuleKey::Counters => RuleCounters::decode(body).map(Self::Counters),
             RuleKey::Rule(_) => Rule::decode(body).map(|rule| Self::Rule(Arc::new(rule))),
             RuleKey::Finding(_) => Finding::decode(body).map(|finding| Self::Finding(Arc::new(finding))),
+            RuleKey::Delivery(_) => Delivery::decode(body).map(|delivery| Self::Delivery(Arc::new(delivery))),
         };
         Ok((key, record.map_err(|error| error.to_string())?))
     }
@@ -87,6 +96,7 @@ impl RuleRecord {
             (RuleKey::Counters, Self::Counters(_))
                 | (RuleKey::Rule(_), Self::Rule(_))
                 | (RuleKey::Finding(_), Self::Finding(_))
+                | (RuleKey::Delivery(_), Self::Delivery(_))
         )
     }
 }
@@ -97,6 +107,7 @@ impl Rules {
             RuleKey::Counters => self.counters.map(RuleRecord::Counters),
             RuleKey::Rule(name) => self.rules.get(name).cloned().map(RuleRecord::Rule),
             RuleKey::Finding(id) => self.findings.get(id).cloned().map(RuleRecord::Finding),
+            RuleKey::Delivery(id) => self.deliveries.get(id).cloned().map(RuleRecord::Delivery),
         }
     }
 
@@ -104,6 +115,7 @@ impl Rules {
         std::iter::once(RuleKey::Counters)
             .chain(self.rules.keys().cloned().map(RuleKey::Rule))
             .chain(self.findings.keys().copied().map(RuleKey::Finding))
+            .chain(self.deliveries.keys().copied().map(RuleKey::Delivery))
             .filter_map(|key| self.get(&key).map(|record| (key, record)))
     }
 
@@ -119,8 +131,12 @@ impl Rules {
                     self.open.insert((finding.rule.clone(), id));
                 } else {
                     self.resolved.insert(finding.resolution, id);
+                    self.resolved_by_rule.entry(finding.rule.clone()).or_default().insert(finding.resolution);
                 }
                 self.findings.insert(id, finding);
+            }
+            (RuleKey::Delivery(id), RuleRecord::Delivery(delivery)) => {
+                self.deliveries.insert(id, delivery);
             }
             (key, _) => unreachable!("the record does not belong to {key:?}"),
         }
@@ -130,10 +146,18 @@ impl Rules {
         match key {
             RuleKey::Counters => self.counters.take().map(RuleRecord::Counters),
             RuleKey::Rule(name) => self.rules.remove(name).map(RuleRecord::Rule),
+            RuleKey::Delivery(id) => self.deliveries.remove(id).map(RuleRecord::Delivery),
             RuleKey::Finding(id) => {
                 let finding = self.findings.remove(id)?;
                 self.open.remove(&(finding.rule.clone(), *id));
-                self.resolved.remove(&finding.resolution);
+                if self.resolved.remove(&finding.resolution).is_some()
+                    && let Some(of_rule) = self.resolved_by_rule.get_mut(&finding.rule)
+                {
+                    of_rule.remove(&finding.resolution);
+                    if of_rule.is_empty() {
+                        self.resolved_by_rule.remove(&finding.rule);
+                    }
+                }
                 Some(RuleRecord::Finding(finding))
             }
         }
@@ -157,7 +181,7 @@ impl Transition<'_> {
         counters
     }
 
-    fn put_rule_record(&mut self, key: RuleKey, record: Option<RuleRecord>) {
+    pub(super) fn put_rule_record(&mut self, key: RuleKey, record: Option<RuleRecord>) {
         let removed = self.state.rules.remove(&key).map(|before| before.part(&key));
         self.state.replaced(removed, record.as_ref().map(|record| record.part(&key)));
         if let Some(record) = record {

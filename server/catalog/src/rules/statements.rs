@@ -1,10 +1,11 @@
 //! Statements that change rules or acknowledge findings.
 
 use prost::Message;
+use unum_proto::model::{CONFIG_TABLE, FeatureLevel};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, Finding, Rule, RuleChange, RuleDefinition, RuleStatus};
 
-use super::{RULES_MAX, TEXT_BYTES_MAX, is_visible};
+use super::{ANY_TABLE, RULES_MAX, TEXT_BYTES_MAX, is_visible};
 use crate::apply::Transition;
 use crate::rbac::ActiveRoles;
 use crate::views::DEFINITION_BYTES_MAX;
@@ -107,6 +108,38 @@ impl Transition<'_> {
             self.put_finding(id, Some(finding));
         }
         Ok(())
+    }
+
+    /// Deletes the findings and error messages that can contain values of a table. Problems that persist are found again.
+    pub(crate) fn purge_findings(&mut self, table: &str) {
+        if self.state.level() < FeatureLevel::V3 {
+            return;
+        }
+        // System tables such as config_history have privileges of their own, but show the values of config.
+        let can_show = |read: &String| {
+            read == table || read == ANY_TABLE || (table == CONFIG_TABLE && read.starts_with("config_"))
+        };
+        let rules = self.state.rules.clone();
+        for (id, _) in rules.findings().filter(|(_, finding)| finding.reads.iter().any(can_show)) {
+            self.put_finding(id, None);
+        }
+        for (name, rule) in rules.all() {
+            if rule.definition.as_ref().is_some_and(|definition| definition.reads.iter().any(can_show)) {
+                // The new version discards results that were computed before the purge.
+                let (version, status) = (self.state.revision, RuleStatus::NotEvaluated.into());
+                self.put_rule(name, Some(Rule { version, status, message: String::new(), ..rule.clone() }));
+            }
+        }
+    }
+
+    /// Keeps the rules of a dropped user from running with the privileges of a later user of that name.
+    pub(crate) fn disown_rules(&mut self, user: &str) {
+        if self.state.level() >= FeatureLevel::V3 {
+            let rules = self.state.rules.clone();
+            for (name, rule) in rules.all().filter(|(_, rule)| rule.owner == user) {
+                self.put_rule(name, Some(Rule { is_owner_dropped: true, ..rule.clone() }));
+            }
+        }
     }
 
     fn close_findings_of(&mut self, rule: &str) {

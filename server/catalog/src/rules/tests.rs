@@ -2,8 +2,8 @@ use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    CreateRule, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions, RuleResult, RuleResults, RuleStatus,
-    change, history_step,
+    CreateRule, Delivered, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions, RuleResult, RuleResults,
+    RuleStatus, UnsampledResults, change, history_step,
 };
 
 use super::*;
@@ -16,6 +16,8 @@ const SECOND: i64 = 1_000_000;
 struct Catalog {
     state: State,
     now_s: i64,
+    /// Whether evaluations have no sample.
+    is_unsampled: bool,
 }
 
 fn definition(name: &str, for_s: u64) -> RuleDefinition {
@@ -28,10 +30,15 @@ fn row(item: &str) -> RuleRow {
 
 impl Catalog {
     fn with_rule(for_s: u64) -> Self {
-        let mut catalog = Self { state: State::default(), now_s: 0 };
+        let mut catalog = Self { state: State::default(), now_s: 0, is_unsampled: false };
         catalog.apply(&Command::SetLevel { at_us: 0, level: FeatureLevel::V2 }).unwrap();
         catalog.create(definition("r", for_s)).unwrap();
         catalog
+    }
+
+    fn at_level_3(mut self) -> Self {
+        self.apply(&Command::SetLevel { at_us: 0, level: FeatureLevel::V3 }).unwrap();
+        self
     }
 
     /// Applies the encoded command. A rejected one must change nothing.
@@ -74,6 +81,11 @@ impl Catalog {
     }
 
     fn evaluate(&mut self, result: RuleResult) -> Changed {
+        if self.is_unsampled {
+            self.now_s += 60;
+            let (revision, at_us) = (self.state.revision, self.now_s * SECOND);
+            return self.step(Step::UnsampledResults(UnsampledResults { revision, at_us, results: vec![result] }));
+        }
         let sample_id = self.sample();
         self.step(Step::Results(RuleResults { sample_id, results: vec![result] }))
     }
@@ -107,6 +119,7 @@ impl Catalog {
         assert_eq!(restored.hash(), self.state.hash());
         let (rules, expected) = (restored.rules(), self.state.rules());
         assert_eq!((&rules.open, &rules.resolved), (&expected.open, &expected.resolved));
+        assert_eq!(rules.resolved_by_rule, expected.resolved_by_rule);
     }
 }
 
@@ -126,6 +139,10 @@ fn findings_follow_their_life_cycle() {
         (300, "x------xxxx", "ppppppppppf"),
     ] {
         assert_eq!(Catalog::with_rule(for_s).run(script), expected, "FOR {for_s}: {script}");
+        for is_unsampled in [false, true] {
+            let mut catalog = Catalog { is_unsampled, ..Catalog::with_rule(for_s).at_level_3() };
+            assert_eq!(catalog.run(script), expected, "level 3, unsampled: {is_unsampled}, FOR {for_s}: {script}");
+        }
     }
 }
 
@@ -209,7 +226,7 @@ fn invalid_rules_are_rejected() {
     }
     assert!(catalog.create(definition("more", 0)).unwrap_err().contains("limit of 200 rules"));
     assert!(catalog.change(Change::Acknowledge(9)).unwrap_err().contains("unknown finding 9"));
-    let mut level_1 = Catalog { state: State::default(), now_s: 0 };
+    let mut level_1 = Catalog { state: State::default(), now_s: 0, is_unsampled: false };
     assert!(level_1.create(definition("a", 0)).unwrap_err().contains("unum upgrade finalize"));
 }
 
@@ -235,4 +252,38 @@ fn findings_are_bounded_and_overflow_is_reported() {
     assert_eq!(catalog.run("x.."), "ffr");
     let rules = catalog.state.rules();
     assert_eq!((rules.findings().count(), rules.finding(1)), (RESOLVED_MAX, None));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_noisy_rule_displaces_no_finding_of_another_rule() {
+    let mut catalog = Catalog::with_rule(0).at_level_3();
+    assert_eq!(catalog.run("x.."), "ffr");
+    catalog.create(definition("noisy", 0)).unwrap();
+    for status in [RuleStatus::Ok, RuleStatus::Truncated] {
+        for round in 0..13 {
+            let rows = (0..ROWS_MAX).map(|item| row(&format!("{round}-{item}"))).collect();
+            catalog.evaluate(catalog.result("noisy", status, rows));
+            assert_eq!(catalog.state.rules().rule("noisy").unwrap().status(), status);
+        }
+    }
+    catalog.run("x");
+    let rules = catalog.state.rules();
+    let of_quiet = rules.findings().filter(|(_, finding)| finding.rule == "r").map(|(_, finding)| state_name(finding));
+    assert_eq!(of_quiet.collect::<Vec<_>>(), ["resolved", "firing"]);
+    assert_eq!((rules.open_of("noisy").count(), rules.resolved.len()), (2_000, 10_000));
+}
+
+#[test]
+fn deliveries_need_level_3_and_keep_the_first_cluster_id() {
+    let delivered = |cluster_id| Step::Delivered(Delivered { destination: 7, delivery: None, cluster_id });
+    let mut catalog = Catalog::with_rule(0);
+    let why = catalog.apply(&Command::StepRules { at_us: 0, step: delivered(1) }).unwrap_err();
+    assert!(why.contains("unum upgrade finalize"), "{why}");
+    let mut catalog = catalog.at_level_3();
+    catalog.step(delivered(2));
+    catalog.step(delivered(3));
+    catalog.assert_restores();
+    let rules = catalog.state.rules();
+    assert_eq!((rules.counters().alert_cluster_id, rules.delivery(7).unwrap().revision), (2, catalog.state.revision));
 }

@@ -8,7 +8,7 @@ use datafusion::arrow::datatypes::Schema;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
-use unum_proto::model::{Principal, Who};
+use unum_proto::model::{FeatureLevel, Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
 
@@ -20,6 +20,7 @@ use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::unum::nodes;
 use crate::tables::view::View;
 use crate::values::BatchValues;
+use crate::variables::QUERY_MEMORY_BYTES_MAX;
 use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
 
 /// The columns that every rule returns.
@@ -31,13 +32,20 @@ const STALE: &str = "stale";
 /// The total length of the values of one evaluation.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
 
+/// The memory of one evaluation.
+pub const MEMORY_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
 /// The user whose privileges a rule runs with.
 ///
 /// # Errors
-/// If the stored name is not a user name.
+/// If the user was dropped, or the stored name is not a user name.
 pub fn owner(rule: &Rule) -> Result<Principal, Error> {
     if rule.owner.is_empty() {
         return Ok(Principal::Anybody);
+    }
+    if rule.is_owner_dropped {
+        let why = format!("the rule's owner {} was dropped; run its create_statement as another user", rule.owner);
+        return Err(Error::Invalid(why));
     }
     let user = rule.owner.parse().map_err(|invalid| Error::Invalid(format!("{invalid}")))?;
     Ok(Principal::Known(Who::User(user)))
@@ -139,8 +147,10 @@ impl Engine {
                 let why = &missing[0].why;
                 warnings.push(format!("the rule's columns were not checked, and it has no data yet: {why}"));
             }
-            if view.state.history().policy().is_paused {
-                warnings.push("rules run on history samples, which are off; run ALTER HISTORY ON".to_owned());
+            if view.state.history().policy().is_paused
+                && (inputs.reads_history() || view.state.level() < FeatureLevel::V3)
+            {
+                warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
             }
             definition.reads = inputs.reads.iter().cloned().collect();
             Ok((Change::Create(CreateRule { definition: Some(definition), or_replace }), warnings))
@@ -148,7 +158,7 @@ impl Engine {
         .boxed()
     }
 
-    /// Runs a rule on the state of a sample, with `NOW()` at the sample's time. `findings` are the current ones.
+    /// Runs a rule. If the view's state is a sample, `NOW()` is the sample's time. `findings` are the current ones.
     pub fn evaluate_rule<'a>(
         &'a self,
         rule: &'a Rule,
@@ -158,7 +168,8 @@ impl Engine {
     ) -> BoxFuture<'a, RuleResult> {
         async move {
             let definition = rule.definition.clone().unwrap_or_default();
-            let sampled_at_us = view.state.history().latest().map(|sample| sample.at_us);
+            let sample = view.state.history().latest().filter(|sample| sample.revision == view.state.revision);
+            let sampled_at_us = sample.map(|sample| sample.at_us);
             let view = Arc::new(view.for_rule(&definition.default_schema, sampled_at_us));
             let (select, inputs) = match self.parse_rule(&view, &definition, memory) {
                 Ok(parsed) => parsed,
@@ -168,11 +179,21 @@ impl Engine {
             if let Some(missing) = inputs.missing(&view.state).next() {
                 return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &missing.why) };
             }
+            if sampled_at_us.is_none() && inputs.reads_history() {
+                let why = "the rule reads history, but no samples are being taken";
+                return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, why) };
+            }
             let rows = match self.collect(select, &view, &inputs, memory).await {
                 Ok(rows) => rows,
                 // A built-in table has only the columns that nodes have pushed.
                 Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
                     return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &why) };
+                }
+                // The general message names a setting that does not apply to rules.
+                Err(Error::TooLarge(why)) if why.contains(QUERY_MEMORY_BYTES_MAX) => {
+                    let why =
+                        format!("the rule needs more than {} MiB of memory; read fewer rows", MEMORY_BYTES_MAX >> 20);
+                    return RuleResult { reads, ..failed(rule, &why) };
                 }
                 Err(error) => return RuleResult { reads, ..failed(rule, &error.to_string()) },
             };

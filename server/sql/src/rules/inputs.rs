@@ -72,6 +72,10 @@ impl Inputs {
         Ok(inputs)
     }
 
+    pub(super) fn reads_history(&self) -> bool {
+        !self.sampled.is_empty()
+    }
+
     /// The tables that do not exist, or whose history is too short to compare two samples.
     pub(super) fn missing<'a>(&'a self, state: &'a State) -> impl Iterator<Item = Missing<'a>> {
         let (history, latest) = (state.history(), state.history().latest_id());

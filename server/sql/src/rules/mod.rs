@@ -9,7 +9,7 @@ mod inputs;
 
 use unum_proto::stored::RuleDefinition;
 
-pub use self::evaluation::{failed, owner};
+pub use self::evaluation::{MEMORY_BYTES_MAX, failed, owner};
 use crate::Error;
 use crate::statement::rule;
 use crate::syntax::Tokens;

@@ -8,7 +8,7 @@ use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleRow, RuleStatus};
 use unum_proto::typed_rows;
 
 use super::information_schema::pushed::instance;
-use super::view::{Reads, SystemTable, View};
+use super::view::{Reads, RowIter, SystemTable, View};
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
@@ -34,6 +34,15 @@ fn create_statement(definition: &RuleDefinition) -> String {
 
 fn nullable(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
+}
+
+/// An evaluation without a sample stores 0.
+fn sample_id(id: u64) -> Option<u64> {
+    (id > 0).then_some(id)
+}
+
+fn evaluated_at_us(rule: &Rule) -> Option<i64> {
+    (rule.sample_id > 0 || rule.evaluated_revision > 0).then_some(rule.sampled_at_us)
 }
 
 /// The text of a built-in rule is public.
@@ -68,7 +77,6 @@ typed_rows! {
         };
         // An error can quote data.
         let message = nullable(&rule.message).filter(|_| is_visible(&definition.reads, view.rights()));
-        let was_evaluated = rule.sample_id > 0;
     }
     "name": Text, "Rule name" => definition.name.as_str();
     "severity": Text, "Severity of its findings: info, warning or critical" => severity_name(definition.severity());
@@ -80,8 +88,8 @@ typed_rows! {
     "builtin": Bool, "Whether it is an unchanged built-in rule" => rule.is_builtin;
     "status": Text, "Outcome of the last evaluation: ok, no data, error, truncated, disabled or not evaluated" => status;
     "message": Text, "Why the status is not ok" => message;
-    "last_sample_id": UInt64, "Sample of the last evaluation" => was_evaluated.then_some(rule.sample_id);
-    "evaluated_at": Timestamp, "Time of that sample (leader clock)" => was_evaluated.then_some(rule.sampled_at_us);
+    "last_sample_id": UInt64, "Last sample on which it ran" => sample_id(rule.sample_id);
+    "evaluated_at": Timestamp, "Time of the last evaluation's data (leader clock)" => evaluated_at_us(rule);
     "create_statement": Text, "Statement that recreates it" => create_statement(definition);
 }
 
@@ -91,8 +99,12 @@ static RULES: SystemTable = SystemTable {
     comment: "Rules and the outcome of their last evaluation",
     columns: RULE_COLUMNS,
     reads: Reads::Nothing,
-    rows: |view| visible_rules(view).map(|(rule, definition)| rule_row(view, rule, definition)).collect(),
+    rows: |view| rule_rows(view).collect(),
 };
+
+pub(super) fn rule_rows(view: &View) -> RowIter<'_> {
+    Box::new(visible_rules(view).map(move |(rule, definition)| rule_row(view, rule, definition)))
+}
 
 typed_rows! {
     const FINDING_COLUMNS;
@@ -112,9 +124,9 @@ typed_rows! {
     "started_at": Timestamp, "Time of the first sample that had the row" => finding.started_at_us;
     "fired_at": Timestamp, "Time at which it fired; NULL until it has persisted for the rule's FOR time" => finding.fired_at_us;
     "resolved_at": Timestamp, "Time of the first clean sample, or at which the rule was removed; NULL while it is open" => resolved_at;
-    "sample_id": UInt64, "Sample at which it fired or, until then, started" => finding.sample_id;
+    "sample_id": UInt64, "Sample at which it fired or, until then, started; NULL if that evaluation had no sample" => sample_id(finding.sample_id);
     "revision": UInt64, "Revision of that sample" => finding.revision;
-    "last_sample_id": UInt64, "Last sample that had the row" => finding.last_sample_id;
+    "last_sample_id": UInt64, "Last sample that had the row; NULL if that evaluation had no sample" => sample_id(finding.last_sample_id);
     "last_seen_at": Timestamp, "Time of that sample" => finding.last_seen_at_us;
     "acknowledged_by": Text, "User who acknowledged it; NULL if authentication is disabled" => nullable(&finding.acknowledged_by);
     "acknowledged_at": Timestamp, "Time at which it was acknowledged" => finding.acknowledged_at_us;
@@ -126,11 +138,13 @@ static FINDINGS: SystemTable = SystemTable {
     comment: "Open findings and the latest resolved ones",
     columns: FINDING_COLUMNS,
     reads: Reads::Nothing,
-    rows: |view| {
-        let findings = visible_findings(view, view.state.rules().findings());
-        findings.map(|(id, finding, row)| finding_row(view, id, finding, row)).collect()
-    },
+    rows: |view| finding_rows(view).collect(),
 };
+
+pub(super) fn finding_rows(view: &View) -> RowIter<'_> {
+    let findings = visible_findings(view, view.state.rules().findings());
+    Box::new(findings.map(move |(id, finding, row)| finding_row(view, id, finding, row)))
+}
 
 typed_rows! {
     const RESULT_COLUMNS;
@@ -158,11 +172,13 @@ static INSPECTION_RESULT: SystemTable = SystemTable {
     comment: "Findings that have fired and are not resolved",
     columns: RESULT_COLUMNS,
     reads: Reads::Nothing,
-    rows: |view| {
-        let fired = view.state.rules().open().filter(|(_, finding)| finding.fired_at_us.is_some());
-        visible_findings(view, fired).map(|(_, finding, row)| result_row(view, finding, row)).collect()
-    },
+    rows: |view| result_rows(view).collect(),
 };
+
+pub(super) fn result_rows(view: &View) -> RowIter<'_> {
+    let fired = view.state.rules().open().filter(|(_, finding)| finding.fired_at_us.is_some());
+    Box::new(visible_findings(view, fired).map(move |(_, finding, row)| result_row(view, finding, row)))
+}
 
 typed_rows! {
     const TIDB_RULE_COLUMNS;
@@ -192,15 +208,14 @@ impl View {
             return vec![format!("rules are not evaluated: {error}")];
         }
         let enabled = || visible_rules(self).filter(|(rule, _)| !rule.is_disabled);
-        let evaluated_at_us =
-            enabled().filter(|(rule, _)| rule.sample_id > 0).map(|(rule, _)| rule.sampled_at_us).max();
+        let evaluated_at_us = enabled().filter_map(|(rule, _)| evaluated_at_us(rule)).max();
         let stale_after_s = (INTERVALS_UNTIL_STALE * self.state.history().policy().interval_s).max(STALE_AFTER_S_MIN);
         let is_old =
             |at_us: i64| u64::try_from(clock::now_us().saturating_sub(at_us)).unwrap_or(0) / 1_000_000 > stale_after_s;
         let mut warnings = match evaluated_at_us {
-            None => vec!["no rule has been evaluated yet; rules run on each history sample".to_owned()],
+            None => vec!["no rule has been evaluated yet; rules run once per sample interval".to_owned()],
             Some(at_us) if is_old(at_us) => vec![format!(
-                "findings are out of date: rules last ran on the sample of {} UTC; see information_schema.history_policy",
+                "findings are out of date: rules last ran at {} UTC; see the alarms table",
                 timestamp_text(at_us)
             )],
             Some(_) => Vec::new(),

@@ -1,13 +1,13 @@
-//! Runs a rule on the query threads. It is in the process list and obeys `KILL`, but stays out of the query logs.
+//! Runs a rule on its own threads. It is in the process list and obeys `KILL`, but stays out of the query logs.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use unum_catalog::State;
 use unum_proto::model::Query;
-use unum_proto::stored::{Rule, RuleResult};
+use unum_proto::stored::{Rule, RuleResult, RuleStatus};
 use unum_sql::rules;
 use unum_sql::running::{self, Running};
 
@@ -16,22 +16,27 @@ use super::{Error, QueryService, thread_pool};
 use crate::service::auth::principal::Asker;
 use crate::service::query_log::{End, QueryHandle};
 
-/// The time and memory of one evaluation.
+/// The time of one evaluation.
 const TIME_MAX: Duration = Duration::from_secs(2);
-const MEMORY_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 impl QueryService {
-    /// Evaluates a rule on the state of a sample. Any failure is part of the result.
+    /// Evaluates a rule on a state. Any failure is part of the result.
     pub(crate) async fn evaluate_rule(&self, name: &str, rule: &Rule, sample: &Arc<State>) -> RuleResult {
-        self.try_rule(name, rule, sample).await.unwrap_or_else(|error| rules::failed(rule, &error.to_string()))
+        let started = Instant::now();
+        let mut result = self.try_rule(name, rule, sample).await;
+        // A brief stall of the host must not raise an alarm.
+        if result.is_err() && started.elapsed() >= TIME_MAX && rule.status() != RuleStatus::Error {
+            result = self.try_rule(name, rule, sample).await;
+        }
+        result.unwrap_or_else(|error| rules::failed(rule, &error.to_string()))
     }
 
     async fn try_rule(&self, name: &str, rule: &Rule, sample: &Arc<State>) -> Result<RuleResult, Error> {
         let mut query = Query::new(format!("rule {name}"), TIME_MAX.as_millis() as u32)
             .map_err(|e| Error::internal(e.to_string()))?;
-        (query.user, query.memory_bytes_max) = (rule.owner.clone(), NonZeroU64::new(MEMORY_BYTES_MAX));
+        (query.user, query.memory_bytes_max) = (rule.owner.clone(), NonZeroU64::new(rules::MEMORY_BYTES_MAX));
         let asker = Asker { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
-        let (tracked, _) = self.replica.admit(&query, &asker)?;
+        let tracked = self.replica.log.begin_rule(self.replica.request(&query, &asker));
         let result = self.run_rule(rule, sample, (&query, &asker), tracked.query()).await;
         tracked.withdraw();
         result
@@ -44,7 +49,6 @@ impl QueryService {
         request: (&Query, &Asker),
         handle: &Arc<QueryHandle>,
     ) -> Result<RuleResult, Error> {
-        self.replica.log.let_run(handle)?;
         handle.set_stage("evaluating a rule");
         let view = self.replica.view(Arc::clone(sample), request, handle.id)?;
         let findings = self.replica.group.state_reader().newest().rules().clone();
@@ -54,8 +58,8 @@ impl QueryService {
             // The receiver is gone after a timeout.
             let _ = sender.send(replica.engine.evaluate_rule(&rule, view, &findings, &memory).await);
         };
-        let context = Running::new(handle.end.token().clone()).on(thread_pool::start(&self.threads.reads, handle));
-        let _job = self.threads.reads.spawn(Arc::clone(handle), running::scope(context, evaluation));
+        let context = Running::new(handle.end.token().clone()).on(thread_pool::start(&self.threads.rules, handle));
+        let _job = self.threads.rules.spawn(Arc::clone(handle), running::scope(context, evaluation));
         self.begun.notify_one();
         let end = tokio::select! {
             // A cancelled function returns an arbitrary value, so a result after the cancellation does not count.

@@ -3,6 +3,8 @@
 //! Every replica keeps the state of that sample until all results for it are committed, so that a new leader can
 //! finish the round. Samples that arrive during a round are skipped, except for the last. After each round the task
 //! rests for as long as the round took, so rules use at most half of one thread.
+//!
+//! If an interval passes without a sample, because history is off or the disk is full, the rules run on the current state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +13,10 @@ use prost::Message;
 use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::rules::Rules;
-use unum_common::ticker;
+use unum_common::{clock, ticker};
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Rule, RuleDefinitions, RuleResults};
+use unum_proto::stored::{Rule, RuleDefinitions, RuleResults, UnsampledResults};
 use unum_raft::Group;
 
 use super::{POLL_INTERVAL, propose};
@@ -25,34 +27,67 @@ use crate::service::query::QueryService;
 const BATCH_BYTES: usize = 256 * 1024;
 const BATCH_TIME: Duration = Duration::from_secs(2);
 
+/// How late a sample can be before the rules run without it.
+const SAMPLE_GRACE: Duration = Duration::from_secs(5);
+
+/// The state on which all rules run once.
+struct Round {
+    state: Arc<State>,
+    /// The time of a round without a sample.
+    unsampled_at_us: Option<i64>,
+}
+
 pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: HistoryService) {
     let mut pending = None;
+    // Followers keep this timer too, so that a failover does not restart it.
+    let (mut last_round, mut last_round_at) = (0, Instant::now());
     loop {
         tokio::select! {
             biased;
-            sample = history.next_sample() => pending = Some(sample),
+            state = history.next_sample() => pending = Some(Round { state, unsampled_at_us: None }),
             () = ticker::next(POLL_INTERVAL) => {}
         }
         install_builtin_rules(&group).await;
-        let Some(sample) = &pending else { continue };
-        let rules = group.state_reader().newest().rules().clone();
-        let due = due(&rules, sample);
+        let state = group.state_reader().newest();
+        let rules = state.rules().clone();
+        let evaluated = rules.all().map(|(_, rule)| rule.evaluated_revision);
+        let latest = evaluated.chain(state.history().latest().map(|sample| sample.revision)).max().unwrap_or(0);
+        if latest > last_round {
+            (last_round, last_round_at) = (latest, Instant::now());
+        }
+        if is_sample_overdue(&state, last_round_at.elapsed()) && group.leads_with_majority() {
+            (last_round, last_round_at) = (state.revision, Instant::now());
+            pending = Some(Round { state: Arc::clone(&state), unsampled_at_us: Some(clock::now_us()) });
+        }
+        drop(state);
+        let Some(round) = &pending else { continue };
+        let due = due(&rules, round);
         if due.is_empty() {
             pending = None;
         } else if group.leads_with_majority() {
             let started = Instant::now();
-            evaluate(&group, &queries, due, sample).await;
+            evaluate(&group, &queries, due, round).await;
             metrics::histogram!("unum_rules_round_seconds").record(started.elapsed().as_secs_f64());
             tokio::time::sleep(started.elapsed()).await;
         }
     }
 }
 
-/// The rules that precede a sample and have not run on it, longest-waiting first.
-fn due<'a>(rules: &'a Rules, sample: &State) -> Vec<(&'a str, &'a Rule)> {
-    let is_due = |rule: &Rule| rule.version < sample.revision && rule.sample_id < sample.history().latest_id();
+fn is_sample_overdue(state: &State, since_last_round: Duration) -> bool {
+    let policy = state.history().policy();
+    let grace = if policy.is_paused { Duration::ZERO } else { SAMPLE_GRACE };
+    state.level() >= FeatureLevel::V3 && since_last_round >= Duration::from_secs(policy.interval_s) + grace
+}
+
+/// The rules that precede a round and have not run in it, longest-waiting first.
+fn due<'a>(rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&'a str, &'a Rule)> {
+    let is_due = |rule: &Rule| {
+        rule.version <= state.revision
+            && rule.evaluated_revision < state.revision
+            && (unsampled_at_us.is_some() || rule.sample_id < state.history().latest_id())
+    };
     let mut due: Vec<_> = rules.all().filter(|(_, rule)| !rule.is_disabled && is_due(rule)).collect();
-    due.sort_by_key(|(_, rule)| rule.sample_id);
+    due.sort_by_key(|(_, rule)| (rule.evaluated_revision, rule.sample_id));
     due
 }
 
@@ -70,18 +105,26 @@ async fn install_builtin_rules(group: &Group) {
     }
 }
 
-async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule)>, sample: &Arc<State>) {
-    let sample_id = sample.history().latest_id();
+async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule)>, round: &Round) {
+    let sample_id = round.state.history().latest_id();
     let mut rules = rules.into_iter().peekable();
     while rules.peek().is_some() && group.leads() {
         let (started, mut batch) = (Instant::now(), RuleResults { sample_id, results: Vec::new() });
         for (name, rule) in rules.by_ref() {
-            batch.results.push(queries.evaluate_rule(name, rule, sample).await);
+            batch.results.push(queries.evaluate_rule(name, rule, &round.state).await);
             if batch.encoded_len() >= BATCH_BYTES || started.elapsed() >= BATCH_TIME {
                 break;
             }
         }
-        if !propose(group, Step::Results(batch)).await {
+        let step = match round.unsampled_at_us {
+            Some(at_us) => Step::UnsampledResults(UnsampledResults {
+                revision: round.state.revision,
+                at_us,
+                results: batch.results,
+            }),
+            None => Step::Results(batch),
+        };
+        if !propose(group, step).await {
             return;
         }
     }

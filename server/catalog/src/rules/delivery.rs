@@ -1,0 +1,42 @@
+//! The progress of each alert destination, from which another replica continues after a failover.
+
+use std::sync::Arc;
+
+use prost::Message;
+use unum_proto::stored::{Delivered, Delivery};
+
+use super::{RuleKey, RuleRecord, Rules};
+use crate::apply::Transition;
+
+/// Beyond this, the record that has been unchanged for longest is deleted. That forgets removed destinations.
+const DELIVERIES_MAX: usize = 256;
+
+const DELIVERY_BYTES_MAX: usize = 128 * 1024;
+
+impl Rules {
+    /// What a destination has received. Absent before its first delivery, and below feature level 3.
+    pub fn delivery(&self, destination: u64) -> Option<&Delivery> {
+        self.deliveries.get(&destination).map(AsRef::as_ref)
+    }
+}
+
+impl Transition<'_> {
+    /// A former sender's record can overwrite a newer one. That only repeats alerts.
+    pub(super) fn record_delivery(&mut self, delivered: Delivered) -> Result<(), String> {
+        let delivery = Delivery { revision: self.state.revision, ..delivered.delivery.unwrap_or_default() };
+        if delivery.encoded_len() > DELIVERY_BYTES_MAX {
+            return Err(format!("the delivery record exceeds {DELIVERY_BYTES_MAX} bytes"));
+        }
+        if self.state.rules.counters().alert_cluster_id == 0 {
+            self.count(|counters| counters.alert_cluster_id = delivered.cluster_id);
+        }
+        self.put_rule_record(RuleKey::Delivery(delivered.destination), Some(RuleRecord::Delivery(Arc::new(delivery))));
+        let all = &self.state.rules.deliveries;
+        if all.len() > DELIVERIES_MAX
+            && let Some((&oldest, _)) = all.iter().min_by_key(|(_, delivery)| delivery.revision)
+        {
+            self.put_rule_record(RuleKey::Delivery(oldest), None);
+        }
+        Ok(())
+    }
+}
