@@ -23,6 +23,8 @@ mod self_report;
 pub mod serve;
 pub mod service;
 pub mod telemetry;
+#[doc(hidden)]
+pub mod test_alert;
 
 #[doc(hidden)]
 pub use deprecated::{base, catalog, consensus, node, restore, sql, storage};

@@ -27,7 +27,7 @@ use unum_server::bootstrap::restore::NewReplica;
 use unum_server::config::{File, Flags};
 use unum_server::service::cluster::init;
 use unum_server::telemetry::Telemetry;
-use unum_server::{check, demo, serve, telemetry};
+use unum_server::{check, demo, serve, telemetry, test_alert};
 
 use self::cli::{Cli, Command, Id, RecoverArgs, RestoreArgs};
 
@@ -142,7 +142,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
     let default_log = match cli.command {
         Command::Serve(_) => "info,openraft=error",
         Command::Demo(_) => "off",
-        Command::Check(_) | Command::Restore(_) | Command::Recover(_) => "error",
+        Command::Check(_) | Command::Restore(_) | Command::Recover(_) | Command::TestAlert { .. } => "error",
     };
     telemetry::init_logs(cli.log.as_deref().unwrap_or(default_log), cli.log_format, log.clone())
         .map_err(anyhow::Error::msg)?;
@@ -162,6 +162,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
             Ok(())
         }
         Command::Recover(args) => recover(args).await,
+        Command::TestAlert { config } => test_alert::run(&config).await,
         Command::Serve(args) => {
             let id = args.id.or_else(|| args.single.then(|| Id::Fixed(ReplicaId::from(1))));
             let (Some(id), Some(data_dir)) = (id, args.data_dir) else {

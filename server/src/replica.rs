@@ -39,7 +39,7 @@ use crate::service::mutation::replica_settings::Own;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_log::QueryLog;
-use crate::service::rules::{self, alertmanager};
+use crate::service::{alerts, rules};
 use crate::telemetry::Telemetry;
 
 /// How long a replica that cannot go on waits for what still runs.
@@ -113,7 +113,7 @@ pub struct Replica {
     tasks: TaskGroup,
     data_dir: DataDir,
     certificates: Option<Certificates>,
-    alertmanager: watch::Sender<alertmanager::Settings>,
+    alert_settings: watch::Sender<alerts::Settings>,
     _query_threads: QueryThreads,
 }
 
@@ -162,7 +162,7 @@ impl Replica {
         };
         let (identity, told_of) = admit(&options, &mut data_dir, waiting).await?;
         data_dir.keep_secured(options.certificates.is_some()).await?;
-        let alertmanager = watch::Sender::new(options.file.alertmanager.clone());
+        let alert_settings = watch::Sender::new(options.file.alert_settings());
         let options = with_wanted(options, &data_dir).await?;
         let (founders, copied_to) = (data_dir.founders()?, data_dir.copied_to()?);
         let consensus = unum_raft::Options { told_of, founders, copied_to, ..options.consensus.clone() };
@@ -209,11 +209,13 @@ impl Replica {
         let logs = (queries.clone(), audit.clone());
         let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads, history.clone());
         tasks.spawn("queries", query.oversee());
-        rules::start(&tasks, &group, query.clone(), history.clone(), alertmanager.subscribe());
+        rules::start_evaluation(&tasks, &group, query.clone(), history.clone());
 
         let admin = AdminService::new(group.clone(), audit.clone());
         let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());
         tasks.spawn("peer monitor", admin.peers.clone().run(group.clone(), client_addr, heartbeat, certificates));
+        let console = Some(alerts::Console { listen: http_addr, has_tls: options.certificates.is_some() });
+        let alerts = alerts::run(group.clone(), admin.peers.clone(), console, alert_settings.subscribe());
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
         tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
@@ -254,9 +256,14 @@ impl Replica {
             }
         });
         group.check_fence().await.map_err(unum_raft::Failure::Stopped)?;
+        tasks.spawn("alerts", alerts);
         for (name, task) in group_tasks {
             tasks.spawn(name, task);
         }
+        let (settings, certificates) = (Settings::new(options.clone()), options.certificates.clone());
+        let own_tables = OwnTables::new(group.clone(), identity.store_id, (queries, audit), settings.clone());
+        tasks.spawn("own publisher", self_report::run(options.clone(), client_addr, own_tables, program.clone()));
+        services.upgrades.wait_until_initialized().await;
         let stop = tasks.stopping();
         tasks.spawn_graceful("gRPC", async move {
             if let Err(error) = grpc::serve(clients, services, stop).await {
@@ -280,9 +287,6 @@ impl Replica {
         tasks.spawn_graceful("HTTP", async move {
             http::serve(http, (probes, of_http), trusted, revoked, stop).await;
         });
-        let (settings, certificates) = (Settings::new(options.clone()), options.certificates.clone());
-        let own_tables = OwnTables::new(group.clone(), identity.store_id, (queries, audit), settings.clone());
-        tasks.spawn("own publisher", self_report::run(options.clone(), client_addr, own_tables, program.clone()));
         tracing::info!(
             replica = u64::from(identity.replica),
             cluster = %identity.cluster_id,
@@ -293,8 +297,16 @@ impl Replica {
             data_dir = %options.data_dir.display(),
             "replica started"
         );
-        let replica =
-            Self { group, settings, disk, tasks, data_dir, certificates, alertmanager, _query_threads: query_threads };
+        let replica = Self {
+            group,
+            settings,
+            disk,
+            tasks,
+            data_dir,
+            certificates,
+            alert_settings,
+            _query_threads: query_threads,
+        };
         if let Entry::Joiner { endpoint, advertise } = &options.entry {
             join::join(&replica.group, join::Door::new(endpoint, &options), advertise).await?;
         }
@@ -327,7 +339,7 @@ impl Replica {
         let wanted = state.config.plain_desired(&own).map(|(key, value)| (key.to_owned(), value.to_owned()));
         let wanted: Vec<_> = wanted.collect();
         let after_restart = self.settings.reload(&file, &wanted)?;
-        self.alertmanager.send_replace(file.alertmanager);
+        self.alert_settings.send_replace(file.alert_settings());
         Ok(after_restart)
     }
 

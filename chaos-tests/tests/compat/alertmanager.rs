@@ -54,6 +54,7 @@ impl Alertmanager {
         let args = ["--silent", "--fail", "--cacert", &self.path("certificate.pem"), "--user", &user, &url];
         until(&format!("the active alerts are for {nodes:?}"), async || {
             let mut alerts: Vec<Value> = serde_json::from_str(&run(Path::new("curl"), &args, "").ok()?.stdout).ok()?;
+            alerts.retain(|alert| alert["labels"]["alertname"] == "high");
             alerts.sort_by_key(|alert| alert["labels"]["node_id"].to_string());
             alerts.iter().map(|alert| &alert["labels"]["node_id"]).eq(nodes).then_some(alerts)
         })

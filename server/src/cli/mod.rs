@@ -42,6 +42,12 @@ pub(super) enum Command {
     Restore(RestoreArgs),
     /// Inspect data directories after a permanent loss of quorum, and optionally create a new cluster from them.
     Recover(RecoverArgs),
+    /// Send a test alert from this host to every destination in a replica's config file.
+    TestAlert {
+        /// The replica's config file.
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+    },
     /// Run a temporary three-replica cluster on loopback, print the URL of its web console and open the SQL prompt.
     Demo(DemoArgs),
 }

@@ -8,7 +8,7 @@ use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 
-use crate::service::rules::alertmanager;
+use crate::service::alerts;
 
 /// One setting, as the configuration of a replica shows it.
 pub(super) struct Setting {
@@ -47,9 +47,12 @@ macro_rules! settings {
             /// Flags of `unumd serve`, for where they are not named. Whoever reads the arguments reads it.
             #[serde(skip_serializing)]
             pub replica: toml::Table,
-            /// Where findings are sent.
             #[serde(skip_serializing)]
-            pub(crate) alertmanager: alertmanager::Settings,
+            alerts: alerts::AlertsSection,
+            #[serde(skip_serializing)]
+            alertmanager: alerts::AlertmanagerSection,
+            #[serde(skip_serializing)]
+            webhook: alerts::WebhookSections,
         }
 
         $(
@@ -120,13 +123,27 @@ settings! {
         queries_max: usize = 512, 8..=100_000, at_once, "Maximum number of concurrent queries per replica";
         // TiDB's own.
         slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "Minimum duration for a query to be recorded in slow_query";
+        redact_statements: u8 = 0, 0..=1, at_once, "If 1, the replica publishes its own statements without literals";
     }
     publish: PublishSection {
         interval_ms: u64 = 2_000, 50..=MINUTE_MS, at_once, "Interval at which the replica publishes its own tables";
     }
 }
 
+/// A parser error quotes the line, and a webhook's URL is a secret.
+fn without_urls(error: &toml::de::Error) -> String {
+    let hide = |line: &str| match line.split_once("://") {
+        Some((before, _)) if before.contains(" | ") || before.contains('"') => format!("{before}://***"),
+        _ => line.to_owned(),
+    };
+    error.to_string().trim_end().lines().map(hide).collect::<Vec<_>>().join("\n")
+}
+
 impl File {
+    pub(crate) fn alert_settings(&self) -> alerts::Settings {
+        alerts::Settings::new(&self.alerts, &self.alertmanager, &self.webhook)
+    }
+
     /// Reads the file.
     pub fn read(path: &Path) -> Result<Self, Invalid> {
         let text = std::fs::read_to_string(path).map_err(|e| {
@@ -134,7 +151,7 @@ impl File {
         })?;
         toml::from_str(&text).map_err(|e| {
             Invalid::new(
-                format!("the config file {} is not valid: {}", path.display(), e.to_string().trim_end()),
+                format!("the config file {} is not valid: {}", path.display(), without_urls(&e)),
                 "see docs/SETTINGS.md for the valid keys",
             )
         })

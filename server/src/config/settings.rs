@@ -206,6 +206,11 @@ impl Settings {
         Ok(at_start)
     }
 
+    /// Whether `sql.redact_statements` is on.
+    pub(crate) fn redacts_statements(&self) -> bool {
+        self.0.lock().options.file.sql.redact_statements != 0
+    }
+
     /// As the replica publishes them.
     pub fn entries(&self) -> Vec<ConfigEntry> {
         let running = self.0.lock();

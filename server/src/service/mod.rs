@@ -9,11 +9,13 @@
 //! - [`auth`]: authentication and certificate enrollment.
 //! - [`audit`]: the audit log.
 //! - [`history`]: taking, writing, copying and expiring samples.
-//! - [`rules`]: evaluating rules on samples and notifying Alertmanager of findings.
+//! - [`rules`]: evaluating rules.
+//! - `alerts`: delivery of findings and alarms to Alertmanager and webhooks.
 //! - [`watch`]: rerunning a SELECT and streaming the changes of its result.
 //! - [`cluster`]: bootstrap, membership changes, backup and upgrades.
 //! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
+pub(crate) mod alerts;
 pub mod audit;
 pub mod auth;
 pub mod builtin_tables;

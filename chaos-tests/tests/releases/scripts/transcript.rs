@@ -21,6 +21,9 @@ use std::fmt;
 
 use anyhow::{Context, bail};
 
+/// JSON fields that were added outside the prefix that a released transcript declares with `@additions`.
+const ADDED_FIELDS: [&str; 1] = [".generatorURL"];
+
 /// The most differing lines that are reported for one step.
 const DIFFERENCES_MAX: usize = 20;
 
@@ -83,7 +86,8 @@ impl Step {
     pub(super) fn differences(&self, actual: &[String]) -> Vec<String> {
         let expected = [&[format!("exit {}", self.exit_code)], &self.expected[..]].concat();
         let is_addition = |line: &String| {
-            self.additions.as_ref().is_some_and(|prefix| line.starts_with(prefix)) && !expected.contains(line)
+            let mut prefixes = self.additions.as_deref().into_iter().chain(ADDED_FIELDS);
+            prefixes.any(|prefix| line.starts_with(prefix)) && !expected.contains(line)
         };
         let actual: Vec<String> = actual.iter().filter(|line| !is_addition(line)).cloned().collect();
         if actual == expected {

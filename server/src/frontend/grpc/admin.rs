@@ -30,7 +30,17 @@ impl wire::admin_server::Admin for AdminApi {
 
     async fn status(&self, _: Request<wire::StatusRequest>) -> Result<Response<wire::StatusReply>, Status> {
         let Advertised { listen, endpoints, cannot_sign } = self.admin.peers.advertised();
-        Ok(Response::new(wire::StatusReply { listen, endpoints, cannot_sign, ..(&self.admin.status()).into() }))
+        let alert_destinations =
+            self.admin.peers.own_destinations().map(|is_working| wire::AlertDestinations { is_working });
+        let now_us = Some(unum_common::clock::now_us());
+        Ok(Response::new(wire::StatusReply {
+            listen,
+            endpoints,
+            cannot_sign,
+            now_us,
+            alert_destinations,
+            ..(&self.admin.status()).into()
+        }))
     }
 
     async fn change(&self, request: Request<wire::ChangeRequest>) -> Result<Response<wire::ChangeReply>, Status> {

@@ -4,4 +4,5 @@ pub mod admin;
 pub mod backup;
 pub mod init;
 pub mod peer_monitor;
+pub(crate) mod remote_clock;
 pub mod upgrade;

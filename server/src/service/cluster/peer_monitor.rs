@@ -1,4 +1,5 @@
-//! Probes the other members for their round-trip time, client address and ability to sign certificates.
+//! Probes the other members for their round-trip time, clock, client address, alert destinations and ability
+//! to sign certificates.
 //!
 //! Every replica probes directly, because high latency must also be reported when it prevents an election.
 
@@ -8,13 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::sync::watch;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use unum_common::ticker;
 use unum_proto::model::ReplicaId;
 use unum_proto::pki::tls::Certificates;
 use unum_raft::transport::To;
 use unum_raft::{AlarmKind, Group, Member};
+
+use super::remote_clock::RemoteClock;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,10 +38,25 @@ pub struct Advertised {
 
 /// The latest results of the probes. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct PeerMonitor(Arc<watch::Sender<Advertised>>);
+pub struct PeerMonitor(Arc<Mutex<Shared>>);
+
+/// Whether each of a replica's alert destinations accepts deliveries, by destination ID.
+pub(crate) type Destinations = BTreeMap<u64, bool>;
 
 #[derive(Debug, Default)]
-struct Peer {
+struct Shared {
+    advertised: Advertised,
+    own_destinations: Option<Destinations>,
+    others: BTreeMap<ReplicaId, Peer>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Peer {
+    pub(crate) is_reachable: bool,
+    /// As of the last response.
+    pub(crate) clock: Option<RemoteClock>,
+    /// As of the last response.
+    pub(crate) destinations: Option<Destinations>,
     listen: Option<SocketAddr>,
     cannot_sign: bool,
     /// Newest first.
@@ -48,7 +66,19 @@ struct Peer {
 impl PeerMonitor {
     /// The latest results.
     pub fn advertised(&self) -> Advertised {
-        self.0.borrow().clone()
+        self.0.lock().advertised.clone()
+    }
+
+    pub(crate) fn others(&self) -> BTreeMap<ReplicaId, Peer> {
+        self.0.lock().others.clone()
+    }
+
+    pub(crate) fn own_destinations(&self) -> Option<Destinations> {
+        self.0.lock().own_destinations.clone()
+    }
+
+    pub(crate) fn advertise_destinations(&self, destinations: Destinations) {
+        self.0.lock().own_destinations = Some(destinations);
     }
 
     /// Runs as long as the replica, and maintains the `peer_latency` and `no_signer` alarms.
@@ -61,6 +91,7 @@ impl PeerMonitor {
             let probes = others.map(|member| probe(&group, member, peers.remove(&member.id).unwrap_or_default()));
             let probes: Vec<_> = probes.collect();
             peers = join_all(probes).await.into_iter().collect();
+            self.0.lock().others = peers.clone();
             peers.insert(group.replica(), Peer { listen: Some(listen), cannot_sign, ..Peer::default() });
 
             let latency = peers.values().filter_map(|peer| peer.round_trips.iter().min()).max();
@@ -70,7 +101,8 @@ impl PeerMonitor {
             group.raise(AlarmKind::NoSigner, no_signer.then_some(0));
 
             let endpoints = members.iter().filter_map(|member| endpoint(&member.addr, peers.get(&member.id)?.listen?));
-            self.0.send_replace(Advertised { listen: listen.to_string(), endpoints: endpoints.collect(), cannot_sign });
+            self.0.lock().advertised =
+                Advertised { listen: listen.to_string(), endpoints: endpoints.collect(), cannot_sign };
             ticker::next(PROBE_INTERVAL).await;
         }
     }
@@ -84,15 +116,18 @@ async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Pe
             peer.round_trips[0] = started.elapsed();
             // Version 0.1.0 reports no address.
             (peer.listen, peer.cannot_sign) = (status.listen.parse().ok(), status.cannot_sign);
+            peer.is_reachable = true;
+            peer.clock = status.now_us.map(|now_us| RemoteClock::new(now_us, started.elapsed()));
+            peer.destinations = status.alert_destinations.map(|destinations| destinations.is_working);
         }
         // The `silent` alarm covers this.
-        Err(_) => peer.round_trips = Default::default(),
+        Err(_) => (peer.is_reachable, peer.round_trips) = (false, Default::default()),
     }
     (member.id, peer)
 }
 
 /// A member that listens on all interfaces serves clients at the host of its peer address.
-fn endpoint(peer_addr: &str, listen: SocketAddr) -> Option<String> {
+pub(crate) fn endpoint(peer_addr: &str, listen: SocketAddr) -> Option<String> {
     let (host, _) = peer_addr.rsplit_once(':')?;
     Some(if listen.ip().is_unspecified() { format!("{host}:{}", listen.port()) } else { listen.to_string() })
 }

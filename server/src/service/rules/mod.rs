@@ -1,12 +1,15 @@
 //! The leader's tasks for rules.
 //!
 //! - `evaluator`: installs the built-in rules, runs the rules on each sample and commits their results.
-//! - `notifier`: delivers findings to Alertmanager, at least once.
-//! - [`alertmanager`]: Alertmanager's settings, API format and HTTP client.
+//! - `monitor`: raises alarms for rules that fail or do not run.
 
-pub mod alertmanager;
 mod evaluator;
-mod notifier;
+mod monitor;
+
+/// The settings of [`start`].
+pub mod alertmanager {
+    pub use crate::service::alerts::AlertmanagerSection as Settings;
+}
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,9 @@ use unum_common::tasks::TaskGroup;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_raft::Group;
 
+pub(crate) use self::monitor::alarm_of;
+use crate::service::alerts;
+use crate::service::cluster::peer_monitor::PeerMonitor;
 use crate::service::history::HistoryService;
 use crate::service::query::QueryService;
 
@@ -26,7 +32,8 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How soon a change of the leader or the findings takes effect.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the tasks, which run as long as the replica and are idle unless it leads.
+/// Starts the evaluation of rules, and the delivery of alerts to Alertmanager.
+#[deprecated(since = "0.3.0", note = "`Replica::start` runs rules, and supports all alert destinations")]
 pub fn start(
     tasks: &TaskGroup,
     group: &Group,
@@ -34,8 +41,14 @@ pub fn start(
     history: HistoryService,
     alertmanager: watch::Receiver<alertmanager::Settings>,
 ) {
+    start_evaluation(tasks, group, queries, history);
+    tasks.spawn("alerts", alerts::run(group.clone(), PeerMonitor::default(), None, alertmanager));
+}
+
+/// Starts the tasks, which run as long as the replica.
+pub(crate) fn start_evaluation(tasks: &TaskGroup, group: &Group, queries: Arc<QueryService>, history: HistoryService) {
     tasks.spawn("rule evaluator", evaluator::run(group.clone(), queries, history));
-    tasks.spawn("rule notifier", notifier::run(group.clone(), alertmanager));
+    tasks.spawn("rule monitor", monitor::run(group.clone()));
 }
 
 /// Commits a step, and returns whether that is known to have succeeded. Callers decide again in their next round.

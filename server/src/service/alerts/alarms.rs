@@ -1,0 +1,157 @@
+//! Selects the alarms that become alerts, and filters out brief ones.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unum_catalog::rules::Rules;
+use unum_common::clock;
+use unum_proto::stored::Severity;
+use unum_raft::{AlarmKind, Group};
+
+use crate::service::rules::alarm_of;
+
+/// How long an alarm must last before it fires, and be absent before it resolves. Covers a restart or an election.
+const HOLD: Duration = Duration::from_secs(15);
+
+/// The part of the alerts that a stream carries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// This replica's own alarms.
+    Replica,
+    /// Findings, the heartbeat and the remaining alarms.
+    Cluster,
+}
+
+/// The identity of an alarm's alert.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AlarmKey {
+    pub(super) alarm: String,
+    /// 0 if it concerns the cluster.
+    pub(super) replica: u64,
+    /// The affected rule, if any.
+    pub(super) item: String,
+    pub(super) severity: Severity,
+}
+
+/// A replica cannot report that it is unable to send, so the cluster's sender does.
+fn scope_of(kind: AlarmKind) -> Scope {
+    let is_about_sending = matches!(kind, AlarmKind::NotificationsFailing | AlarmKind::NotificationsDiffer);
+    if kind.is_raised_by_leader() || is_about_sending { Scope::Cluster } else { Scope::Replica }
+}
+
+/// Critical means that monitoring has stopped, or that data is at risk.
+fn severity_of(kind: AlarmKind) -> Severity {
+    use AlarmKind::{DiskFull, Insecure, LeftBehind, NoLeader, OldClusterRunning, RuleStalled};
+    match kind {
+        DiskFull | NoLeader | LeftBehind | RuleStalled | OldClusterRunning => Severity::Critical,
+        Insecure => Severity::Info,
+        _ => Severity::Warning,
+    }
+}
+
+/// The raised alarms with their messages. Without a leader, those of the cluster are unknown.
+pub(super) fn raised(group: &Group, rules: &Rules, scope: Scope) -> Option<Vec<(AlarmKey, String)>> {
+    let own = group.own_alarms();
+    let alarms = match scope {
+        Scope::Replica => own.into_iter().map(|alarm| (group.replica(), alarm)).collect(),
+        Scope::Cluster if own.iter().any(|alarm| alarm.kind == AlarmKind::NoLeader) => return None,
+        Scope::Cluster => group.all_alarms(),
+    };
+    let mut raised = Vec::new();
+    for (replica, alarm) in alarms.into_iter().filter(|(_, alarm)| scope_of(alarm.kind) == scope) {
+        let replica = match alarm.kind {
+            // Each rule gets its own alert, so that a known failure does not hide a new one.
+            AlarmKind::RuleFailing | AlarmKind::RuleTruncated => continue,
+            kind if kind.is_raised_by_leader() && kind != AlarmKind::Silent => 0,
+            _ => replica.into(),
+        };
+        let key = AlarmKey {
+            alarm: alarm.kind.as_str().to_owned(),
+            replica,
+            item: String::new(),
+            severity: severity_of(alarm.kind),
+        };
+        raised.push((key, group.alarm_message(alarm)));
+    }
+    if scope == Scope::Cluster {
+        raised.extend(rules.all().filter_map(|(name, rule)| {
+            let (kind, severity) = (alarm_of(rule)?, rule.definition.as_ref()?.severity().max(Severity::Warning));
+            let key = AlarmKey { alarm: kind.as_str().to_owned(), replica: 0, item: name.to_owned(), severity };
+            Some((key, format!("the rule can miss problems until it is fixed: {}", rule.message)))
+        }));
+    }
+    Some(raised)
+}
+
+pub(super) struct Sighting {
+    pub(super) message: String,
+    pub(super) started_at_us: i64,
+    first: Instant,
+    last: Instant,
+}
+
+/// The alarms that were raised recently.
+pub(super) struct Recent {
+    alarms: BTreeMap<AlarmKey, Sighting>,
+    /// The start of the uninterrupted observation.
+    known_since: Instant,
+    /// Whether the observation has lasted long enough to show that an alarm is absent.
+    is_settled: bool,
+}
+
+impl Recent {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { alarms: BTreeMap::new(), known_since: now, is_settled: false }
+    }
+
+    /// Records the result of [`raised`].
+    pub(super) fn observe(&mut self, raised: Option<Vec<(AlarmKey, String)>>, now: Instant) {
+        let Some(raised) = raised else {
+            *self = Self::new(now);
+            return;
+        };
+        for (key, message) in raised {
+            let earlier = self.alarms.get(&key).map(|seen| (seen.first, seen.started_at_us));
+            let (first, started_at_us) = earlier.unwrap_or_else(|| (now, clock::now_us()));
+            self.alarms.insert(key, Sighting { message, started_at_us, first, last: now });
+        }
+        self.alarms.retain(|_, seen| now - seen.last < HOLD);
+        self.is_settled = now - self.known_since >= HOLD;
+    }
+
+    pub(super) fn firing(&self) -> impl Iterator<Item = (&AlarmKey, &Sighting)> {
+        self.alarms.iter().filter(|(_, seen)| seen.last - seen.first >= HOLD)
+    }
+
+    pub(super) fn has_cleared(&self, key: &AlarmKey) -> bool {
+        self.is_settled && !self.alarms.contains_key(key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every 5 s, the alarm is raised (`x`), absent (`.`) or unknown (`?`). It is firing, cleared or neither.
+    #[test]
+    fn only_lasting_changes_fire_or_clear() {
+        let key = AlarmKey { alarm: "silent".into(), replica: 1, item: String::new(), severity: Severity::Warning };
+        for (script, expected) in
+            [("xxxx...", "---fffc"), ("xx...", "----c"), ("x.x.x.x", "----fff"), ("xxxx????...", "---f------c")]
+        {
+            let start = Instant::now();
+            let mut recent = Recent::new(start);
+            let states = script.chars().zip(0..).map(|(step, number)| {
+                let raised = Vec::from_iter((step == 'x').then(|| (key.clone(), String::new())));
+                recent.observe((step != '?').then_some(raised), start + Duration::from_secs(5 * number));
+                match (recent.firing().count(), recent.has_cleared(&key)) {
+                    (0, false) => '-',
+                    (0, true) => 'c',
+                    _ => 'f',
+                }
+            });
+            assert_eq!(states.collect::<String>(), expected, "{script}");
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Requests to a destination. Files are read for each request, so secrets and certificates can be rotated.
+
+use std::fmt;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use chrono::DateTime;
+use reqwest::header::{CONTENT_TYPE, DATE};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use serde_json::Value;
+use tokio::time::Instant;
+use url::Url;
+
+use crate::service::cluster::remote_clock::RemoteClock;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The part of an error response that is logged.
+const RESPONSE_CHARS_MAX: usize = 200;
+
+const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
+const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Endpoint {
+    pub(super) address: Address,
+    pub(super) credentials: Option<Credentials>,
+    pub(super) ca_file: Option<PathBuf>,
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) enum Address {
+    /// An Alertmanager's URL.
+    Public(Url),
+    /// A webhook's URL, which often contains its token.
+    Secret(Url),
+    /// A file with such a URL.
+    File(PathBuf),
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Public(url) => f.write_str(url.as_str()),
+            Self::Secret(_) => f.write_str("(hidden)"),
+            Self::File(path) => write!(f, "{}", path.display()),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Credentials {
+    Basic { user: String, password_file: PathBuf },
+    Bearer { token_file: PathBuf },
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("status {status}: {body}")]
+pub(super) struct Rejected {
+    pub(super) status: StatusCode,
+    body: String,
+}
+
+pub(super) fn parse_url(text: &str) -> Option<Url> {
+    // The parser would silently join several lines.
+    let is_one_line = !text.trim().contains(['\r', '\n']);
+    Url::parse(text.trim()).ok().filter(|url| is_one_line && matches!(url.scheme(), "http" | "https"))
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    let mut text = String::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
+    let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(bytes as u64 <= FILE_BYTES_MAX, "{} exceeds {FILE_BYTES_MAX} bytes", path.display());
+    Ok(text.trim_end_matches(['\r', '\n']).trim_start_matches('\u{feff}').to_owned())
+}
+
+impl Endpoint {
+    /// Blocks, because it reads files.
+    fn request(&self, method: Method) -> anyhow::Result<RequestBuilder> {
+        let url = match &self.address {
+            Address::Public(url) | Address::Secret(url) => url.clone(),
+            Address::File(path) => parse_url(&read(path)?)
+                .with_context(|| format!("{} must contain one HTTP or HTTPS URL", path.display()))?,
+        };
+        let has_tls = url.scheme() == "https";
+        let mut client = reqwest::Client::builder()
+            .timeout(REQUEST_TIMEOUT)
+            .user_agent(concat!("unumd/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::none())
+            .tls_built_in_root_certs(has_tls && self.ca_file.is_none());
+        // Chat services are often reachable only through a proxy. Without TLS, it would see the secret URL.
+        if !has_tls || matches!(self.address, Address::Public(_)) {
+            client = client.no_proxy();
+        }
+        if let Some(path) = &self.ca_file {
+            let bundle =
+                reqwest::Certificate::from_pem_bundle(read(path)?.as_bytes()).ok().filter(|all| !all.is_empty());
+            let bundle = bundle.with_context(|| format!("{} contains no PEM certificate", path.display()))?;
+            client = bundle.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
+        }
+        let request = client.build()?.request(method, url);
+        Ok(match &self.credentials {
+            None => request,
+            Some(Credentials::Basic { user, password_file }) => request.basic_auth(user, Some(read(password_file)?)),
+            Some(Credentials::Bearer { token_file }) => request.bearer_auth(read(token_file)?),
+        })
+    }
+}
+
+/// Its errors never contain the URL.
+pub(super) struct Client {
+    endpoint: Endpoint,
+    /// From the `Date` header of the last successful response.
+    pub(super) clock: Option<RemoteClock>,
+    pub(super) has_responded: bool,
+}
+
+impl Client {
+    pub(super) fn new(endpoint: &Endpoint) -> Self {
+        Self { endpoint: endpoint.clone(), clock: None, has_responded: false }
+    }
+
+    pub(super) async fn post(&mut self, body: &Value) -> anyhow::Result<()> {
+        let sent = self
+            .send(Method::POST, |request| request.header(CONTENT_TYPE, "application/json").body(body.to_string()))
+            .await;
+        metrics::counter!("unum_notifications_total", "outcome" => if sent.is_ok() { "delivered" } else { "failed" })
+            .increment(1);
+        sent.map(drop)
+    }
+
+    pub(super) async fn get(&mut self, query: &[(&str, &str)]) -> anyhow::Result<Vec<u8>> {
+        let (mut response, mut body) = (self.send(Method::GET, |request| request.query(query)).await?, Vec::new());
+        while let Some(chunk) = response.chunk().await.map_err(reqwest::Error::without_url)? {
+            body.extend_from_slice(&chunk);
+            ensure!(body.len() <= RESPONSE_BYTES_MAX, "the response exceeds {RESPONSE_BYTES_MAX} bytes");
+        }
+        Ok(body)
+    }
+
+    async fn send(
+        &mut self,
+        method: Method,
+        complete: impl FnOnce(RequestBuilder) -> RequestBuilder,
+    ) -> anyhow::Result<Response> {
+        let endpoint = self.endpoint.clone();
+        let request = tokio::task::spawn_blocking(move || endpoint.request(method)).await??;
+        let started = Instant::now();
+        let mut response = complete(request).send().await.map_err(reqwest::Error::without_url)?;
+        let status = response.status();
+        if !status.is_success() {
+            let start = response.chunk().await.ok().flatten().unwrap_or_default();
+            let body = without_tokens(&String::from_utf8_lossy(&start), response.url());
+            return Err(Rejected { status, body: format!("{:.RESPONSE_CHARS_MAX$}", body.trim()) }.into());
+        }
+        let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
+        self.clock =
+            date.map(|date| RemoteClock::new(date.timestamp_micros(), started.elapsed() + Duration::from_secs(1)));
+        self.has_responded = true;
+        Ok(response)
+    }
+}
+
+/// Error pages often quote the request's path.
+fn without_tokens(text: &str, url: &Url) -> String {
+    const TOKEN_BYTES_MIN: usize = 7;
+    let parts = url[url::Position::BeforePath..].split(['/', '?', '&', '=']);
+    parts.filter(|part| part.len() >= TOKEN_BYTES_MIN).fold(text.to_owned(), |text, token| text.replace(token, "***"))
+}

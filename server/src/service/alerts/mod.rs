@@ -1,0 +1,100 @@
+//! Delivery of findings and alarms to Alertmanager and webhooks, at least once.
+//!
+//! Each destination gets two independent streams. Every replica sends its own alarms, which needs no quorum. One
+//! replica, normally the leader, also sends the findings, the cluster's alarms and the heartbeat.
+//! `docs/design/alerts.md` gives the reasons.
+//!
+//! - `settings`: the sections of the configuration file.
+//! - `health`: chooses the cluster's sender, and raises alarms about destinations and clocks.
+//! - `stream`: the loop of one stream.
+//! - `alarms`: selects the alarms that become alerts.
+//! - `outbox`: computes what a destination has not received yet.
+//! - `alert`: an alert's labels and texts.
+//! - `alertmanager`, `webhook`, `slack`: when and in which format each kind of destination is notified.
+//! - `http`: requests, with their secrets and certificates.
+
+mod alarms;
+mod alert;
+mod alertmanager;
+mod health;
+mod http;
+mod outbox;
+mod settings;
+mod slack;
+mod stream;
+mod webhook;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::sync::watch;
+use unum_raft::Group;
+
+use self::alarms::Scope;
+use self::alert::{Alert, Origin};
+use self::health::Health;
+pub use self::settings::AlertmanagerSection;
+use self::settings::Kind;
+pub(crate) use self::settings::{AlertsSection, Settings, WebhookSections};
+use crate::service::cluster::peer_monitor::PeerMonitor;
+
+/// How soon a change of the findings, alarms or leader takes effect.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often heartbeats and Alertmanager's active alerts are repeated.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Alerts in one request.
+const BATCH_ALERTS: usize = 500;
+
+/// Where this replica serves the console.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Console {
+    pub(crate) listen: SocketAddr,
+    pub(crate) has_tls: bool,
+}
+
+/// Runs as long as the replica, and starts again whenever the settings are reloaded.
+pub(crate) async fn run<T>(group: Group, peers: PeerMonitor, console: Option<Console>, mut settings: watch::Receiver<T>)
+where
+    T: Clone + Into<Settings>,
+{
+    loop {
+        let current: Settings = settings.borrow_and_update().clone().into();
+        let health = Health::new(group.clone(), peers.clone(), &current.destinations);
+        let mut streams = Vec::new();
+        for destination in &current.destinations {
+            for scope in [Scope::Replica, Scope::Cluster] {
+                let stream = stream::Stream {
+                    group: &group,
+                    health: &health,
+                    section: &current.alerts,
+                    console,
+                    destination,
+                    scope,
+                };
+                streams.push(stream.run());
+            }
+        }
+        tokio::select! {
+            _ = futures::future::join(health.run(), join_all(streams)) => {}
+            // The sender lives as long as the replica.
+            Ok(()) = settings.changed() => {}
+        }
+    }
+}
+
+/// Sends a test alert to every destination, whatever its minimum severity. Returns each one's name and outcome.
+pub(crate) async fn send_test(settings: &Settings) -> Vec<(&str, anyhow::Result<()>)> {
+    let origin = Origin::new(&settings.alerts, "test".to_owned(), "test".to_owned(), None);
+    let tests = settings.destinations.iter().map(async |destination| {
+        let (mut client, alert) = (http::Client::new(&destination.endpoint), Alert::test(&origin));
+        let sent = match destination.kind {
+            Kind::Alertmanager { .. } => alertmanager::post(&mut client, &origin, &[alert]).await,
+            Kind::Webhook(format) => client.post(&webhook::body(format, &origin, &[alert], 0)).await,
+        };
+        (destination.name.as_str(), sent)
+    });
+    join_all(tests).await
+}
