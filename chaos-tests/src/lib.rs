@@ -25,6 +25,7 @@ pub mod scenarios;
 pub mod sql_diff;
 pub mod trials;
 pub mod violation;
+pub mod webhook_receiver;
 pub mod workload;
 
 // The programs in `tests/releases` use this path and must not change.

@@ -6,6 +6,7 @@
 //!
 //! A case that cannot run on this host calls `cannot_run` and counts as skipped, never as passed.
 
+mod alerts;
 mod chaos;
 mod disk;
 mod disk_use;
@@ -21,6 +22,7 @@ mod power_cut;
 mod sandbox;
 mod sources;
 mod split_brain;
+mod starvation;
 mod trial;
 mod upgrade;
 mod wan;
@@ -41,11 +43,13 @@ pub const ALL: &[Trial] = &[
     mysql::TRIAL,
     upgrade::TRIAL,
     split_brain::TRIAL,
+    starvation::TRIAL,
     wan::TRIAL,
     sources::TRIAL,
     fleet::TRIAL,
     history::TRIAL,
     history_cost::TRIAL,
+    alerts::TRIAL,
 ];
 
 impl Trial {
