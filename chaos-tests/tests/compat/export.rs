@@ -78,6 +78,25 @@ async fn values_keep_their_types_across_schema_changes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn column_without_values_merges_with_its_later_type() -> Result<()> {
+    if skip_unless(&DUCKDB_PROBE) {
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let client = Model::new(&cluster).await?.client;
+    let mut node = publisher(&client, "a");
+    for (data_type, value) in [(DataType::Text, Value::Null), (DataType::Int64, Value::Int64(5))] {
+        node.push(vec![Table::new("late", &[("v", data_type, "")])?.row([value]).snapshot()]).await?;
+        client.query("CREATE SAMPLE").await?;
+    }
+    let directory = cluster.dir().join("export");
+    export_history(&cluster, &directory)?;
+    let sql = "SELECT v FROM read_parquet('rows/late/*/*/*.parquet', union_by_name = true) ORDER BY first_sample_id";
+    assert_eq!(duckdb(&directory, sql)?, [json!({"v": null}), json!({"v": 5})]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_export_needs_backup_and_is_audited() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let mut model = Model::new(&cluster).await?;

@@ -189,6 +189,10 @@ async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() ->
     let mut model = Model::new(&cluster).await?;
     let client = model.client.clone();
     cluster.make_leader(1).await?;
+    // A replica that publishes its settings later would inherit the reserve.
+    let nodes = "SELECT DISTINCT node_id FROM cluster_config";
+    until("both publish their settings", async || client.query(nodes).await.ok().filter(|rows| rows.row_count() == 2))
+        .await?;
     client.query("SET CONFIG 'unum/unum_2' storage.disk_reserve_bytes = 1099511627776 WAIT 30s").await?;
     let hasty = cluster.client(1)?.with_timeout(Duration::from_secs(2));
     let unfinished = hasty.query("CREATE SAMPLE").await;

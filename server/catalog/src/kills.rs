@@ -105,6 +105,18 @@ impl Transition<'_> {
         changed
     }
 
+    /// Erases the user and host that requests copied from `processlist`. A pending request still needs them.
+    pub(crate) fn purge_kills(&mut self) {
+        for (id, kill) in self.state.kills.clone() {
+            let mut kill = kill.value().clone();
+            if kill.state() != KillState::Pending {
+                kill.target =
+                    kill.target.map(|target| KillTarget { user: String::new(), host: String::new(), ..target });
+                self.put_kill(id, kill);
+            }
+        }
+    }
+
     fn put_kill(&mut self, id: u64, kill: Kill) {
         let kill = Hashed::kill(id, kill);
         let added = kill.part();

@@ -41,6 +41,9 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
+    /// The reader's budget refused more memory.
+    #[error(transparent)]
+    Refused(#[from] crate::Refused),
     /// An argument is invalid, or cannot be encoded.
     #[error("{0}")]
     Invalid(String),

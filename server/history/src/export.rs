@@ -10,9 +10,10 @@ use arrow::datatypes::{DataType, TimestampMicrosecondType};
 use chrono::{DateTime, NaiveDate};
 use parquet::arrow::arrow_writer::ArrowWriter;
 use parquet::file::properties::EnabledStatistics;
-use unum_catalog::Came;
-use unum_catalog::history::{History, Sample, samples_of};
-use unum_proto::model::{NodeKey, TableName};
+use unum_catalog::history::{BLOCK_SAMPLES, History, Sample, samples_of};
+use unum_catalog::{Came, KnownSchema};
+use unum_proto::model::{self, CONFIG_COLUMNS, CONFIG_TABLE, NodeKey, TableName};
+use unum_proto::schemas;
 
 use crate::{Error, NodeHistory, Result, SampleRef, ScanRequest, Store, chunk, node_columns, nodes_table};
 
@@ -36,7 +37,7 @@ pub fn export_marker(cluster: &str, block: u64) -> String {
 
 impl Store {
     /// Exports the samples that `history` has of a block: first the tables, then the sample index, and then the
-    /// [marker](export_marker) if the block is finished.
+    /// [marker](export_marker) if the block is finished and has no lost sample, whose file could return.
     ///
     /// # Errors
     /// If a sample is missing or corrupt, or the sink fails.
@@ -48,20 +49,20 @@ impl Store {
         };
         let nodes = nodes_table();
         for day in samples.chunk_by(|a, b| date(a) == date(b)) {
-            let mut spans = vec![(&nodes, node_columns(), day)];
+            let mut spans = vec![(&nodes, node_columns(), Vec::new(), day)];
             for table in history.tables() {
                 let version = |sample: &Sample| history.schema_at(table, sample.id);
                 let since = |sample: &Sample| version(sample).map(|version| version.first_sample);
                 for span in day.chunk_by(|a, b| since(a) == since(b)) {
                     let Some(version) = version(&span[0]) else { continue };
                     let columns = version.schema.columns.iter().map(|column| column.name.to_string());
-                    spans.push((table, columns.collect(), span));
+                    spans.push((table, columns.collect(), untyped_columns(version.schema), span));
                 }
             }
-            for (table, columns, span) in spans {
+            for (table, columns, omitted, span) in spans {
                 let rows = ScanRequest { columns, ..request(table, span) };
                 let file = File::new(path(&format!("rows/{table}"), &span[0]), sink);
-                self.export_scan(rows.clone(), file, |node| versions(node, &rows.columns, span))?;
+                self.export_scan(rows.clone(), file, |node| versions(node, &rows.columns, &omitted, span))?;
                 let file = File::new(path(&format!("readings/{table}"), &span[0]), sink);
                 let request = ScanRequest { with_rows: false, ..request(table, span) };
                 self.export_scan(request, file, |node| readings(node, span))?;
@@ -70,7 +71,7 @@ impl Store {
             file.write(sample_index(day))?;
             file.finish()?;
         }
-        if !samples.is_empty() && *samples_of(block).end() <= history.latest_id() {
+        if samples.iter().filter(|sample| !sample.is_lost).count() as u64 == BLOCK_SAMPLES {
             sink(&export_marker(cluster, block), Vec::new())?;
         }
         Ok(())
@@ -97,7 +98,21 @@ fn request(table: &TableName, span: &[Sample]) -> ScanRequest {
     ScanRequest::new(table.clone(), span.iter().filter(|sample| !sample.is_lost).map(SampleRef::from).collect())
 }
 
-fn versions(node: &NodeHistory, names: &[String], span: &[Sample]) -> Columns {
+/// The columns that are text only because they have never had a value. Readers would merge their later values as text.
+fn untyped_columns(schema: &KnownSchema) -> Vec<&str> {
+    let built_in = match schema.name.as_str() {
+        CONFIG_TABLE => CONFIG_COLUMNS,
+        name => schemas::current::ALL.iter().find(|table| table.name == name).map_or(&[][..], |table| table.columns),
+    };
+    schema
+        .columns_and_facts()
+        .filter(|(column, facts)| !facts.has_type && column.data_type == model::DataType::Text)
+        .map(|(column, _)| column.name.as_str())
+        .filter(|name| built_in.iter().all(|(declared, ..)| declared != name))
+        .collect()
+}
+
+fn versions(node: &NodeHistory, names: &[String], omitted: &[&str], span: &[Sample]) -> Columns {
     let first = || node.versions.iter().map(|version| version.first_sample);
     let last = || node.versions.iter().map(|version| version.last_sample);
     let mut columns = identity(&node.node, node.versions.len());
@@ -106,7 +121,7 @@ fn versions(node: &NodeHistory, names: &[String], span: &[Sample]) -> Columns {
     columns.extend(provenance(node.versions.iter().map(|version| version.came)));
     // As in `cluster_T`, a built-in table's own identity and provenance columns replace the added ones.
     columns.retain(|(name, _)| !names.contains(name) || ADDED_COLUMNS.contains(&name.as_str()));
-    for (own, array) in names.iter().zip(&node.columns) {
+    for (own, array) in names.iter().zip(&node.columns).filter(|(own, _)| !omitted.contains(&own.as_str())) {
         let mut name = own.clone();
         while ADDED_COLUMNS.contains(&name.as_str()) || (name != *own && names.contains(&name)) {
             name.push('_');

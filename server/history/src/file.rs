@@ -126,6 +126,10 @@ impl UnitFile {
         }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.frames.path
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.frames.bytes
     }

@@ -16,6 +16,7 @@
 //! All calls block. This crate has no threads and is independent of Raft, the network and SQL; the caller decides
 //! which samples exist and when to seal, fetch and delete. `docs/design/history.md` gives the reasons for the format.
 
+mod budget;
 mod chunk;
 mod columns;
 mod cursor;
@@ -30,6 +31,7 @@ mod merge;
 mod nodes;
 mod purge;
 mod records;
+mod rescan;
 mod scan;
 mod seal;
 mod section;
@@ -38,8 +40,10 @@ mod store;
 mod tests;
 mod transfer;
 mod units;
+mod usage;
 mod writer;
 
+pub use budget::{Budget, Refused, Reservation};
 pub use columns::{Reading, Version};
 pub use error::{Error, Result};
 pub use export::{ExportSink, export_marker};
@@ -47,7 +51,8 @@ pub use file::UnitInfo;
 pub use manifest::{SampleRef, Unit};
 pub use nodes::{node_columns, node_of, nodes_table};
 pub use scan::{NodeFilter, NodeHistory, Scan, ScanRequest};
-pub use store::{DIRECTORY, Store, Usage};
+pub use store::{DIRECTORY, Store};
 pub use transfer::{Download, PinnedUnit};
 pub use unum_storage::StoreKey;
+pub use usage::Usage;
 pub use writer::Writer;

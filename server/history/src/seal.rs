@@ -18,15 +18,15 @@ use crate::units::{Span, Units};
 use crate::{Error, Result, SampleRef, Store, Unit, Version};
 
 /// The decoded size of a chunk in a sealed block.
-const CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;
+pub(crate) const CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The decoded size of the versions that are sorted together. Sorting only improves compression, so a node with more is
 /// sorted in parts.
 const SORT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 impl Store {
-    /// Seals a block, and deletes the files of its samples once their readers finish. `samples` are all samples of the
-    /// block except lost ones, in ascending order. Does nothing if the block is sealed with these samples.
+    /// Seals a block with `samples`, which are ascending, and deletes their files once their readers finish. The result
+    /// replaces a sealed block with other samples.
     ///
     /// # Errors
     /// If a sample is missing or corrupt, or the file cannot be written. The block then stays as it was.
@@ -34,8 +34,7 @@ impl Store {
         let block_of = |sample: &SampleRef| Unit::Sample(sample.id).block();
         let block = samples.first().map(block_of).filter(|block| samples.iter().all(|one| block_of(one) == *block));
         let unit = Unit::Block(block.ok_or_else(|| Error::Invalid("sealing needs the samples of one block".into()))?);
-        if self.file(unit).is_some_and(|file| !file.is_corrupt() && samples.iter().all(|s| file.manifest.contains(*s)))
-        {
+        if self.file(unit).is_some_and(|file| !file.is_corrupt() && file.manifest.samples == samples) {
             return Ok(());
         }
         let spans = plan(&self.units(), samples)?;
@@ -46,7 +45,7 @@ impl Store {
 
     fn write_span(&self, file: &mut FileWriter, span: Span) -> Result<Section> {
         let table = span.table().clone();
-        let mut reader = SpanReader::open(self, span, None, &None)?;
+        let mut reader = SpanReader::open(self, span, None, &None, &Default::default())?;
         let header = SectionHeader {
             table,
             schema: Arc::clone(&reader.schema),

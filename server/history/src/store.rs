@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::UNIX_EPOCH;
 
 use parking_lot::{Mutex, MutexGuard};
-use unum_proto::model::TableName;
+use unum_catalog::history::BLOCK_SAMPLES;
 use unum_storage::StoreKey;
 
 use crate::file::{self, FileWriter, StagedFile, TEMPORARY_EXTENSION, UnitFile};
 use crate::index::IndexCache;
+use crate::rescan::Suspects;
 use crate::units::Units;
 use crate::{Error, Result, SampleRef, Unit, UnitInfo};
 
@@ -28,27 +30,20 @@ struct Shared {
     key: Option<StoreKey>,
     /// Never held during I/O.
     units: Mutex<Units>,
+    /// The current files and those that readers still hold. Locked while a file gets its final name, so that a rescan
+    /// does not mistake it for one that was copied in.
+    open_files: Mutex<OpenFiles>,
+    suspects: Mutex<Suspects>,
     next_generation: AtomicU64,
     indexes: IndexCache,
 }
 
-/// The space that one table takes in one block.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Usage {
-    /// The block's number.
-    pub block: u64,
-    /// The table.
-    pub table: TableName,
-    /// The compressed size, including the readings but not the files' manifests and checksums.
-    pub bytes: u64,
-    /// The number of stored row versions.
-    pub rows: u64,
-}
+type OpenFiles = BTreeMap<PathBuf, Weak<UnitFile>>;
 
 impl Store {
     /// Opens or creates a directory, which the caller must have locked. With a key, all files are encrypted.
     ///
-    /// Deletes the leftovers of a crash, and files whose manifest is corrupt. Other corruption is found when it is read.
+    /// Deletes the leftovers of a crash, and ignores files whose manifest is corrupt. Reads find other corruption.
     ///
     /// # Errors
     /// If the directory cannot be accessed, or a file has an unsupported format.
@@ -57,42 +52,30 @@ impl Store {
         file::sync_directory(&directory.join(".."))?;
         // A process that was killed after a rename may not have synced it, and older files are about to be deleted.
         file::sync_directory(directory)?;
-        let mut found = Vec::new();
         for entry in fs::read_dir(directory).map_err(Error::io(directory))? {
             let path = entry.map_err(Error::io(directory))?.path();
             if path.extension().is_some_and(|extension| extension == TEMPORARY_EXTENSION) {
                 fs::remove_file(&path).map_err(Error::io(&path))?;
-            } else if let Some((unit, generation)) = path.file_name().and_then(|name| file::parse_name(name.to_str()?))
-            {
-                found.push((generation, unit, path));
             }
         }
-        found.sort();
-        let mut units = Units::default();
-        // Generations identify files in the index cache, so they must be unique even if files were copied by hand.
-        let mut next_generation = 0_u64;
-        for (generation, unit, path) in found {
-            let generation = generation.max(next_generation);
-            next_generation = generation.saturating_add(1);
-            let cause = match UnitFile::open(&path, generation, key) {
-                Ok(file) if file.manifest.unit == unit => {
-                    drop(units.insert(Arc::new(file)));
-                    continue;
-                }
-                Ok(file) => format!("it contains {}", file.manifest.unit),
-                Err(Error::Corrupt { cause, .. }) => cause,
-                Err(error) => return Err(error),
-            };
-            tracing::warn!(path = %path.display(), cause, "deleting unreadable history file");
-            file::remove(&path);
-        }
-        Ok(Self(Arc::new(Shared {
+        // Starting at the time keeps new files from taking the names of absent ones, which may be copied back.
+        let generation = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as u64);
+        let store = Self(Arc::new(Shared {
             directory: directory.to_owned(),
             key: key.cloned(),
-            units: Mutex::new(units),
-            next_generation: next_generation.into(),
+            units: Mutex::default(),
+            open_files: Mutex::default(),
+            suspects: Mutex::default(),
+            next_generation: generation.into(),
             indexes: IndexCache::new(),
-        })))
+        }));
+        store.load()?;
+        Ok(store)
+    }
+
+    /// The directory of the files.
+    pub fn directory(&self) -> &Path {
+        &self.0.directory
     }
 
     /// Whether all files needed to read a sample are present and not known to be corrupt. Does no I/O.
@@ -103,6 +86,13 @@ impl Store {
     /// Whether a block is sealed and not known to be corrupt. Does no I/O.
     pub fn is_sealed(&self, block: u64) -> bool {
         self.units().get(Unit::Block(block)).is_some_and(|file| !file.is_corrupt())
+    }
+
+    /// Like [`Self::is_sealed`], but only if the file contains every sample of the block.
+    pub fn is_complete(&self, block: u64) -> bool {
+        let is_complete =
+            |file: &Arc<UnitFile>| !file.is_corrupt() && file.manifest.samples.len() as u64 == BLOCK_SAMPLES;
+        self.units().get(Unit::Block(block)).is_some_and(is_complete)
     }
 
     /// Lists the samples of unsealed blocks and then the sealed blocks, each in ascending order. Does no I/O.
@@ -120,17 +110,10 @@ impl Store {
         self.units().files().map(|file| file.disk_bytes()).sum()
     }
 
-    /// The space used, ordered by block and table. Does no I/O.
-    pub fn usage(&self) -> Vec<Usage> {
-        let mut totals = BTreeMap::<(u64, TableName), (u64, u64)>::new();
-        for file in self.files() {
-            for section in &file.manifest.sections {
-                let (bytes, rows) = totals.entry((file.manifest.unit.block(), section.table.name.clone())).or_default();
-                *bytes += section.bytes;
-                *rows = rows.saturating_add(section.rows);
-            }
-        }
-        totals.into_iter().map(|((block, table), (bytes, rows))| Usage { block, table, bytes, rows }).collect()
+    /// The size of the removed files that are still on disk, because a reader such as a backup holds them.
+    pub fn retired_bytes(&self) -> u64 {
+        let files: Vec<_> = self.open_files().values().filter_map(Weak::upgrade).collect();
+        files.iter().filter(|file| !self.units().is_current(file)).map(|file| file.disk_bytes()).sum()
     }
 
     /// Reads every byte of a unit, if it is present.
@@ -161,6 +144,20 @@ impl Store {
         &self.0.indexes
     }
 
+    pub(crate) fn open_files(&self) -> MutexGuard<'_, OpenFiles> {
+        self.0.open_files.lock()
+    }
+
+    pub(crate) fn suspects(&self) -> MutexGuard<'_, Suspects> {
+        self.0.suspects.lock()
+    }
+
+    /// Opens an existing file. It gets a new generation, because that identifies it in the index cache.
+    pub(crate) fn open_file(&self, path: &Path, named_generation: u64) -> Result<UnitFile> {
+        self.0.next_generation.fetch_max(named_generation.min(u64::MAX / 2), Ordering::Relaxed);
+        UnitFile::open(path, self.0.next_generation.fetch_add(1, Ordering::Relaxed), self.0.key.as_ref())
+    }
+
     pub(crate) fn create_file(&self) -> Result<FileWriter> {
         let generation = self.0.next_generation.fetch_add(1, Ordering::Relaxed);
         FileWriter::create(&self.0.directory, generation, self.0.key.as_ref())
@@ -173,7 +170,9 @@ impl Store {
 
     /// Like [`Self::commit`], but discards the file unless a condition holds when it would become visible.
     pub(crate) fn commit_if(&self, staged: StagedFile, condition: impl FnOnce(&Units) -> bool) -> Result<()> {
+        let mut open_files = self.open_files();
         let file = Arc::new(staged.commit(&self.0.directory)?);
+        open_files.insert(file.path().to_owned(), Arc::downgrade(&file));
         let mut units = self.units();
         let obsolete = if condition(&units) {
             units.insert(file)
@@ -181,7 +180,7 @@ impl Store {
             file.mark_obsolete();
             vec![file]
         };
-        drop(units);
+        drop((units, open_files));
         drop(obsolete);
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use unum_catalog::history::block_of;
+use unum_catalog::history::{block_of, samples_of};
 use unum_proto::model::TableName;
 
 use crate::file::UnitFile;
@@ -72,11 +72,12 @@ impl Units {
     pub(crate) fn insert(&mut self, file: Arc<UnitFile>) -> Vec<Arc<UnitFile>> {
         let (unit, samples) = (file.manifest.unit, &file.manifest.samples);
         let obsolete = match unit {
-            Unit::Sample(_) if self.block_with(samples[0]).is_some_and(|block| !block.is_corrupt()) => vec![file],
+            Unit::Sample(_) if self.is_superseded(samples[0]) => vec![file],
             Unit::Sample(_) => self.0.insert(unit, file).into_iter().collect(),
             Unit::Block(_) => {
                 let mut merged: Vec<_> =
-                    samples.iter().filter_map(|sample| self.0.remove(&Unit::Sample(sample.id))).collect();
+                    samples.iter().filter_map(|sample| self.sample_file(*sample).cloned()).collect();
+                merged.retain(|file| self.forget(file));
                 merged.extend(self.0.insert(unit, file));
                 merged
             }
@@ -91,12 +92,24 @@ impl Units {
 
     /// Removes a file unless it has been replaced. It is deleted when the caller and all readers have dropped it.
     pub(crate) fn remove(&mut self, file: &Arc<UnitFile>) -> bool {
-        let is_current = self.is_current(file);
+        let is_current = self.forget(file);
         if is_current {
-            self.0.remove(&file.manifest.unit);
             file.mark_obsolete();
         }
         is_current
+    }
+
+    /// Like [`Self::remove`], but leaves the disk alone.
+    pub(crate) fn forget(&mut self, file: &Arc<UnitFile>) -> bool {
+        self.is_current(file) && self.0.remove(&file.manifest.unit).is_some()
+    }
+
+    /// Whether a sealed block has a sample and all later ones. Otherwise, a later delta may need the sample's own file.
+    fn is_superseded(&self, sample: SampleRef) -> bool {
+        self.block_with(sample).is_some_and(|block| {
+            let later = block.manifest.samples.iter().filter(|later| later.id > sample.id).count() as u64;
+            !block.is_corrupt() && later == samples_of(block_of(sample.id)).end() - sample.id
+        })
     }
 
     pub(crate) fn has(&self, sample: SampleRef) -> bool {

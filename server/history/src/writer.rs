@@ -18,7 +18,7 @@ use crate::section::{SectionHeader, SectionWriter};
 use crate::{Error, Result, SampleRef, Store, Unit, nodes};
 
 /// The decoded size of a chunk in the file of a sample. A reader holds one chunk for each sample of a block.
-const CHUNK_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 /// Writes the samples of one replica. Between samples it keeps 16 bytes per row, and no state.
 #[derive(Debug)]
@@ -62,6 +62,8 @@ impl Writer {
             return Err(Error::Invalid("sample IDs start at 1".into()));
         }
         let previous = self.previous.take();
+        // A delta on top of a deleted file would be lost too.
+        self.store.forget_absent()?;
         if self.store.has(sample) {
             return Ok(());
         }

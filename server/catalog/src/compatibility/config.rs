@@ -1,7 +1,7 @@
 //! Recorded workloads for fleet configuration.
 
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, MASK, NodeDescription, NodeKey, Push};
-use unum_proto::stored::ReportDetails;
+use unum_proto::stored::{ReportDetails, history_change};
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::Command;
@@ -9,7 +9,7 @@ use crate::change::{CatalogChange, Nodes};
 use crate::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
 
 pub(super) const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
-pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings, purged_settings];
 
 /// Pushes settings as key, value and type.
 pub(super) fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
@@ -187,4 +187,15 @@ fn inherited_settings(log: &mut Recorder) {
     let change = log.state.revision.into();
     join(log, 3);
     roll_back(log, change);
+}
+
+/// A purge after finished, failed and open changes.
+fn purged_settings(log: &mut Recorder) {
+    rollouts(log);
+    database_settings(log);
+    let finished = set(log, &["a"], "k", "8");
+    report(log, "a", finished, ConfigOutcome::Applied, 1);
+    set(log, &["c"], "k", "9");
+    log.statement(super::history::statement(history_change::Kind::Purge("config".into())));
+    roll_back(log, finished);
 }

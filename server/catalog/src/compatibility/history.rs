@@ -4,7 +4,8 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{
-    AlterHistory, CreateBaseline, CreateSample, DropBaseline, HistoryChange, SampleRange, TableNames,
+    AlterHistory, CreateBaseline, CreateSample, DropBaseline, HistoryChange, KillState, KillStep, KillTarget,
+    SampleRange, TableNames,
 };
 
 use super::pushes::one;
@@ -12,7 +13,7 @@ use super::recorder::{Recorder, Workload};
 use crate::Command;
 use crate::change::CatalogChange;
 
-pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry];
+pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry, purged_kills];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_baselines];
 
 pub(super) fn statement(change: Change) -> Kind {
@@ -58,6 +59,9 @@ fn samples(log: &mut Recorder) {
     for (first, last) in [(2, 3), (2, 3), (5, 4), (90, 99)] {
         step(log, Step::Lost(SampleRange { first, last }));
     }
+    for (first, last) in [(3, 4), (3, 4), (2, 1), (90, 99)] {
+        step(log, Step::Found(SampleRange { first, last }));
+    }
     log.statement(Kind::History(HistoryChange { kind: None }));
 }
 
@@ -102,4 +106,15 @@ fn expiry(log: &mut Recorder) {
 fn too_many_baselines(log: &mut Recorder) {
     (0..2).for_each(|_| sample(log));
     (0..=100).for_each(|number| create_baseline(log, &format!("b{number}"), 1, 2));
+}
+
+fn purged_kills(log: &mut Recorder) {
+    let target = KillTarget { node: "db/a".into(), user: "ann".into(), host: "h".into(), ..KillTarget::default() };
+    (0..2).for_each(|_| log.statement(Kind::Kill(target.clone())));
+    let id = log.state.revision;
+    let step = KillStep { id, node: target.node, state: KillState::Expired.into(), ..KillStep::default() };
+    log.apply(Command::StepKill { at_us: 0, step });
+    log.statement(statement(Change::Purge("processlist".into())));
+    let user = |id| log.state.kill(id).unwrap().target.clone().unwrap().user;
+    assert_eq!([id - 1, id].map(user), ["ann", ""]);
 }

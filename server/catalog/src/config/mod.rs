@@ -11,6 +11,7 @@
 //! - `database`: the rules for nodes whose values a database server interprets.
 //! - `forget`: removing a desired value.
 //! - `inherit`: cluster-wide settings for new replicas.
+//! - `purge`: erasing past values.
 //! - `sealed`: secrets that only the target node can decrypt.
 //!
 //! This module is independent of SQL. The caller resolves a statement's target nodes, and the command carries the
@@ -22,6 +23,7 @@ mod database;
 mod details;
 mod forget;
 mod inherit;
+mod purge;
 mod records;
 mod rows;
 mod sealed;

@@ -9,7 +9,7 @@ use unum_proto::model::{
 };
 use unum_proto::pki::sealed_secret::OpeningKey;
 
-use unum_proto::stored::ReportDetails;
+use unum_proto::stored::{self, ReportDetails};
 
 use super::*;
 use crate::change::{CatalogChange, Changed};
@@ -444,4 +444,45 @@ fn a_restart_reveals_the_case_of_a_keyword_and_secrets_are_not_replaced() {
     let change = cluster.set("password", "hush", &[1]).unwrap();
     cluster.report_details(change, "password", ConfigOutcome::Applied, "other");
     assert_eq!(cluster.desired("password"), "hush");
+}
+
+impl Cluster {
+    fn purge(&mut self) -> Outcome {
+        let purge = stored::HistoryChange { kind: Some(stored::history_change::Kind::Purge(CONFIG_TABLE.into())) };
+        let (change_key, change) = (self.state.revision.to_string(), stored::change::Kind::History(purge));
+        self.apply(Command::StoredChange { at_us: 9, change_key, change })
+    }
+
+    /// Whether a backup would contain a text.
+    fn stores(&self, text: &str) -> bool {
+        self.state.records().any(|(key, record)| String::from_utf8_lossy(&record.bytes(&key)).contains(text))
+    }
+}
+
+#[test]
+fn purge_erases_past_values_from_level_3_on() {
+    const LEAKED: &str = "7654321";
+    let mut cluster = Cluster::new();
+    cluster.apply(Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });
+    let leak = cluster.set("pool.size", LEAKED, &[1, 2]).unwrap();
+    cluster.report(1, leak, "pool.size", ConfigOutcome::Applied, 1);
+    cluster.report(2, leak, "pool.size", ConfigOutcome::Rejected(format!("{LEAKED} is too large")), 1);
+    cluster.push(1, "warn", LEAKED);
+    let repair = cluster.set("pool.size", "5", &[1]).unwrap();
+    cluster.report(1, repair, "pool.size", ConfigOutcome::Applied, 1);
+    cluster.push(1, "warn", "5");
+    let open = cluster.set("log.level", "info", &[2, 3]).unwrap();
+    cluster.report(2, open, "log.level", ConfigOutcome::Applied, 1);
+
+    cluster.purge();
+    assert!(cluster.stores(LEAKED));
+    cluster.apply(Command::SetLevel { at_us: 1, level: FeatureLevel::V3 });
+    assert_eq!(cluster.purge(), Outcome::Changed(Ok(Changed::Made)));
+    assert!(!cluster.stores(LEAKED));
+
+    assert_eq!(cluster.state.config.plain_desired(&node(1)).collect::<Vec<_>>(), [("pool.size", "5")]);
+    assert!(refusal(cluster.propose("r1", ConfigWish::Rollback { of: repair })).contains("is unknown"));
+    assert_eq!(cluster.wanted(3), [pair("log.level", "info")]);
+    cluster.propose("r2", ConfigWish::Rollback { of: open }).unwrap();
+    assert_eq!(cluster.wanted(2), [pair("log.level", "warn")]);
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use unum_proto::model::TableName;
+use unum_proto::model::{CONFIG_TABLE, FeatureLevel, TableName};
+use unum_proto::schemas::processlist;
 use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChange, SampleRange};
@@ -24,7 +25,7 @@ const VERSIONS_MAX: usize = 20 * TABLES_MAX;
 /// Baselines in one catalog.
 pub const BASELINES_MAX: usize = 100;
 
-/// Samples that one command can declare lost.
+/// Samples that one command can declare lost or found.
 pub const LOST_PER_COMMAND_MAX: u64 = 10_000;
 
 const BASELINE_NAME_BYTES_MAX: usize = 64;
@@ -45,7 +46,7 @@ pub(super) fn default_policy() -> Policy {
 }
 
 impl Transition<'_> {
-    /// Applies a decision of the leader.
+    /// Applies a decision of a replica's background tasks.
     pub(crate) fn step_history(&mut self, step: Step) -> Changed {
         let hash = self.state.hash();
         let history = self.state.history.clone();
@@ -57,10 +58,10 @@ impl Transition<'_> {
                 let blocks = history.expirable_blocks().into_iter().take_while(|block| *block <= last);
                 blocks.for_each(|block| self.expire_block(block));
             }
-            Step::Lost(SampleRange { first, last }) => {
+            Step::Lost(SampleRange { first, last }) | Step::Found(SampleRange { first, last }) => {
                 for sample in history.samples_in(first..=last).take(LOST_PER_COMMAND_MAX as usize) {
-                    let lost = Sample { is_lost: true, ..*sample };
-                    self.put_history(HistoryKey::Sample(lost.id), Some(HistoryRecord::Sample(lost)));
+                    let sample = Sample { is_lost: matches!(step, Step::Lost(_)), ..*sample };
+                    self.put_history(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
                 }
             }
         }
@@ -198,14 +199,37 @@ impl Transition<'_> {
         let table = TableName::of_record(name).map_err(|invalid| invalid.to_string())?;
         let history = self.state.history.clone();
         let versions = history.versions(&table);
-        if versions.is_empty() && history.purged_through(&table).is_none() {
+        let is_sampled = !versions.is_empty() || history.purged_through(&table).is_some();
+        if self.state.level() >= FeatureLevel::V3 && (is_sampled || self.may_have_copies(&table)) {
+            self.purge_copies(table.as_str());
+        } else if !is_sampled {
             return Err(format!("no sample stores cluster_{table}, so there is nothing to purge; check the name"));
         }
         for version in versions {
             self.put_history(HistoryKey::Schema(table.clone(), version.first_sample), None);
         }
-        self.put_history(HistoryKey::Purge(table), Some(HistoryRecord::Purge(history.latest_id())));
+        if is_sampled {
+            self.put_history(HistoryKey::Purge(table), Some(HistoryRecord::Purge(history.latest_id())));
+        }
         Ok(())
+    }
+
+    fn may_have_copies(&self, table: &TableName) -> bool {
+        let name = table.as_str();
+        // The audit log cannot be purged, and success would suggest otherwise.
+        (self.state.tables.contains_key(table) && name != AUDIT_TABLE)
+            || [CONFIG_TABLE, processlist::TABLE.name].contains(&name)
+            || self.state.rules.findings().any(|(_, finding)| finding.reads.iter().any(|read| read == name))
+    }
+
+    /// Erases the values that other records copied from a table.
+    fn purge_copies(&mut self, table: &str) {
+        self.purge_findings(table);
+        if table == CONFIG_TABLE {
+            self.purge_config();
+        } else if table == processlist::TABLE.name {
+            self.purge_kills();
+        }
     }
 
     fn create_baseline(&mut self, create: CreateBaseline) -> Result<(), String> {

@@ -15,7 +15,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use unum_proto::model::TableName;
+use unum_proto::model::{FeatureLevel, TableName};
+use unum_proto::stored::history_step::Kind as Step;
 pub use unum_proto::stored::{Baseline, HistoryPolicy as Policy, Sample};
 
 pub use self::apply::{BASELINES_MAX, LOST_PER_COMMAND_MAX, SAMPLES_MAX};
@@ -38,6 +39,14 @@ pub const fn block_of(sample: u64) -> u64 {
 pub const fn samples_of(block: u64) -> RangeInclusive<u64> {
     let before = block.saturating_mul(BLOCK_SAMPLES);
     before.saturating_add(1)..=before.saturating_add(BLOCK_SAMPLES)
+}
+
+/// The feature level that introduced a step.
+pub(crate) fn level_of(step: &Step) -> FeatureLevel {
+    match step {
+        Step::SampleAfter(_) | Step::ExpireThrough(_) | Step::Lost(_) => FeatureLevel::V2,
+        Step::Found(_) => FeatureLevel::V3,
+    }
 }
 
 /// Checks that a user may take samples and change the policy, baselines and purges.

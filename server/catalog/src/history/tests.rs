@@ -169,6 +169,19 @@ fn lost_samples_form_ranges() {
 }
 
 #[test]
+fn found_samples_are_readable_from_level_3_on() {
+    let mut catalog = Catalog::new();
+    catalog.sample(5);
+    catalog.step(Step::Lost(SampleRange { first: 1, last: 4 }));
+    let found = Step::Found(SampleRange { first: 2, last: 3 });
+    assert!(matches!(catalog.apply(Command::StepHistory { at_us: 0, step: found }), Outcome::Illegal(_)));
+    catalog.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V3 });
+    assert_eq!([catalog.step(found), catalog.step(found)], [true, false]);
+    catalog.restore();
+    assert_eq!(catalog.state.history().lost_ranges(), [1..=1, 4..=4]);
+}
+
+#[test]
 fn invalid_changes_are_rejected() {
     let mut catalog = Catalog::new();
     catalog.sample(3);

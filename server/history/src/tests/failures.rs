@@ -33,7 +33,10 @@ fn a_sample_is_missing_without_its_file_its_base_or_a_matching_state() {
     let mut fixture = Fixture::random(false, 1, 1..=4);
     let other_state = SampleRef { state_hash: 0, ..fixture.sample(1) };
     assert!(!fixture.store.has(other_state));
-    assert!(matches!(fixture.store.records(other_state, &[], &None, 0), Err(Error::Missing { sample: 1 })));
+    assert!(matches!(
+        fixture.store.records(other_state, &[], &None, 0, &mut Default::default()),
+        Err(Error::Missing { sample: 1 })
+    ));
 
     fs::remove_file(&fixture.files()[1]).unwrap();
     assert!(matches!(fixture.restore_all(3), Err(Error::Corrupt { .. })));
@@ -81,14 +84,14 @@ fn the_sample_after_a_corrupt_one_is_complete() {
 
 #[test]
 fn opening_finishes_an_interrupted_seal_or_purge() {
-    let (mut fixture, _) = noise(true, 1..=2);
+    let (mut fixture, _) = noise(true, 59..=60);
     let contents = |fixture: &Fixture| -> Vec<_> {
         fixture.files().into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect()
     };
     let mut leftovers = contents(&fixture);
     fixture.seal(0).unwrap();
     leftovers.extend(contents(&fixture));
-    fixture.store.purge(&name("secret"), 2).unwrap();
+    fixture.store.purge(&name("secret"), 60).unwrap();
     let expected = (fixture.files(), fixture.store.list());
 
     leftovers.push((b"partial".to_vec(), fixture.directory.path().join("99.tmp")));
@@ -97,8 +100,8 @@ fn opening_finishes_an_interrupted_seal_or_purge() {
     assert_eq!((fixture.files(), fixture.store.list()), expected);
 
     // The log is replayed after a restart.
-    let state = fixture.states[&2].clone();
-    fixture.write(2, &state);
+    let state = fixture.states[&60].clone();
+    fixture.write(60, &state);
     assert_eq!(fixture.files(), expected.0);
 }
 

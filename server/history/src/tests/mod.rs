@@ -1,6 +1,7 @@
 //! Tests against a model: what `cluster_T` showed in the state that was sampled.
 
 mod failures;
+mod rescan;
 mod round_trip;
 mod transfer;
 mod workload;
@@ -78,7 +79,7 @@ impl Fixture {
     }
 
     fn restore(&self, id: u64, tables: &[TableName]) -> Result<State> {
-        let records = self.store.records(self.sample(id), tables, &None, usize::MAX)?;
+        let records = self.store.records(self.sample(id), tables, &None, usize::MAX, &mut Default::default())?;
         Ok(State::restore(self.states[&id].revision, records).unwrap())
     }
 

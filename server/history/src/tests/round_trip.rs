@@ -143,10 +143,13 @@ fn reads_respect_their_memory_limit_and_node_filter() {
     let mut scan = store.scan(ScanRequest { node_bytes_max: 5000, ..fixture.request(&tables[0], [1]) }).unwrap();
     assert!(matches!(scan.next(), Some(Err(Error::TooLarge { limit: 5000, .. }))));
     assert!(scan.next().is_none());
-    assert!(matches!(store.records(fixture.sample(1), &tables, &None, 5000), Err(Error::TooLarge { .. })));
+    assert!(matches!(
+        store.records(fixture.sample(1), &tables, &None, 5000, &mut Default::default()),
+        Err(Error::TooLarge { .. })
+    ));
 
     let small: NodeFilter = Some(Arc::new(|node: &NodeKey| node.id.as_str() == "small"));
-    let records = store.records(fixture.sample(1), &tables, &small, 5000).unwrap();
+    let records = store.records(fixture.sample(1), &tables, &small, 5000, &mut Default::default()).unwrap();
     let state = unum_catalog::State::restore(1, records).unwrap();
     assert!(state.nodes.keys().eq([&node("small")]));
     assert_eq!(state.tables[&tables[0]].rows(), 1);

@@ -113,8 +113,9 @@ fn a_malformed_file_with_a_valid_digest_does_not_panic() {
         let offset = workload.rng.random_range(0..bytes.len());
         bytes[offset] = workload.rng.random();
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
-        let result = install(&target.store, &bytes)
-            .and_then(|info| target.store.records(info.samples[0], &[name("t")], &None, usize::MAX));
+        let result = install(&target.store, &bytes).and_then(|info| {
+            target.store.records(info.samples[0], &[name("t")], &None, usize::MAX, &mut Default::default())
+        });
         errors += usize::from(result.is_err());
         target.store.retain(|_| false);
     }

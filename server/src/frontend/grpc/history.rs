@@ -43,7 +43,8 @@ impl wire::history_transfer_server::HistoryTransfer for HistoryApi {
         }
         let inventory = self.history.inventory(blocks);
         let files = inventory.files.into_iter().map(Into::into).collect();
-        Ok(Response::new(wire::ListHistoryReply { settled_through: inventory.settled_through, files }))
+        let (settled_through, is_low_on_space) = (inventory.settled_through, self.history.is_low_on_space());
+        Ok(Response::new(wire::ListHistoryReply { settled_through, files, is_low_on_space }))
     }
 
     async fn read(

@@ -14,9 +14,10 @@ use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Member;
 use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
 
+use super::space::is_recent;
 use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
 use super::upkeep::matches_index;
-use super::{Error, HistoryService};
+use super::{Error, HistoryService, ranges};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ type Survey = [(Member, Result<Inventory, PeerError>)];
 pub(super) async fn run(service: HistoryService) {
     loop {
         ticker::next(INTERVAL).await;
-        let history = service.group.state_reader().newest().history().clone();
+        let history = service.index();
         let missing = service.missing(&history);
         let mut blocks: Vec<u64> = missing.iter().rev().map(|sample| block_of(sample.id)).collect();
         blocks.dedup();
@@ -70,20 +71,22 @@ fn lost(wanted: &[Sample], survey: &Survey) -> Vec<SampleRange> {
     let files = Files::of(inventories.iter().flat_map(|inventory| &inventory.files));
     let ids: Vec<u64> =
         wanted.iter().map(|sample| sample.id).filter(|id| *id <= settled && !files.can_rebuild(*id)).collect();
-    ids.chunk_by(|a, b| a + 1 == *b).map(|run| SampleRange { first: run[0], last: run[run.len() - 1] }).collect()
+    ranges(&ids)
 }
 
 /// Copies the wanted samples, in order. A member whose transfer fails is not asked again. Returns whether none failed.
 async fn fetch(service: &HistoryService, history: &History, wanted: &[Sample], survey: &Survey) -> bool {
     let has = |id: u64| history.sample(id).is_some_and(|sample| service.store.has(sample.into()));
     let mut failed = BTreeSet::new();
+    let mut space = service.space().await;
     for sample in wanted {
+        let is_recent = is_recent(history, block_of(sample.id));
         for (member, file) in offers(survey, sample.id) {
             let is_useful = !has(sample.id) && file.base.is_none_or(has);
             if !is_useful
                 || member.id == service.group.replica()
                 || failed.contains(&member.id)
-                || !service.has_space(file.bytes)
+                || !space.is_some_and(|space| space.can_copy(file.bytes, is_recent))
             {
                 continue;
             }
@@ -91,6 +94,7 @@ async fn fetch(service: &HistoryService, history: &History, wanted: &[Sample], s
                 tracing::warn!(%error, sample = sample.id, from = u64::from(member.id), "cannot copy a history file");
                 failed.insert(member.id);
             }
+            space = service.space().await;
         }
     }
     failed.is_empty()
@@ -122,6 +126,6 @@ async fn download(service: &HistoryService, member: &Member, file: &HistoryFile)
         metrics::counter!("unum_history_fetched_bytes_total").increment(length);
         tokio::time::sleep(Duration::from_secs_f64(length as f64 / BYTES_PER_S_MAX)).await;
     }
-    let history = service.group.state_reader().newest().history().clone();
+    let history = service.index();
     service.blocking(move |_| download.install(|info| matches_index(info, &history)).map(drop)).await
 }

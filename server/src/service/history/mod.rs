@@ -2,8 +2,11 @@
 //!
 //! - `sampler`: on the leader, commits a sample marker once per interval.
 //! - `writer`: writes the state at each marker. It skips samples rather than delay a push or fill the disk.
-//! - `upkeep`: deletes expired and purged data, seals finished blocks, verifies files and enforces the byte budget.
+//! - `upkeep`: deletes purged data, seals finished blocks, verifies files and enforces the byte budget.
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
+//! - `recovery`: notices files that disappear or return, and commits lost samples as found.
+//! - `space`: deletes expired files, and gives up the oldest blocks when the disk is nearly full.
+//! - `health`: metrics, and alarms for lost samples and early expiry.
 //! - `transfer`: serves the files to other members.
 //! - [`archive`]: the files in backups and recovery.
 //! - `export`: the history as plain Parquet files.
@@ -12,14 +15,18 @@
 pub mod archive;
 mod backfill;
 pub(crate) mod export;
+mod health;
+mod recovery;
 mod removal;
 mod sampler;
+mod space;
 mod transfer;
 mod upkeep;
 mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, MutexGuard, Semaphore, watch};
@@ -32,6 +39,7 @@ use unum_common::disk::DiskSpace;
 use unum_common::tasks::TaskGroup;
 use unum_common::tunable::Tunable;
 use unum_history::{Store, StoreKey};
+use unum_proto::stored::SampleRange;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Group;
 
@@ -39,9 +47,6 @@ pub use self::removal::check_removal;
 pub use self::transfer::BLOCKS_PER_LIST_MAX;
 
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Free space that history leaves above the disk reserve, in addition to the space for compacting the Raft store.
-const HEADROOM_BYTES: u64 = 32 * 1024 * 1024;
 
 /// One replica's history. Clones share it.
 #[derive(Debug, Clone)]
@@ -52,6 +57,10 @@ pub struct HistoryService {
     disk_reserve_bytes: Tunable<u64>,
     /// Held while `CREATE SAMPLE` commits its marker.
     manual_sample: Arc<Mutex<()>>,
+    /// Held while blocks are deleted. Has the time before which none is given up for lack of space.
+    deletion: Arc<Mutex<Instant>>,
+    /// The last measurement, for other members.
+    is_low_on_space: Arc<AtomicBool>,
     export_slots: Arc<Semaphore>,
     /// The state of the latest sample until the rule evaluator takes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
@@ -87,7 +96,17 @@ impl HistoryService {
         let store = tokio::task::spawn_blocking(move || Store::open(&directory, key.as_ref())).await??;
         let export_slots = Arc::new(Semaphore::new(export::EXPORTS_MAX));
         let unevaluated = watch::Sender::new(None);
-        Ok(Self { group, store, disk, disk_reserve_bytes, manual_sample: Arc::default(), export_slots, unevaluated })
+        Ok(Self {
+            group,
+            store,
+            disk,
+            disk_reserve_bytes,
+            manual_sample: Arc::default(),
+            deletion: Arc::new(Mutex::new(Instant::now())),
+            is_low_on_space: Arc::default(),
+            export_slots,
+            unevaluated,
+        })
     }
 
     /// Starts the tasks, which run as long as the replica.
@@ -96,6 +115,9 @@ impl HistoryService {
         tasks.spawn("history writer", writer::run(self.clone()));
         tasks.spawn("history upkeep", upkeep::run(self.clone()));
         tasks.spawn("history backfill", backfill::run(self.clone()));
+        tasks.spawn("history recovery", recovery::run(self.clone()));
+        tasks.spawn("history space", space::run(self.clone()));
+        tasks.spawn("history health", health::run(self.clone()));
     }
 
     /// This replica's files.
@@ -137,18 +159,16 @@ impl HistoryService {
     /// The samples that this replica should have but lacks, oldest first.
     fn missing(&self, history: &History) -> Vec<Sample> {
         let settled = self.settled_through();
-        let open = history.blocks().into_iter().filter(|block| !self.store.is_sealed(*block));
+        let open = history.blocks().into_iter().filter(|block| !self.store.is_complete(*block));
         let samples = open.flat_map(|block| history.samples_in(samples_of(block)));
         let is_missing =
             |sample: &&Sample| sample.id <= settled && !sample.is_lost && !self.store.has((*sample).into());
         samples.filter(is_missing).copied().collect()
     }
 
-    /// Whether `bytes` more can be written without endangering pushes.
-    fn has_space(&self, bytes: u64) -> bool {
-        let compaction = 2 * self.group.needed_bytes().unwrap_or_else(|| self.group.log_bytes());
-        let needed = self.disk_reserve_bytes.get().saturating_add(HEADROOM_BYTES + compaction).saturating_add(bytes);
-        self.disk.free_bytes() >= needed
+    /// The newest index that this replica has applied.
+    fn index(&self) -> History {
+        self.group.state_reader().newest().history().clone()
     }
 
     /// Runs file I/O off the serving threads.
@@ -160,14 +180,19 @@ impl HistoryService {
         Ok(tokio::task::spawn_blocking(move || work(&store)).await??)
     }
 
-    /// On the leader: commits a step. Returns whether it changed the index. Callers decide again in their next round.
+    /// Commits a step. Returns whether it changed the index. Callers decide again in their next round.
     async fn propose(&self, step: Step) -> bool {
         let proposal = Proposal::step_history(clock::now_us(), step);
-        match timeout(PROPOSE_TIMEOUT, self.group.propose(&proposal)).await {
+        match timeout(PROPOSE_TIMEOUT, self.group.propose_anywhere(&proposal)).await {
             Ok(Ok(changed)) => return changed == Ok(Changed::Made),
             Ok(Err(error)) => tracing::debug!(%error, ?step, "cannot commit a history step"),
             Err(_) => tracing::debug!(?step, "timed out committing a history step"),
         }
         false
     }
+}
+
+/// Groups ascending sample IDs.
+fn ranges(ids: &[u64]) -> Vec<SampleRange> {
+    ids.chunk_by(|a, b| a + 1 == *b).map(|run| SampleRange { first: run[0], last: run[run.len() - 1] }).collect()
 }

@@ -1,8 +1,11 @@
 //! Lists and serves history files between members.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use unum_catalog::history::{BLOCK_SAMPLES, block_of};
 use unum_history::{Unit, UnitInfo};
 use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
@@ -16,6 +19,9 @@ pub const BLOCKS_PER_LIST_MAX: usize = 64;
 
 /// Bytes of a file in one reply.
 const PART_BYTES_MAX: usize = 1024 * 1024;
+
+/// Between two requests to a voter that has not written a sample yet.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl HistoryService {
     /// This replica's intact files of some blocks.
@@ -43,24 +49,36 @@ impl HistoryService {
     /// The inventory of every member, including this replica.
     pub(super) async fn survey(&self, blocks: &[u64]) -> Vec<(Member, Result<Inventory, PeerError>)> {
         let list = async |member: Member| {
-            let inventory = match member.id == self.group.replica() {
-                true => Ok(self.inventory(blocks)),
-                false => {
-                    let to = To { replica: member.id, addr: &member.addr };
-                    self.group.peer_client().list_history(to, blocks.to_vec()).await
-                }
-            };
+            let inventory = self.inventory_of(&member, blocks).await;
             (member, inventory)
         };
         join_all(self.group.members().members.into_iter().map(list)).await
     }
 
-    /// Whether a majority of the voters can read a sample from their own disks.
-    pub(crate) async fn is_on_quorum(&self, sample: u64) -> bool {
-        let mut voters = self.survey(&[block_of(sample)]).await;
-        voters.retain(|(member, _)| member.role != Role::Learner);
-        let inventories = voters.iter().filter_map(|(_, inventory)| inventory.as_ref().ok());
-        inventories.filter(|inventory| Files::of(&inventory.files).can_rebuild(sample)).count() > voters.len() / 2
+    pub(super) async fn inventory_of(&self, member: &Member, blocks: &[u64]) -> Result<Inventory, PeerError> {
+        if member.id == self.group.replica() {
+            return Ok(self.inventory(blocks));
+        }
+        self.group.peer_client().list_history(To { replica: member.id, addr: &member.addr }, blocks.to_vec()).await
+    }
+
+    pub(super) fn voters(&self) -> Vec<Member> {
+        self.group.members().members.into_iter().filter(|member| member.role != Role::Learner).collect()
+    }
+
+    /// Returns once a quorum of voters can read a sample from their own disks. The caller limits the wait.
+    pub(crate) async fn wait_for_quorum(&self, sample: u64) {
+        let voters = self.voters();
+        let quorum = voters.len() / 2 + 1;
+        let written: FuturesUnordered<_> = voters.into_iter().map(|voter| self.wait_for_voter(voter, sample)).collect();
+        written.take(quorum).count().await;
+    }
+
+    async fn wait_for_voter(&self, voter: Member, sample: u64) {
+        let has_sample = |inventory: Inventory| Files::of(&inventory.files).can_rebuild(sample);
+        while !self.inventory_of(&voter, &[block_of(sample)]).await.is_ok_and(has_sample) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 }
 

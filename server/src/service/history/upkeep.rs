@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::history::{History, block_of, samples_of};
+use unum_catalog::history::{BLOCK_SAMPLES, History, samples_of};
 use unum_common::ticker;
 use unum_history::{SampleRef, Store, Unit, UnitInfo};
 use unum_proto::stored::history_step::Kind as Step;
@@ -29,7 +29,7 @@ pub(super) async fn run(service: HistoryService) {
     let mut complete_at = Instant::now();
     loop {
         ticker::next(INTERVAL).await;
-        let history = service.group.state_reader().newest().history().clone();
+        let history = service.index();
         if history.latest().is_none() {
             continue;
         }
@@ -41,7 +41,8 @@ pub(super) async fn run(service: HistoryService) {
 
         if Instant::now() >= purge_at {
             let history = history.clone();
-            if let Err(error) = service.blocking(move |store| delete_obsolete(store, &history)).await {
+            let purge = move |store: &Store| history.purges().try_for_each(|(table, last)| store.purge(table, last));
+            if let Err(error) = service.blocking(purge).await {
                 tracing::warn!(%error, "cannot delete purged history");
                 purge_at = Instant::now() + RETRY_AFTER;
             }
@@ -80,40 +81,40 @@ impl HistoryService {
 
 /// Whether every sample of a file is retained in the index, with the same revision and state hash.
 pub(super) fn matches_index(info: &UnitInfo, history: &History) -> bool {
-    info.samples.iter().all(|own| history.sample(own.id).is_some_and(|sample| SampleRef::from(sample) == *own))
+    info.samples.iter().all(|own| is_indexed(history, *own))
 }
 
-fn delete_obsolete(store: &Store, history: &History) -> Result<(), unum_history::Error> {
-    let unneeded: Vec<Unit> =
-        store.list().iter().filter(|info| !is_needed(store, history, info)).map(|info| info.unit).collect();
-    if !unneeded.is_empty() {
-        store.retain(|info| !unneeded.contains(&info.unit));
-    }
-    history.purges().try_for_each(|(table, through)| store.purge(table, through))
+fn is_indexed(history: &History, own: SampleRef) -> bool {
+    history.sample(own.id).is_some_and(|sample| SampleRef::from(sample) == own)
 }
 
-fn is_needed(store: &Store, history: &History, info: &UnitInfo) -> bool {
-    let ids = match info.unit {
-        Unit::Sample(id) => id..=id,
-        Unit::Block(block) => samples_of(block),
-    };
-    // The files are ahead of the index while a restart replays the log.
-    if *ids.end() > history.latest_id() {
-        return true;
-    }
-    let is_superseded = matches!(info.unit, Unit::Sample(id) if store.is_sealed(block_of(id)));
-    let is_readable = history.samples_in(ids).any(|sample| !sample.is_lost);
-    is_readable && !is_superseded && matches_index(info, history)
+/// Whether the index has a file's sample, or may get it. The files are ahead while a restart replays the log.
+pub(super) fn is_valid(history: &History, own: SampleRef) -> bool {
+    own.id > history.latest_id() || is_indexed(history, own)
 }
 
-/// The samples of the oldest finished block that is not sealed, if this replica has all of them.
+/// The samples of the next block to seal. A block with a lost sample stays open: if that sample's delta returns, it
+/// needs the files before it.
 fn next_to_seal(store: &Store, history: &History) -> Option<Vec<SampleRef>> {
-    let is_finished = |block: &u64| *samples_of(*block).end() <= history.latest_id();
-    history.blocks().into_iter().filter(|block| is_finished(block) && !store.is_sealed(*block)).find_map(|block| {
-        let samples = history.samples_in(samples_of(block)).filter(|sample| !sample.is_lost);
-        let samples: Vec<SampleRef> = samples.map(SampleRef::from).collect();
-        (!samples.is_empty() && samples.iter().all(|sample| store.has(*sample))).then_some(samples)
-    })
+    let finished = history.blocks().into_iter().filter(|block| !store.is_complete(*block)).find_map(|block| {
+        let samples = history.samples_in(samples_of(block)).map(SampleRef::from);
+        let samples: Vec<SampleRef> = samples.take_while(|sample| store.has(*sample)).collect();
+        (samples.len() as u64 == BLOCK_SAMPLES).then_some(samples)
+    });
+    finished.or_else(|| store.list().into_iter().find_map(|info| shared_samples(info, history)))
+}
+
+/// The samples to keep of a block whose other samples contradict the index. After a restore, a block from the old
+/// cluster can have samples from before and after the backup.
+fn shared_samples(info: UnitInfo, history: &History) -> Option<Vec<SampleRef>> {
+    // Two histories that have diverged never agree again.
+    let mut samples = info.samples;
+    samples.retain(|sample| sample.id <= history.latest_id());
+    if info.is_corrupt || is_indexed(history, *samples.last()?) {
+        return None;
+    }
+    samples.retain(|sample| is_indexed(history, *sample));
+    (!samples.is_empty()).then_some(samples)
 }
 
 /// Verifies the file that follows `previous`, and returns it. `None` starts the next pass.

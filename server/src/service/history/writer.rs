@@ -8,6 +8,7 @@ use unum_catalog::history::Sample;
 use unum_history::Writer;
 use unum_raft::AlarmKind;
 
+use super::space::Space;
 use super::{Error, HistoryService};
 
 pub(super) async fn run(service: HistoryService) {
@@ -20,7 +21,7 @@ pub(super) async fn run(service: HistoryService) {
         // A restart replays markers whose files exist.
         if let Some(sample) = state.history().latest().copied().filter(|sample| !service.store.has(sample.into())) {
             let started = Instant::now();
-            writer = match service.has_space(0) {
+            writer = match service.space().await.is_some_and(Space::fits_sample) || service.make_space().await {
                 true => write(&service, writer, sample, Arc::clone(&state)).await.map_err(|error| error.to_string()),
                 false => Err("the disk is nearly full".to_owned()),
             }

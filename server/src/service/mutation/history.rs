@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use unum_catalog::State;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::history::{self, History, block_of};
-use unum_proto::model::TableName;
+use unum_proto::model::{CONFIG_TABLE, FeatureLevel, TableName};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::{CreateBaseline, CreateSample, DropBaseline, HistoryChange};
@@ -20,6 +20,9 @@ use crate::service::query::Error;
 
 /// `CREATE SAMPLE` stops waiting this long before the statement's deadline, so that it can say why.
 const REPLY_MARGIN: Duration = Duration::from_millis(200);
+
+/// How often `CREATE SAMPLE` checks whether its sample is lost or the voters have changed.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The result of a statement.
 #[derive(Debug)]
@@ -66,20 +69,21 @@ pub async fn execute(
 
 async fn wait_for_quorum(author: &Author<'_>, service: &HistoryService, id: u64) -> Result<(), Error> {
     loop {
+        let now = Instant::now();
+        let until = (author.deadline - REPLY_MARGIN).clamp(now + PAUSE, now + RECHECK_INTERVAL);
+        if timeout_at(until, service.wait_for_quorum(id)).await.is_ok() {
+            return Ok(());
+        }
         if author.group.state_reader().newest().history().sample(id).is_none_or(|sample| sample.is_lost) {
             return Err(Error::ChangeRefused(format!(
                 "sample {id} is lost because no replica could store it; check SELECT * FROM alarms and try again"
             )));
-        }
-        if service.is_on_quorum(id).await {
-            return Ok(());
         }
         if Instant::now() + PAUSE + REPLY_MARGIN >= author.deadline {
             return Err(Error::ChangeUnknown(format!(
                 "sample {id} was taken, but a majority of the replicas has not written it yet"
             )));
         }
-        tokio::time::sleep(PAUSE).await;
     }
 }
 
@@ -128,12 +132,7 @@ fn warnings(before: &State, change: &Change) -> Vec<String> {
     let is_current = |name: &str| TableName::of_record(name).is_ok_and(|table| before.tables.contains_key(&table));
     let is_stored = |name: &str| history.tables().any(|table| table.as_str() == name);
     match change {
-        Change::Purge(table) if is_current(table) && !history.policy().excluded_tables.contains(table) => {
-            vec![format!(
-                "cluster_{table} still exists, so the next sample stores its current rows; to prevent that, use ALTER \
-             HISTORY EXCLUDE"
-            )]
-        }
+        Change::Purge(table) => purge_warnings(before, table, is_current(table)),
         Change::Alter(alter) => {
             let warning = |table: &String| match (is_stored(table), is_current(table)) {
                 (true, _) => Some(remains(&format!("cluster_{table}"), table)),
@@ -144,6 +143,34 @@ fn warnings(before: &State, change: &Change) -> Vec<String> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Names the places where a purge leaves values.
+fn purge_warnings(state: &State, table: &str, exists: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if exists && !state.history().policy().excluded_tables.iter().any(|excluded| excluded == table) {
+        warnings.push(format!(
+            "cluster_{table} still exists, so the next sample stores its current rows; to prevent that, use ALTER \
+             HISTORY EXCLUDE"
+        ));
+    }
+    if state.level() < FeatureLevel::V3 {
+        warnings.push(
+            "findings and past settings keep their values below feature level 3; run `unum upgrade finalize` and \
+             purge again"
+                .into(),
+        );
+    } else if table == CONFIG_TABLE && !state.config.changes.is_empty() {
+        warnings.push(
+            "a value set through SQL remains until it is replaced or RESET CONFIG removes it, and the audit log and \
+             the statement tables keep the text of SET CONFIG"
+                .into(),
+        );
+        warnings.extend(state.config.open.values().min().map(|change| {
+            format!("change {change} is in progress and keeps its values; wait for it or cancel it, and purge again")
+        }));
+    }
+    warnings
 }
 
 /// The warning for a DROP whose data remains in earlier samples.
@@ -168,6 +195,7 @@ pub fn warning_after(change: &CatalogChange, state: &State) -> Option<String> {
 
 fn remains(what: &str, table: &str) -> String {
     format!(
-        "{what} remains in earlier history samples until they expire; to delete it, run PURGE HISTORY OF cluster_{table}"
+        "{what} remains in earlier history samples until they expire, and in findings; to delete it, run \
+         PURGE HISTORY OF cluster_{table}"
     )
 }

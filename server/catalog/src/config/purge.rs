@@ -1,0 +1,49 @@
+//! Erases past setting values for `PURGE HISTORY OF cluster_config`, from feature level 3 on. Part of the data format.
+//!
+//! The records stay, because `IF REVISION`, change keys and enforcement depend on them. Desired values and changes in
+//! progress are not in the past, and are left alone.
+
+use unum_proto::model::{ChangeId, MASK};
+use unum_proto::stored::TargetDetails;
+
+use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Setting, Target, TargetState};
+use crate::apply::Transition;
+
+/// Replaces a text that may quote a value.
+const PURGED: &str = "(purged)";
+
+impl Transition<'_> {
+    pub(crate) fn purge_config(&mut self) {
+        let config = self.state.config.clone();
+        for (node, spans) in &config.spans {
+            for ((key, from), span) in spans.iter().filter(|(_, span)| span.value.is_some()) {
+                let span = ConfigSpan { value: Some(MASK.into()), ..ConfigSpan::clone(span) };
+                self.put_config(ConfigRecordKey::Span(Setting::new(node, key), *from), Some(ConfigRecord::Span(span)));
+            }
+        }
+        for (id, change) in &config.changes {
+            let targets = || config.targets.get(id).into_iter().flatten();
+            if targets().any(|(_, target)| target.state.is_open()) {
+                continue;
+            }
+            let change = ConfigChange { statement: PURGED.into(), ..ConfigChange::clone(change) };
+            self.put_config(ConfigRecordKey::Change(*id), Some(ConfigRecord::Change(change)));
+            targets().for_each(|(setting, target)| self.purge_target(*id, setting, Target::clone(target)));
+        }
+    }
+
+    fn purge_target(&mut self, id: ChangeId, setting: &Setting, mut target: Target) {
+        // A rollback treats a masked value as unknown, and is refused.
+        (target.old, target.before) = (target.old.is_some().then(|| MASK.into()), None);
+        if self.state.config.desired_of(setting).is_none_or(|desired| desired.change != id) {
+            target.value = MASK.into();
+        }
+        if let TargetState::Decided(outcome) = &mut target.state {
+            *outcome = outcome.clone().map_why(|_| PURGED.into());
+        }
+        self.put_config(ConfigRecordKey::Target(id, setting.clone()), Some(ConfigRecord::Target(target)));
+        if let Some(details) = self.state.target_details(id, setting).cloned() {
+            self.put_details(id, setting, TargetDetails { warning: None, ..details });
+        }
+    }
+}
