@@ -40,6 +40,10 @@ pub struct Advertised {
 #[derive(Debug, Clone, Default)]
 pub struct PeerMonitor(Arc<Mutex<Shared>>);
 
+// Part of the released API. Each update is a single assignment, so a panic leaves no partial state.
+impl std::panic::UnwindSafe for PeerMonitor {}
+impl std::panic::RefUnwindSafe for PeerMonitor {}
+
 /// Whether each of a replica's alert destinations accepts deliveries, by destination ID.
 pub(crate) type Destinations = BTreeMap<u64, bool>;
 
