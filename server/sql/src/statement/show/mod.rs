@@ -21,7 +21,9 @@ use crate::Error;
 use crate::mysql::{expr, rewrite};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::dialect::Dialected;
-use crate::syntax::names::{DEFAULT_SCHEMA, current_schema, known_schema, last_part, listed_schema, schema_of};
+use crate::syntax::names::{
+    DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, current_schema, known_schema, last_part, listed_schema, schema_of,
+};
 use crate::variables::Context;
 
 /// What a SHOW is about, and which of its rows are shown.
@@ -164,13 +166,15 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
 fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
     let name = last_part(table)?;
     let schema = schema_of(table, context.session());
+    // Only one of this table's two names is listed.
+    let name = if schema == DEFAULT_SCHEMA && name == NODE_INFO { NODE_INFOS } else { &name };
     let mut nothing = parse_text("SELECT 1 FROM shown WHERE false")?;
     put_table(&mut nothing, "shown", table);
     let Ast::Query(subquery) = nothing else {
         return Err(Error::Internal("the rewritten SHOW statement is not a query".into()));
     };
     let none = Expr::Exists { subquery, negated: true };
-    Ok(and(and(is("table_schema", &schema), is("table_name", &name)), none))
+    Ok(and(and(is("table_schema", &schema), is("table_name", name)), none))
 }
 
 fn put_table(statement: &mut Ast, placeholder: &str, table: &ObjectName) {
