@@ -159,6 +159,7 @@ async fn push(
     if let Some(TableRefusal { table, why }) = ack.refused.into_iter().find(|refused| !refused.table.is_empty()) {
         return Err(Error::Refused(format!("table {table}: {why}")));
     }
+    own.log.set_redaction(own.settings.redacts_statements());
     let running = push_changed(&own.group, own.log.running_table(), publisher, running).await;
     if history.at.is_some_and(|at| at.elapsed() < HISTORY_INTERVAL) {
         return running;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use arrow::array::ArrayRef;
 use arrow::datatypes::Fields;
 
+use crate::columns::CELL_BYTES;
 use crate::file::UnitFile;
 use crate::index::{Index, Series};
-use crate::{Result, chunk};
+use crate::{Reservation, Result, chunk};
 
 #[derive(Debug)]
 pub(crate) struct Cursor {
@@ -22,6 +23,10 @@ pub(crate) struct Cursor {
     /// The records in `columns`.
     decoded: Range<u64>,
     columns: Vec<ArrayRef>,
+    /// Accounts for `columns`.
+    memory: Reservation,
+    /// The expected limit of the strings in a decoded chunk. Files do not record their size.
+    string_bytes_max: usize,
 }
 
 impl Cursor {
@@ -32,6 +37,8 @@ impl Cursor {
         series: fn(&Index) -> &Series,
         fields: &Fields,
         last_node: Option<usize>,
+        memory: &Reservation,
+        string_bytes_max: usize,
     ) -> Self {
         Self {
             file: Arc::clone(file),
@@ -42,6 +49,8 @@ impl Cursor {
             end: last_node.map_or(0, |node| series(index).rows_of(node).end),
             decoded: 0..0,
             columns: Vec::new(),
+            memory: memory.new_empty(),
+            string_bytes_max,
         }
     }
 
@@ -74,9 +83,15 @@ impl Cursor {
         let chunks = &(self.series)(&self.index).chunks;
         let chunk = &chunks[chunks.partition_point(|chunk| chunk.rows.end <= rows.start)];
         let rows = rows.start..rows.end.min(chunk.rows.end);
+        (self.decoded, self.columns) = Default::default();
+        // Verifying the frames copies the encoded bytes.
+        let encoded_bytes = 2 * (chunk.bytes.end - chunk.bytes.start) as usize;
+        let cell_bytes = CELL_BYTES * self.fields.len() * (rows.end - rows.start) as usize;
+        self.memory.resize(encoded_bytes + cell_bytes + self.string_bytes_max)?;
         let encoded = self.file.read(self.section_offset + chunk.bytes.start..self.section_offset + chunk.bytes.end)?;
         let within = (rows.start - chunk.rows.start) as usize..(rows.end - chunk.rows.start) as usize;
         self.columns = chunk::decode(encoded, &self.fields, within).map_err(|error| self.file.corrupt(error))?;
+        self.memory.resize(self.columns.iter().map(|column| column.get_buffer_memory_size()).sum())?;
         self.decoded = rows;
         Ok(())
     }

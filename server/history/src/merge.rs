@@ -11,7 +11,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
-use unum_proto::model::{Column, NodeKey};
+use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::columns::{
     CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, Version, row_fields, row_lifetime,
@@ -21,7 +21,10 @@ use crate::cursor::Cursor;
 use crate::diff::RowHash;
 use crate::index::Index;
 use crate::units::{Source, Span};
-use crate::{Error, NodeFilter, Result, Store};
+use crate::{Error, NodeFilter, Reservation, Result, Store, seal, writer};
+
+/// The memory for replaying one stored row of an open block, estimated.
+const REPLAY_ROW_BYTES: usize = 100;
 
 /// Some row versions of one node.
 #[derive(Debug)]
@@ -40,6 +43,7 @@ pub(crate) struct SpanReader {
     /// The selected nodes that have not been read, in descending order.
     nodes: Vec<NodeKey>,
     parts: Vec<Part>,
+    replay_memory: Reservation,
 }
 
 #[derive(Debug)]
@@ -58,14 +62,23 @@ impl Part {
 }
 
 impl SpanReader {
-    /// Opens a span to read some columns, or all if `columns` is `None`.
-    pub(crate) fn open(store: &Store, span: Span, columns: Option<&[String]>, filter: &NodeFilter) -> Result<Self> {
+    /// Opens a span to read some columns, or all if `columns` is `None`. Buffers use the budget of `memory`.
+    pub(crate) fn open(
+        store: &Store,
+        span: Span,
+        columns: Option<&[String]>,
+        filter: &NodeFilter,
+        memory: &Reservation,
+    ) -> Result<Self> {
         let indexes = span.sources.iter().map(|source| store.indexes().get(&source.file, source.position));
         let indexes = indexes.collect::<Result<Vec<_>>>()?;
         let schema = Arc::clone(&indexes[0].schema);
         let is_requested = |column: &&Column| columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()));
         let columns: Vec<Column> = schema.columns.iter().filter(is_requested).cloned().collect();
         let fields = row_fields(&columns);
+        let has_strings = columns.iter().any(|column| matches!(column.data_type, DataType::Text | DataType::Bytes));
+        let chunk_bytes = if span.sources[0].is_sealed() { seal::CHUNK_BYTES_MAX } else { writer::CHUNK_BYTES_MAX };
+        let string_bytes = if has_strings { chunk_bytes } else { 0 };
 
         let mut nodes = BTreeSet::new();
         let mut previous: &[NodeKey] = &[];
@@ -80,15 +93,16 @@ impl SpanReader {
             let last = nodes.last().and_then(|last| index.nodes.partition_point(|node| node <= last).checked_sub(1));
             let section = (&source.file, source.position);
             Part {
-                readings: Cursor::new(section, index, |index| &index.readings, &READING_FIELDS, last),
-                rows: Cursor::new(section, index, |index| &index.rows, &fields, last),
-                changes: Cursor::new(section, index, |index| &index.changes, &CHANGE_FIELDS, last),
+                readings: Cursor::new(section, index, |index| &index.readings, &READING_FIELDS, last, memory, 0),
+                rows: Cursor::new(section, index, |index| &index.rows, &fields, last, memory, string_bytes),
+                changes: Cursor::new(section, index, |index| &index.changes, &CHANGE_FIELDS, last, memory, 0),
                 index: Arc::clone(index),
                 source,
             }
         });
         let parts = parts.collect();
-        Ok(Self { schema, samples: span.samples.into(), columns, nodes: nodes.into_iter().rev().collect(), parts })
+        let nodes = nodes.into_iter().rev().collect();
+        Ok(Self { schema, samples: span.samples.into(), columns, nodes, parts, replay_memory: memory.new_empty() })
     }
 
     /// Returns the next node that has readings in the requested samples.
@@ -165,6 +179,7 @@ impl SpanReader {
                 emit(Slice { versions, columns: own.collect::<Result<_, _>>().map_err(Error::encoding)? })
             })?;
         }
+        self.replay_memory.free();
         self.check_counts(node, readings, &growth)
     }
 
@@ -187,6 +202,8 @@ impl SpanReader {
 
     /// Returns the last sample of each stored row of a node in an open block, in the order of the parts.
     fn replay(&mut self, node: &NodeKey) -> Result<Vec<Option<u64>>> {
+        let rows: u64 = self.parts.iter().filter_map(|part| Some(part.rows.count(part.position_of(node)?))).sum();
+        self.replay_memory.resize(rows as usize * REPLAY_ROW_BYTES)?;
         let mut replay = Replay::default();
         for part in &mut self.parts {
             let (file, section) = (&part.source.file, part.source.section());

@@ -7,16 +7,22 @@ use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
 use crate::columns::{Reading, value};
 use crate::merge::SpanReader;
-use crate::{Error, NodeFilter, Result, SampleRef, Store, node_of, nodes_table};
+use crate::{Error, NodeFilter, Reservation, Result, SampleRef, Store, node_of, nodes_table};
 
 /// The memory of a packed row besides its values.
 const ROW_BYTES: usize = size_of::<u32>();
+
+/// The peak memory of packed rows relative to their size: their buffer grows by doubling.
+const GROWTH_FACTOR: usize = 2;
+
+/// The memory of a record besides its rows, estimated.
+const RECORD_BYTES: usize = 512;
 
 impl Store {
     /// Returns the records of the selected nodes and of their rows in some tables, in the order for `State::restore`.
     ///
     /// Queries show the same rows and provenance for the restored state as for the sampled one, but possibly in another
-    /// order. Values have the types of the sample's schema.
+    /// order. Values have the types of the sample's schema. `memory` grows to account for the records.
     ///
     /// # Errors
     /// If the sample is missing, is corrupt or lacks a table, or if the rows take more than `bytes_max` of memory.
@@ -26,6 +32,7 @@ impl Store {
         tables: &[TableName],
         nodes: &NodeFilter,
         bytes_max: usize,
+        memory: &mut Reservation,
     ) -> Result<Vec<(RecordKey, Record)>> {
         let nodes_table = nodes_table();
         let pushed: BTreeSet<&TableName> = tables.iter().filter(|table| **table != nodes_table).collect();
@@ -37,15 +44,17 @@ impl Store {
         let (mut records, mut bytes) = (Vec::new(), 0);
         for span in spans.into_iter().flatten() {
             let table = span.table().name.clone();
-            let mut reader = SpanReader::open(self, span, None, nodes)?;
+            let mut reader = SpanReader::open(self, span, None, nodes, memory)?;
             if table != nodes_table {
                 records.push((RecordKey::Schema(table.clone()), Record::Schema(KnownSchema::clone(&reader.schema))));
             }
             while let Some((node, readings)) = reader.next_node()? {
                 let rows = NodeRows::read(&mut reader, &node, &readings, |row_bytes| {
                     bytes += row_bytes;
-                    let too_large = || Error::TooLarge { table: table.clone(), limit: bytes_max };
-                    (bytes <= bytes_max).then_some(()).ok_or_else(too_large)
+                    if bytes > bytes_max {
+                        return Err(Error::TooLarge { table: table.clone(), limit: bytes_max });
+                    }
+                    Ok(memory.grow_to(GROWTH_FACTOR * bytes + RECORD_BYTES * records.len())?)
                 })?;
                 if table == nodes_table {
                     let record = node_of(&node, &rows.snapshot.finish().to_rows().concat())?;

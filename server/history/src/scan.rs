@@ -11,7 +11,7 @@ use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 use crate::columns::{self, Reading, Version};
 use crate::merge::SpanReader;
 use crate::units::Span;
-use crate::{Error, Result, SampleRef, Store};
+use crate::{Budget, Error, Reservation, Result, SampleRef, Store};
 
 const NODE_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 
@@ -36,12 +36,22 @@ pub struct ScanRequest {
     pub with_rows: bool,
     /// The memory limit of one [`NodeHistory`].
     pub node_bytes_max: usize,
+    /// Accounts for the scan's buffers and results.
+    pub budget: Option<Arc<dyn Budget>>,
 }
 
 impl ScanRequest {
     /// Requests the row versions of all nodes, without any columns.
     pub fn new(table: TableName, samples: Vec<SampleRef>) -> Self {
-        Self { table, samples, columns: Vec::new(), nodes: None, with_rows: true, node_bytes_max: NODE_BYTES_DEFAULT }
+        Self {
+            table,
+            samples,
+            columns: Vec::new(),
+            nodes: None,
+            with_rows: true,
+            node_bytes_max: NODE_BYTES_DEFAULT,
+            budget: None,
+        }
     }
 }
 
@@ -54,7 +64,7 @@ impl fmt::Debug for ScanRequest {
 }
 
 /// One node's table over a span: the requested samples of one block that share a schema version.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct NodeHistory {
     /// The node.
     pub node: NodeKey,
@@ -68,6 +78,8 @@ pub struct NodeHistory {
     pub versions: Vec<Version>,
     /// The requested columns, with one value per version. A column that the schema lacks is a `NullArray`.
     pub columns: Vec<ArrayRef>,
+    /// Accounts for `versions` and `columns`, and for a copy, so that other reads cannot take the memory to process them.
+    pub memory: Reservation,
 }
 
 impl NodeHistory {
@@ -128,7 +140,9 @@ impl Scan {
             }
             self.reader = None;
             let Some(span) = self.spans.next() else { return Ok(None) };
-            self.reader = Some(SpanReader::open(&self.store, span, Some(&self.request.columns), &self.request.nodes)?);
+            let ScanRequest { columns, nodes, budget, .. } = &self.request;
+            let memory = Reservation::new(budget.clone());
+            self.reader = Some(SpanReader::open(&self.store, span, Some(columns), nodes, &memory)?);
         }
     }
 }
@@ -153,12 +167,15 @@ fn read_node(
 ) -> Result<NodeHistory> {
     let limit = request.node_bytes_max.min(NODE_BYTES_MAX);
     let (mut versions, mut slices, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut memory = Reservation::new(request.budget.clone());
     if request.with_rows {
         reader.versions(&node, &readings, |slice| {
             bytes += columns::memory_bytes(&slice.columns) + size_of_val(slice.versions.as_slice());
             if bytes > limit {
                 return Err(Error::TooLarge { table: request.table.clone(), limit });
             }
+            // Concatenation copies the slices.
+            memory.resize(2 * bytes)?;
             versions.extend(slice.versions);
             slices.push(slice.columns);
             Ok(())
@@ -175,5 +192,5 @@ fn read_node(
         }
     });
     let (schema, samples, columns) = (Arc::clone(&reader.schema), Arc::clone(&reader.samples), columns.collect());
-    Ok(NodeHistory { node, schema, samples, readings, versions, columns })
+    Ok(NodeHistory { node, schema, samples, readings, versions, columns, memory })
 }

@@ -6,7 +6,7 @@ use unum_catalog::rbac::Denied;
 
 use crate::error_messages;
 use crate::error_messages::OUT_OF_RANGE;
-use crate::exec::memory::SHARED_EXHAUSTED;
+use crate::exec::memory::{SHARED_EXHAUSTED, exhausted};
 
 /// Why a statement has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -126,6 +126,12 @@ impl From<ParserError> for Error {
             ParserError::RecursionLimitExceeded => "the statement is nested too deeply".to_owned(),
         };
         Self::Syntax(format!("syntax error: {what}"))
+    }
+}
+
+impl From<unum_history::Refused> for Error {
+    fn from(refused: unum_history::Refused) -> Self {
+        exhausted(refused).into()
     }
 }
 

@@ -43,7 +43,8 @@ pub mod watch;
 pub use engine::{Asked, Engine, KeptLookup, LookedUp, Request};
 pub use error::{Error, Mistake, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
-pub use exec::memory::{QueryMemory, SharedMemory};
+pub use exec::memory::QueryMemory;
+pub use exec::shared_memory::SharedMemory;
 pub use limits::Limits;
 pub use mysql::{running, warnings};
 #[doc(hidden)]

@@ -17,7 +17,7 @@ use unum_proto::model::{
 use unum_server::service::builtin_tables::conformed;
 use unum_sql::{
     Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, QueryMemory, Read, Reader,
-    ReplicaRow, Request, Rows, SYSTEM_TABLES, View, with_values,
+    ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, View, with_values,
 };
 
 use super::harness;
@@ -199,7 +199,7 @@ impl Fixture {
         Ok(Some(answer))
     }
 
-    fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         Arc::new(View {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
@@ -211,6 +211,18 @@ impl Fixture {
             limits: self.engine.limits(&self.session),
             reader: Reader::new(self.rights.clone()),
         })
+    }
+
+    /// Starts a query that uses `memory`.
+    pub(crate) async fn stream(&self, sql: &str, memory: &Arc<QueryMemory>) -> Result<RowStream, Error> {
+        let own = "unum/unum_1";
+        let request =
+            Request { sql, parameters: &[], session: &self.session, own, user: &self.user, query_id: 7.into() };
+        let Action::Read(read) = self.engine.prepare(&request)?.action else { panic!("{sql} is not a query") };
+        let Rows::Stream(rows) = self.engine.execute(&read, self.view(), memory).await?.rows else {
+            panic!("{sql} is a lookup")
+        };
+        Ok(rows)
     }
 
     /// What SET has evaluated.

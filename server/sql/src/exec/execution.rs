@@ -128,7 +128,7 @@ impl Tally {
 }
 
 /// Bytes of these rows alone: batches of a join share buffers, which would count many times.
-fn result_bytes(columns: &[ArrayRef]) -> Result<usize, Error> {
+pub(crate) fn result_bytes(columns: &[ArrayRef]) -> Result<usize, Error> {
     let bytes = |column: &ArrayRef| match column.data_type() {
         DataType::Utf8 => {
             let offsets = column.as_string::<i32>().value_offsets();

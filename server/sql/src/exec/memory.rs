@@ -1,66 +1,34 @@
-//! Per-query memory pool: limit, peak usage and cancellation. Also tracks the budget shared by a replica's queries.
+//! Per-query memory pool: limit, peak usage and cancellation.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use datafusion::common::resources_err;
-use datafusion::error::Result;
+use datafusion::common::internal_datafusion_err;
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{
     GreedyMemoryPool, MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation, TrackConsumersPool,
 };
 use tokio_util::sync::CancellationToken;
+use unum_history::{Budget, Refused};
+
+use super::shared_memory::{Account, SharedMemory};
 
 /// Consumers named in an error of a query that needs too much.
 const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
-/// What the queries of a replica hold together.
-#[derive(Debug, Default)]
-pub struct SharedMemory {
-    held: AtomicUsize,
-    max: AtomicUsize,
+/// Converts a refusal to the error that DataFusion's operators expect.
+pub(crate) fn exhausted(refused: Refused) -> DataFusionError {
+    DataFusionError::ResourcesExhausted(refused.to_string())
 }
 
-impl SharedMemory {
-    /// At most so many bytes, which may change.
-    pub fn new(bytes_max: usize) -> Self {
-        Self { held: AtomicUsize::new(0), max: AtomicUsize::new(bytes_max) }
-    }
-
-    /// At most so many from now on. What is held stays so.
-    pub fn set_max(&self, bytes_max: usize) {
-        self.max.store(bytes_max, Ordering::Relaxed);
-    }
-
-    /// What is held now.
-    pub fn bytes(&self) -> usize {
-        self.held.load(Ordering::Relaxed)
-    }
-
-    /// What may be held.
-    pub fn max(&self) -> usize {
-        self.max.load(Ordering::Relaxed)
-    }
-
-    fn take(&self, bytes: usize) {
-        self.held.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    fn try_take(&self, bytes: usize) -> Result<()> {
-        let (held, max) = (self.held.fetch_add(bytes, Ordering::Relaxed), self.max.load(Ordering::Relaxed));
-        if held.saturating_add(bytes) > max {
-            self.give(bytes);
-            return resources_err!("{SHARED_EXHAUSTED} {held} of {max} bytes in use");
-        }
-        Ok(())
-    }
-
-    fn give(&self, bytes: usize) {
-        self.held.fetch_sub(bytes, Ordering::Relaxed);
-    }
+/// The account of the query that a task belongs to.
+pub(crate) fn account_of(context: &TaskContext) -> Result<Arc<Account>> {
+    let memory = context.memory_pool().downcast_ref::<QueryMemory>();
+    memory.map(|memory| Arc::clone(&memory.account)).ok_or_else(|| internal_datafusion_err!("the scan has no query"))
 }
 
-/// How the error begins that names all queries of a replica, and not the one that meets it.
+/// The start of the message of [`Refused::Exhausted`].
 pub(crate) const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
 
 /// What a query's operators hold. It gives no more once the query is ended: an operator that does not yield stops
@@ -68,9 +36,7 @@ pub(crate) const SHARED_EXHAUSTED: &str = "query memory limit reached on this re
 #[derive(Debug)]
 pub struct QueryMemory {
     pool: TrackConsumersPool<GreedyMemoryPool>,
-    shared: Arc<SharedMemory>,
-    peak: AtomicUsize,
-    ended: CancellationToken,
+    pub(crate) account: Arc<Account>,
 }
 
 impl QueryMemory {
@@ -81,22 +47,27 @@ impl QueryMemory {
 
     /// The same beside other queries, which have one memory together.
     pub fn sharing(bytes_max: usize, ended: CancellationToken, shared: Arc<SharedMemory>) -> Arc<Self> {
-        let pool = TrackConsumersPool::new(GreedyMemoryPool::new(bytes_max), CONSUMERS_NAMED);
-        Arc::new(Self { pool, shared, peak: AtomicUsize::new(0), ended })
+        Self::with_account(bytes_max, Account::new(shared, None, ended))
+    }
+
+    /// Like [`Self::sharing`], within one user's share.
+    #[doc(hidden)]
+    pub fn of_user(bytes_max: usize, ended: CancellationToken, shared: Arc<SharedMemory>, user: String) -> Arc<Self> {
+        Self::with_account(bytes_max, Account::new(shared, Some(user), ended))
+    }
+
+    fn with_account(bytes_max: usize, account: Arc<Account>) -> Arc<Self> {
+        Arc::new(Self { pool: TrackConsumersPool::new(GreedyMemoryPool::new(bytes_max), CONSUMERS_NAMED), account })
     }
 
     /// The most that was held at one time.
     pub fn peak_bytes(&self) -> usize {
-        self.peak.load(Ordering::Relaxed)
+        self.account.peak_bytes()
     }
 
     /// What is held now.
     pub fn bytes(&self) -> usize {
-        self.pool.reserved()
-    }
-
-    fn note_peak(&self) {
-        self.peak.fetch_max(self.pool.reserved(), Ordering::Relaxed);
+        self.account.bytes()
     }
 }
 
@@ -120,27 +91,18 @@ impl MemoryPool for QueryMemory {
     }
 
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {
-        self.shared.take(additional);
+        self.account.force(additional);
         self.pool.grow(reservation, additional);
-        self.note_peak();
     }
 
     fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
         self.pool.shrink(reservation, shrink);
-        self.shared.give(shrink);
+        self.account.release(shrink);
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
-        if self.ended.is_cancelled() {
-            return resources_err!("the query was cancelled");
-        }
-        self.shared.try_take(additional)?;
-        if let Err(error) = self.pool.try_grow(reservation, additional) {
-            self.shared.give(additional);
-            return Err(error);
-        }
-        self.note_peak();
-        Ok(())
+        self.pool.try_grow(reservation, additional)?;
+        self.account.reserve(additional).map_err(exhausted).inspect_err(|_| self.pool.shrink(reservation, additional))
     }
 
     fn reserved(&self) -> usize {
@@ -169,6 +131,7 @@ mod tests {
         assert!(!own.contains(SHARED_EXHAUSTED), "{own}");
         let of_all = more.try_grow(40).unwrap_err().to_string();
         assert!(of_all.contains("query memory limit reached on this replica: 70 of 100 bytes"), "{of_all}");
+        assert!(of_all.contains(SHARED_EXHAUSTED), "{of_all}");
         more.try_grow(30).unwrap();
         assert_eq!(shared.bytes(), 100);
         drop((held, more));

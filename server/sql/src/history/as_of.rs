@@ -11,11 +11,12 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Came, Record, RecordKey, Snapshot, State};
-use unum_history::{ScanRequest, Store};
+use unum_history::{Reservation, ScanRequest, Store};
 use unum_proto::model::TableName;
 
 use super::samples::{self, Point};
 use super::{Past, files};
+use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 use crate::tables::unum::nodes;
@@ -84,12 +85,14 @@ pub(crate) async fn view_at(
     point: Point,
     tables: Vec<(String, String)>,
     memory: MemoryReservation,
+    account: &Arc<Account>,
 ) -> Result<View, Error> {
     let sample = samples::at(view.state.history(), point)?;
     let needed = Needed::of(view, &sample, tables)?;
     let store = files::store(view, &[sample]).await?;
-    let current = Arc::clone(view);
-    let past = files::blocking(move || load(&store, &current, &sample, &needed)).await??;
+    let (current, reader) = (Arc::clone(view), Arc::clone(account));
+    let (past, loading) = files::blocking(account, move || load(&store, &current, &sample, &needed, &reader)).await??;
+    drop(loading);
     memory.try_grow(usize::try_from(past.bytes()).unwrap_or(usize::MAX).saturating_mul(MEMORY_FACTOR))?;
     let mut state = State::clone(&view.state);
     (state.nodes, state.tables) = (past.nodes, past.tables);
@@ -99,9 +102,17 @@ pub(crate) async fn view_at(
     Ok(view.with_past(Arc::new(state), Past { as_of: Some(sample), _memory: Some(memory), ..Past::default() }))
 }
 
-fn load(store: &Store, view: &View, sample: &Sample, needed: &Needed) -> Result<State, Error> {
+/// Returns the state, and the reservation that accounts for it.
+fn load(
+    store: &Store,
+    view: &View,
+    sample: &Sample,
+    needed: &Needed,
+    account: &Arc<Account>,
+) -> Result<(State, Reservation), Error> {
+    let mut memory = account.reservation();
     let loaded: Vec<TableName> = needed.loaded.iter().cloned().collect();
-    let mut records = store.records(sample.into(), &loaded, &None, view.limits.memory_bytes)?;
+    let mut records = store.records(sample.into(), &loaded, &None, view.limits.memory_bytes, &mut memory)?;
     for table in &needed.streamed {
         let version = view.state.history().schema_at(table, sample.id);
         records.extend(
@@ -109,6 +120,7 @@ fn load(store: &Store, view: &View, sample: &Sample, needed: &Needed) -> Result<
         );
         let mut request = ScanRequest::new(table.clone(), vec![sample.into()]);
         request.with_rows = false;
+        request.budget = Some(Arc::clone(account) as _);
         for item in store.scan(request)? {
             let item = item?;
             for reading in &item.readings {
@@ -119,5 +131,6 @@ fn load(store: &Store, view: &View, sample: &Sample, needed: &Needed) -> Result<
         }
     }
     State::restore(sample.revision, records)
+        .map(|state| (state, memory))
         .map_err(|why| Error::Internal(format!("sample {} is inconsistent: {why}", sample.id)))
 }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use tokio::sync::OwnedSemaphorePermit;
 use unum_catalog::history::Sample;
 use unum_catalog::rbac::Seen;
 use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, Store};
 use unum_proto::model::{NodeKey, TableName};
 
 use crate::Error;
+use crate::exec::shared_memory::Account;
 use crate::tables::view::View;
 
 impl From<unum_history::Error> for Error {
@@ -16,6 +18,7 @@ impl From<unum_history::Error> for Error {
             unum_history::Error::TooLarge { .. } => {
                 Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {error}"))
             }
+            unum_history::Error::Refused(refused) => refused.into(),
             unum_history::Error::NotStored { .. } => Self::Invalid(error.to_string()),
             unum_history::Error::Invalid(_) => Self::Internal(error.to_string()),
             // Another replica has its own copy.
@@ -52,14 +55,35 @@ pub(super) fn only(nodes: Vec<NodeKey>) -> NodeFilter {
     Some(Arc::new(move |node: &NodeKey| nodes.binary_search(node).is_ok()))
 }
 
-pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| Error::Internal(format!("reading history failed: {error}")))
+/// Runs `work` on a blocking thread once the query's user has a permit, unless the query has ended by then.
+pub(super) async fn blocking<T: Send + 'static>(
+    account: &Arc<Account>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let (permits, account) = (account.file_reads(), Arc::clone(account));
+    let run = move |permit: OwnedSemaphorePermit| async move {
+        account.check_running()?;
+        let work = move || {
+            let _permit = permit;
+            work()
+        };
+        tokio::task::spawn_blocking(work).await.map_err(failed)
+    };
+    if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
+        return run(permit).await;
+    }
+    // A query that waits for a slow client is not polled, and would keep a permit that it was granted meanwhile.
+    tokio::spawn(async move { run(permits.acquire_owned().await.map_err(failed)?).await }).await.map_err(failed)?
+}
+
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::Internal(format!("reading history failed: {error}"))
 }
 
 /// The next item of a scan. Leaves `None` in `scan` at its end.
-pub(super) async fn next(scan: &mut Option<Scan>) -> Result<Option<NodeHistory>, Error> {
+pub(super) async fn next(account: &Arc<Account>, scan: &mut Option<Scan>) -> Result<Option<NodeHistory>, Error> {
     let Some(mut running) = scan.take() else { return Ok(None) };
-    let (item, running) = blocking(move || (running.next(), running)).await?;
+    let (item, running) = blocking(account, move || (running.next(), running)).await?;
     let item = item.transpose()?;
     *scan = item.is_some().then_some(running);
     Ok(item)

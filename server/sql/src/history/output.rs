@@ -1,5 +1,7 @@
 //! Result rows as references into a timeline, and their conversion to Arrow.
 
+use std::ops::Range;
+
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
 use unum_catalog::Came;
@@ -30,26 +32,30 @@ pub(super) struct Events {
 }
 
 impl Events {
+    /// Builds one column of a non-empty range of the rows.
     pub(super) fn column(
         &self,
+        range: Range<usize>,
         timeline: &Timeline,
         origin: Origin,
         column_type: ColumnType,
     ) -> Result<ArrayRef, Error> {
+        let rows = &self.rows[range.clone()];
         let stored = |column: usize, row: fn(&Event) -> Option<RowId>| {
             let values = timeline.columns[column].as_ref();
             let values = values.ok_or_else(|| Error::Internal("a history column was not read".into()))?;
-            take(values, &self.rows.iter().map(row).collect::<UInt32Array>(), None).map_err(arrow_failed)
+            take(values, &rows.iter().map(row).collect::<UInt32Array>(), None).map_err(arrow_failed)
         };
         match origin {
             Origin::Stored(column) => stored(column, |event| event.new.or(event.old)),
             Origin::Old(column) => stored(column, |event| event.old),
             Origin::New(column) => stored(column, |event| event.new),
             Origin::Increase(counter) => {
-                let counters = self.increases.len().checked_div(self.rows.len()).unwrap_or(1);
-                Ok(column_type.build(self.increases.iter().copied().skip(counter).step_by(counters)))
+                let counters = self.increases.len() / self.rows.len();
+                let increases = &self.increases[range.start * counters..range.end * counters];
+                Ok(column_type.build(increases.iter().copied().skip(counter).step_by(counters)))
             }
-            _ => Ok(column_type.build(self.rows.iter().map(|event| value(timeline, event, origin)))),
+            _ => Ok(column_type.build(rows.iter().map(|event| value(timeline, event, origin)))),
         }
     }
 }

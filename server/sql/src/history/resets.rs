@@ -3,6 +3,7 @@
 //! A counter that was reset can overtake its old value between two samples, so a decrease alone is not enough.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use unum_history::{NodeHistory, Reading, ScanRequest, Store};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
@@ -10,6 +11,7 @@ use unum_proto::model::{NodeKey, TableName, ValueRef};
 use super::files;
 use super::functions::is_stored;
 use crate::Error;
+use crate::exec::shared_memory::Account;
 use crate::tables::view::View;
 
 /// Uptimes are whole seconds, and are read shortly before the reading's time.
@@ -94,6 +96,7 @@ impl Markers {
 pub(super) async fn find(
     view: &View,
     store: &Store,
+    account: &Arc<Account>,
     request: &ScanRequest,
 ) -> Result<HashMap<NodeKey, Vec<Reset>>, Error> {
     let history = view.state.history();
@@ -108,9 +111,10 @@ pub(super) async fn find(
     markers_request.columns = vec!["name".to_owned(), "value".to_owned()];
     markers_request.nodes.clone_from(&request.nodes);
     markers_request.node_bytes_max = request.node_bytes_max;
+    markers_request.budget.clone_from(&request.budget);
     let mut scan = Some(store.scan(markers_request)?);
     let mut latest: HashMap<NodeKey, Markers> = HashMap::new();
-    while let Some(item) = files::next(&mut scan).await? {
+    while let Some(item) = files::next(account, &mut scan).await? {
         let mut before = latest.remove(&item.node);
         for now in markers(&item) {
             let found = before.iter().flat_map(|before| now.resets_since(before));

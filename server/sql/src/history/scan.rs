@@ -13,7 +13,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
-use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, ScanRequest, Store};
+use unum_history::{NodeFilter, NodeHistory, Reservation, SampleRef, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, Row, ValueRef};
 
 use super::deltas::Deltas;
@@ -23,8 +23,10 @@ use super::pruning::Pruning;
 use super::resets::{self, Reset};
 use super::table::{Function, HistoryTable, Origin, is_nodes};
 use super::timeline::{Carry, RowId, Timeline, arrow_failed};
-use super::{changes, files};
+use super::{changes, column, files};
 use crate::Error;
+use crate::exec::batches::{BATCHES_IN_FLIGHT, rows_per_batch};
+use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::tables::unum::nodes;
 use crate::tables::view::View;
@@ -32,9 +34,8 @@ use crate::tables::view::View;
 /// Nodes whose last rows are kept at the same time.
 const GROUP_NODES: usize = 32;
 
-/// A batch ends with the first sample that takes it past one of these limits.
-const BATCH_ROWS: usize = 8192;
-const BATCH_BYTES: usize = 4 * 1024 * 1024;
+/// The size of a result cell without the contents of a stored string, estimated.
+const CELL_BYTES: usize = 8;
 
 /// Bookkeeping per row version, estimated.
 const ROW_OVERHEAD_BYTES: usize = 96;
@@ -53,7 +54,9 @@ pub(crate) struct Request {
     pub(crate) schema: SchemaRef,
     /// A condition on them, for pruning. The result can include rows that do not match.
     pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,
+    /// Accounts for the current timeline and the carries.
     pub(crate) memory: MemoryReservation,
+    pub(crate) account: Arc<Account>,
 }
 
 pub(crate) fn run(request: Request) -> impl Stream<Item = Result<RecordBatch, Error>> + Send {
@@ -92,6 +95,13 @@ struct Cursor {
     /// The rows of the step before `step`.
     rows: Vec<RowId>,
     deltas: Option<Deltas>,
+    /// The result rows of the latest steps, and how many of them have been returned.
+    events: Events,
+    returned: usize,
+    /// The average size of a result row.
+    row_bytes: usize,
+    /// Accounts for the returned batches.
+    batch_memory: Reservation,
 }
 
 impl Scanner {
@@ -120,7 +130,7 @@ impl Scanner {
             VecDeque::from([permitted])
         } else {
             let (store, name, stored) = (store.clone(), table.name.clone(), stored.clone());
-            let mut nodes = files::blocking(move || store.nodes(&name, &stored)).await??;
+            let mut nodes = files::blocking(&request.account, move || store.nodes(&name, &stored)).await??;
             nodes.retain(|node| permitted.as_ref().is_none_or(|is_permitted| is_permitted(node)));
             nodes.retain(|node| table.node.as_ref().is_none_or(|only| only == node));
             let nodes = pruning.nodes(nodes)?;
@@ -137,8 +147,9 @@ impl Scanner {
             if let Some(batch) = self.next_of_timeline()? {
                 return Ok(Some(batch));
             }
-            if let Some(item) = files::next(&mut self.scan).await? {
-                let timeline = self.timeline(&item)?;
+            self.request.memory.try_resize(self.carried_bytes())?;
+            if let Some(item) = files::next(&self.request.account, &mut self.scan).await? {
+                let timeline = self.timeline(item)?;
                 self.begin(timeline)?;
             } else if let Some((node, carry)) = self.carries.pop_first() {
                 self.begin(Timeline::ending(node, &self.samples, carry))?;
@@ -151,23 +162,38 @@ impl Scanner {
     }
 
     async fn open(&mut self, nodes: NodeFilter) -> Result<(), Error> {
-        let Request { view, table, .. } = &self.request;
+        let Request { view, table, account, .. } = &self.request;
         let mut request = ScanRequest::new(table.name.clone(), self.stored.clone());
         request.nodes = nodes;
         request.node_bytes_max = view.limits.memory_bytes;
+        request.budget = Some(Arc::clone(account) as _);
         request.with_rows = !matches!(table.function, Function::Readings);
         request.columns = match is_nodes(&table.name) {
             true => unum_history::node_columns(),
             false => self.inputs.iter().map(|column| table.stored[*column].name.clone()).collect(),
         };
         if matches!(&table.function, Function::Deltas(counters) if counters.is_from_server) {
-            self.resets = resets::find(view, &self.store, &request).await?;
+            self.resets = resets::find(view, &self.store, account, &request).await?;
         }
         self.scan = Some(self.store.scan(request)?);
         Ok(())
     }
 
-    fn timeline(&mut self, item: &NodeHistory) -> Result<Timeline, Error> {
+    fn carried_bytes(&self) -> usize {
+        self.carries.values().map(|carry| carry.bytes).sum()
+    }
+
+    /// The memory for working on rows of this size. A comparison copies them, to join them with a carry and to encode them.
+    fn working_bytes(&self, bytes: usize, rows: usize) -> usize {
+        let copies = if matches!(self.request.table.function, Function::Rows) { 1 } else { 2 };
+        copies * bytes + rows * ROW_OVERHEAD_BYTES
+    }
+
+    fn timeline(&mut self, mut item: NodeHistory) -> Result<Timeline, Error> {
+        let carry = self.carries.remove(&item.node);
+        let bytes = item.columns.iter().map(column::bytes).chain(carry.iter().map(|carry| carry.bytes)).sum();
+        item.memory.free();
+        self.request.memory.try_resize(self.carried_bytes() + self.working_bytes(bytes, item.versions.len()))?;
         let table = Arc::clone(&self.request.table);
         let mut columns: Vec<Option<ArrayRef>> = vec![None; table.stored.len()];
         if is_nodes(&table.name) {
@@ -182,10 +208,11 @@ impl Scanner {
                 columns[column] = Some(table.stored[column].column_type.widen(values));
             }
         }
+        item.columns.clear();
         let compares = !matches!(table.function, Function::Rows);
-        let mut timeline = Timeline::new(&self.samples, item, columns, self.carries.remove(&item.node), compares)?;
+        let mut timeline = Timeline::new(&self.samples, &item, columns, carry, compares)?;
         if compares {
-            self.warn_unless_up(item);
+            self.warn_unless_up(&item);
             if timeline.offset + timeline.steps.len() < self.samples.len() {
                 self.carries.insert(item.node.clone(), timeline.carry()?);
             }
@@ -212,38 +239,51 @@ impl Scanner {
     }
 
     fn begin(&mut self, timeline: Timeline) -> Result<(), Error> {
-        let carried: usize = self.carries.values().map(|carry| carry.bytes).sum();
-        // A comparison encodes the rows, and a batch copies them.
-        self.request.memory.try_resize(carried + 2 * timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES)?;
+        let (bytes, rows) = (timeline.bytes(), timeline.rows());
+        self.request.memory.try_resize(self.carried_bytes() + self.working_bytes(bytes, rows))?;
         let deltas = match &self.request.table.function {
             Function::Deltas(counters) => {
                 Some(Deltas::new(&timeline, counters, self.resets.get(&timeline.node).cloned().unwrap_or_default()))
             }
             _ => None,
         };
-        self.current = Some(Cursor { timeline, step: 0, rows: Vec::new(), deltas });
+        self.current = Some(Cursor {
+            timeline,
+            step: 0,
+            rows: Vec::new(),
+            deltas,
+            events: Events::default(),
+            returned: 0,
+            row_bytes: (bytes / rows.max(1)).max(CELL_BYTES * self.request.columns.len()),
+            batch_memory: self.request.account.reservation(),
+        });
         Ok(())
     }
 
     /// The next rows of the current timeline; `None` at its end.
     fn next_of_timeline(&mut self) -> Result<Option<RecordBatch>, Error> {
         let Some(mut cursor) = self.current.take() else { return Ok(None) };
-        let Request { table, columns, schema, .. } = &self.request;
-        let row_bytes = cursor.timeline.bytes() / cursor.timeline.rows().max(1);
-        let rows_max = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS);
-        let mut events = Events::default();
-        while cursor.step < cursor.timeline.steps.len() && events.rows.len() < rows_max {
-            cursor.advance(&table.function, &mut events);
+        let Request { table, columns, schema, account, .. } = &self.request;
+        let rows_max = rows_per_batch(cursor.row_bytes, 1);
+        if cursor.returned == cursor.events.rows.len() {
+            (cursor.events, cursor.returned) = Default::default();
+            while cursor.step < cursor.timeline.steps.len() && cursor.events.rows.len() < rows_max {
+                account.check_running()?;
+                cursor.advance(&table.function);
+            }
         }
-        if events.rows.is_empty() {
+        let range = cursor.returned..cursor.events.rows.len().min(cursor.returned + rows_max);
+        if range.is_empty() {
             return Ok(None);
         }
+        cursor.returned = range.end;
+        cursor.batch_memory.resize(BATCHES_IN_FLIGHT * range.len() * cursor.row_bytes)?;
         let column = |position: &usize| {
             let (origin, column_type) = table.columns[*position];
-            events.column(&cursor.timeline, origin, column_type)
+            cursor.events.column(range.clone(), &cursor.timeline, origin, column_type)
         };
         let columns = columns.iter().map(column).collect::<Result<_, _>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(events.rows.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(range.len()));
         let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options).map_err(arrow_failed)?;
         self.current = Some(cursor);
         Ok(Some(batch))
@@ -252,8 +292,8 @@ impl Scanner {
 
 impl Cursor {
     /// Adds the result rows of one step.
-    fn advance(&mut self, function: &Function, events: &mut Events) {
-        let Self { timeline, rows, deltas, .. } = self;
+    fn advance(&mut self, function: &Function) {
+        let Self { timeline, rows, deltas, events, .. } = self;
         let step = self.step;
         self.step += 1;
         let before = if matches!(function, Function::Rows) { Vec::new() } else { rows.clone() };

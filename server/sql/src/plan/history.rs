@@ -168,7 +168,7 @@ impl Planner {
             tables.push((schema.to_owned(), table.to_owned()));
         }
         let pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
-        as_of::view_at(view, point, tables, MemoryConsumer::new("AS OF").register(&pool)).await
+        as_of::view_at(view, point, tables, MemoryConsumer::new("AS OF").register(&pool), &memory.account).await
     }
 
     /// The values of expressions that are already in DataFusion's dialect.

@@ -1,6 +1,7 @@
 //! The tables visible to SQL.
 //!
-//! - System tables, one per file, each with commented columns and a function that produces its rows.
+//! - System tables, one per file, each with commented columns and a function that produces its rows. Those that
+//!   can be large are also listed in `streamed`.
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
 //! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
@@ -22,6 +23,8 @@ pub mod reader;
 pub mod registry;
 pub mod scan;
 pub(crate) mod stored_views;
+mod streamed;
+mod system_scan;
 pub mod unum;
 pub mod view;
 mod visibility;

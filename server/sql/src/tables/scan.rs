@@ -29,17 +29,21 @@ use datafusion::physical_plan::execution_plan::{
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use futures::{TryStreamExt, stream};
+use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
 
 use super::parameter;
+use super::system_scan::SystemScan;
 use super::view::{SHOWN_AS, Source, View, seen_of};
-use crate::history::{self, HistoryTable};
+use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, rows_per_batch};
+use crate::exec::execution::result_bytes;
+use crate::exec::memory::{account_of, exhausted};
 use crate::mysql::lower::BOOLEAN_COLUMN;
+use crate::{Error, history};
 
-/// Rows of one batch: DataFusion's own measure, after which other queries have their turn.
-const BATCH_ROWS: usize = 8192;
+/// Cached rows are split by size if fewer than this many fit into a batch.
+const WIDE_BATCH_ROWS: usize = 1024;
 
 /// A table as plans know it.
 #[derive(Debug)]
@@ -220,33 +224,24 @@ impl TableScan {
     /// The rows that may fulfil the condition.
     fn read(&self, view: &View, source: &Source<'_>) -> Result<Vec<RecordBatch>> {
         let all = match source {
-            Source::System(table) => table.batch(view),
             Source::Local(table) => columnar::local_batch(table, &view.own),
             Source::Cluster(table) => return self.read_cluster(&view.state, table),
-            Source::View(_) | Source::History(_) => return internal_err!("{} has no current rows", self.name.table),
+            Source::System(_) | Source::View(_) | Source::History(_) => {
+                return internal_err!("{} has no pushed rows", self.name.table);
+            }
         };
         Ok(vec![self.batch(self.read.iter().map(|position| Arc::clone(all.column(*position))), all.num_rows())?])
     }
 
-    /// Streams the result from history files, in batches of at most `batch_rows`.
-    fn read_history(
+    /// Applies the condition and the limit to a stream, in batches of at most `batch_rows`.
+    fn filtered(
         &self,
-        view: &Arc<View>,
-        table: Arc<HistoryTable>,
+        batches: impl Stream<Item = Result<RecordBatch, Error>> + Send + 'static,
         batch_rows: usize,
-        context: &TaskContext,
     ) -> SendableRecordBatchStream {
-        let batches = history::scan::run(history::scan::Request {
-            view: Arc::clone(view),
-            table,
-            columns: Arc::clone(&self.read),
-            schema: Arc::clone(&self.read_schema),
-            predicate: self.predicate.clone(),
-            memory: MemoryConsumer::new("history scan").register(context.memory_pool()),
-        });
         let scan = self.clone();
         let judged = batches
-            .map_err(|error| DataFusionError::External(Box::new(error)))
+            .map_err(external)
             .map_ok(move |batch| stream::iter(slices(batch, batch_rows).map(Ok::<_, DataFusionError>)))
             .try_flatten()
             .try_filter_map(move |batch| std::future::ready(scan.judge(&batch)));
@@ -316,6 +311,17 @@ impl TableScan {
             _ => Some(filter_record_batch(&result, &fulfilled)?),
         })
     }
+}
+
+fn external(error: Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+/// The number of rows per slice, if a cached batch is large and its rows are wide.
+fn wide_slice_rows(batch: &RecordBatch) -> Result<Option<usize>> {
+    let bytes = result_bytes(batch.columns()).map_err(external)?;
+    let rows = rows_per_batch(bytes, batch.num_rows());
+    Ok((bytes > BATCHES_IN_FLIGHT * BATCH_BYTES && rows < WIDE_BATCH_ROWS).then_some(rows))
 }
 
 /// So many rows of a batch from a row on.
@@ -391,13 +397,33 @@ impl ExecutionPlan for TableScan {
             return internal_err!("table {}.{} no longer exists", self.name.schema, self.name.table);
         };
         let most = context.session_config().batch_size().min(BATCH_ROWS);
+        let (columns, schema, account) = (Arc::clone(&self.read), Arc::clone(&self.read_schema), account_of(&context)?);
         if let Some(table) = view.sampled(&source) {
-            return Ok(self.read_history(view, table, most, &context));
+            let (view, predicate) = (Arc::clone(view), self.predicate.clone());
+            let memory = MemoryConsumer::new("history scan").register(context.memory_pool());
+            let request = history::scan::Request { view, table, columns, schema, predicate, memory, account };
+            return Ok(self.filtered(history::scan::run(request), most));
         }
-        let scan = self.clone();
-        let slices = self.read(view, &source)?.into_iter().flat_map(move |batch| slices(batch, most));
+        if let Source::System(table) = source {
+            let scan = SystemScan { view: Arc::clone(view), table, columns, schema, account };
+            return Ok(self.filtered(scan.run(), most));
+        }
+        let batches = self.read(view, &source)?.into_iter().map(|batch| Ok((wide_slice_rows(&batch)?, batch)));
+        let slices = batches.collect::<Result<Vec<_>>>()?.into_iter().flat_map(move |(wide_rows, batch)| {
+            slices(batch, wide_rows.unwrap_or(most).min(most)).map(move |slice| (slice, wide_rows.is_some()))
+        });
+        let (scan, mut memory) = (self.clone(), account.reservation());
+        let mut judge = move |slice: RecordBatch, is_wide: bool| match scan.judge(&slice)? {
+            Some(rows) if is_wide => {
+                memory
+                    .resize(BATCHES_IN_FLIGHT * result_bytes(rows.columns()).map_err(external)?)
+                    .map_err(exhausted)?;
+                compact(&rows).map(Some)
+            }
+            rows => Ok(rows),
+        };
+        let judged = slices.filter_map(move |(slice, is_wide)| judge(slice, is_wide).transpose());
         let mut left = self.limit.unwrap_or(usize::MAX);
-        let judged = slices.filter_map(move |batch| scan.judge(&batch).transpose());
         let limited = judged.map_while(move |batch| {
             (left > 0).then(|| {
                 let batch = batch?;

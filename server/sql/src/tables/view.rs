@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -11,7 +10,7 @@ use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
-use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, Row, SqlSession, TableName, ValueRef};
+use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, Row, SqlSession, TableName};
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -24,6 +23,9 @@ use crate::variables::Context;
 
 /// Name, type and meaning of each column.
 pub type Columns = &'static [(&'static str, DataType, &'static str)];
+
+/// The rows of a system table, built on demand.
+pub(crate) type RowIter<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
 
 /// One table that the server makes itself.
 #[derive(Debug)]
@@ -38,7 +40,7 @@ pub struct SystemTable {
     pub columns: Columns,
     /// Whose rows it shows.
     pub reads: Reads,
-    /// Its rows, one value a column.
+    /// Builds all rows. Scans call this only for tables that `tables::streamed` does not list.
     pub rows: fn(&View) -> Vec<Row>,
 }
 
@@ -103,14 +105,6 @@ impl SystemTable {
             plain.with_metadata(metadata)
         };
         Arc::new(Schema::new(self.columns.iter().map(field).collect::<Vec<_>>()))
-    }
-
-    pub(crate) fn batch(&self, view: &View) -> RecordBatch {
-        let rows = (self.rows)(view);
-        let columns = self.columns.iter().enumerate().map(|(position, (_, data_type, _))| {
-            columnar::build(*data_type, rows.iter().map(|row| ValueRef::from(&row[position])))
-        });
-        columnar::batch(self.schema(), columns.collect(), rows.len())
     }
 }
 

@@ -31,6 +31,7 @@ use unum_raft::{BarrierError, ProposeError};
 use crate::frontend::mysql::error::{number_and_state, number_and_state_of_watch};
 use crate::service::auth::login::LogInError;
 use crate::service::cluster::init;
+use crate::service::query::ErrorCode;
 use crate::service::{query, watch};
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -80,38 +81,17 @@ pub(crate) fn from_invalid(error: Invalid) -> Status {
 }
 
 pub(crate) fn from_query(error: query::Error) -> Status {
-    let code = match &error {
-        query::Error::Barrier(BarrierError::NoQuorum { .. }) | query::Error::Deadline(_) => Code::DeadlineExceeded,
-        // Another replica may answer at once.
-        query::Error::Barrier(
-            BarrierError::Overloaded { .. } | BarrierError::Stopping { .. } | BarrierError::LeftBehind { .. },
-        )
-        | query::Error::TooMany(_)
-        | query::Error::Stopping { .. } => Code::Unavailable,
-        query::Error::Sql(error) if error.is_unavailable() => Code::Unavailable,
-        query::Error::Gone | query::Error::ChangeEnded(_) | query::Error::KillUnknown(_) => Code::Cancelled,
-        query::Error::ChangeUnknown(_) => Code::Unknown,
-        query::Error::Interrupted(_)
-        | query::Error::Killed(_)
-        | query::Error::KillFailed { .. }
-        | query::Error::ChangeRefused(_) => Code::Aborted,
-        query::Error::NoQuery(_) => Code::InvalidArgument,
-        query::Error::Sql(
-            unum_sql::Error::Invalid(_)
-            | unum_sql::Error::Wrong(..)
-            | unum_sql::Error::Syntax(_)
-            | unum_sql::Error::Empty
-            | unum_sql::Error::Unknown(..)
-            | unum_sql::Error::ReadsOnly(_),
-        ) => Code::InvalidArgument,
-        query::Error::Sql(unum_sql::Error::Denied(_)) => Code::PermissionDenied,
-        query::Error::Sql(unum_sql::Error::TooLarge(_)) | query::Error::OverMemory(_) => Code::ResourceExhausted,
-        query::Error::Sql(unum_sql::Error::Internal(_)) => Code::Internal,
+    let code = match ErrorCode::of(&error) {
+        ErrorCode::Aborted => Code::Aborted,
+        ErrorCode::Cancelled => Code::Cancelled,
+        ErrorCode::DeadlineExceeded => Code::DeadlineExceeded,
+        ErrorCode::Internal => Code::Internal,
+        ErrorCode::InvalidArgument => Code::InvalidArgument,
+        ErrorCode::PermissionDenied => Code::PermissionDenied,
+        ErrorCode::ResourceExhausted => Code::ResourceExhausted,
+        ErrorCode::Unavailable => Code::Unavailable,
+        ErrorCode::Unknown => Code::Unknown,
     };
-    if code == Code::Internal {
-        tracing::error!(%error, "query failed");
-    }
-    metrics::counter!("unum_query_errors_total", "code" => format!("{code:?}")).increment(1);
     error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into())
 }
 

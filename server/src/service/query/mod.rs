@@ -6,6 +6,7 @@
 //! A disconnect, `KILL` or the deadline cancels a query, even while the caller is not reading. The caller is notified
 //! immediately; operators stop when they next yield, reserve memory or emit rows.
 
+mod error_code;
 mod lifecycle;
 mod live;
 mod lookup;
@@ -18,6 +19,7 @@ mod thread_pool;
 mod time_limit;
 mod watchdog;
 
+pub(crate) use self::error_code::ErrorCode;
 pub use self::lookup::{Answer, Found};
 pub use self::result::{Head, Part, Parts, ResultStream, ResultTime};
 pub use self::service::QueryService;

@@ -12,6 +12,7 @@ use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
 use unum_sql::{Origins, ResultHead};
 
 use super::Error;
+use super::error_code::counted;
 use super::thread_pool::Running;
 use super::time_limit::{TimeLimit, error_of};
 use crate::service::query_log::{End, QueryHandle};
@@ -96,7 +97,7 @@ impl ResultTime {
     /// Comes back when it is over.
     pub async fn over(&self) -> Error {
         self.0.over().await;
-        self.0.error()
+        counted(self.0.error())
     }
 }
 
@@ -146,7 +147,7 @@ impl ResultStream {
 
     async fn event(&mut self) -> Result<Event, Error> {
         match &mut self.source {
-            Some(source) => source.next().await,
+            Some(source) => source.next().await.map_err(counted),
             None => Err(Error::internal("the result has already ended")),
         }
     }
@@ -176,7 +177,7 @@ impl Parts {
     /// Comes back when there will be no more, though the query is not at its end: it was killed, or its time is over.
     pub async fn cut_short(&self) -> Error {
         match &self.0.source {
-            Some(source) => cut_short(&source.handle, &source.limit).await,
+            Some(source) => counted(cut_short(&source.handle, &source.limit).await),
             None => std::future::pending().await,
         }
     }

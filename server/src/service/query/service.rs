@@ -11,6 +11,7 @@ use unum_raft::Group;
 use unum_raft::transport::Kill;
 use unum_sql::Asked;
 
+use super::error_code::{self, counted};
 use super::lifecycle::Wants;
 use super::lookup::{Answer, Tried};
 use super::replica::Replica;
@@ -46,6 +47,7 @@ impl QueryService {
         threads: Threads,
         history: HistoryService,
     ) -> Arc<Self> {
+        error_code::register();
         let (log, audit) = logs;
         let replica = Arc::new(Replica::new(group, own, limits, log, audit, history));
         Arc::new(Self { replica, threads, begun: Arc::default() })
@@ -75,7 +77,7 @@ impl QueryService {
     pub async fn execute(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
         let result = self.begin(query, asker, Wants::Rows).await;
         count(result.is_ok());
-        result
+        result.map_err(counted)
     }
 
     /// Lists a watch in the process list.
@@ -87,7 +89,7 @@ impl QueryService {
     pub(in crate::service) async fn execute_watched(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
         let result = self.begin(query, asker, Wants::WatchedRows).await;
         count(result.is_ok());
-        result
+        result.map_err(counted)
     }
 
     pub(in crate::service) fn group(&self) -> &Group {
@@ -96,6 +98,10 @@ impl QueryService {
 
     /// The columns of what a statement answers; none for one that changes something, which is not done.
     pub async fn describe(&self, query: Query, asker: Asker) -> Result<Described, Error> {
+        self.columns(query, asker).await.map_err(counted)
+    }
+
+    async fn columns(&self, query: Query, asker: Asker) -> Result<Described, Error> {
         let (head, _) = self.begin(query, asker, Wants::Columns).await?.head().await?;
         Ok(Described { schema: head.schema, origins: head.origins })
     }
@@ -103,11 +109,11 @@ impl QueryService {
     /// The same for a statement with places for so many values, which nobody knows yet; none if it depends on them.
     pub async fn describe_prepared(&self, query: Query, values: usize, asker: Asker) -> Result<Described, Error> {
         let with = |value: Value| Query { parameters: vec![value; values], ..query.clone() };
-        let described = self.describe(with(Value::Null), asker.clone()).await;
+        let described = self.columns(with(Value::Null), asker.clone()).await;
         let Err(error) = described else { return described };
         // Not everything can be NULL, as behind LIMIT, nor a number, as behind LIKE.
         for value in [Value::Int64(1), Value::Text("1".to_owned())].into_iter().filter(|_| values > 0) {
-            if let Ok(described) = self.describe(with(value), asker.clone()).await {
+            if let Ok(described) = self.columns(with(value), asker.clone()).await {
                 return Ok(described);
             }
         }
@@ -116,7 +122,7 @@ impl QueryService {
             Error::Sql(unum_sql::Error::Invalid(_) | unum_sql::Error::Wrong(..)) if values > 0 => {
                 Ok(Described::nothing())
             }
-            error => Err(error),
+            error => Err(counted(error)),
         }
     }
 
@@ -128,7 +134,7 @@ impl QueryService {
             Asked::Other => return Ok(Answer::Other),
             Asked::Unknown => return Ok(Answer::NotNow),
         };
-        let (tracked, limit) = replica.admit(&query, asker)?;
+        let (tracked, limit) = replica.admit(&query, asker).map_err(counted)?;
         tracked.query().set_lookup(&query.sql, &lookup);
         let answer = replica.find((&query, asker), &lookup, tracked.query(), &limit).await;
         if matches!(answer, Ok(Answer::Other | Answer::NotNow)) {
@@ -137,7 +143,7 @@ impl QueryService {
             return answer;
         }
         count(answer.is_ok());
-        replica.complete(&query, tracked, Wants::Rows, answer)
+        replica.complete(&query, tracked, Wants::Rows, answer).map_err(counted)
     }
 
     async fn begin(&self, query: Query, asker: Asker, wants: Wants) -> Result<ResultStream, Error> {

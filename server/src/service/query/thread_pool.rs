@@ -1,6 +1,6 @@
-//! Statement thread pools: one for reads, one for parsing and commands.
+//! Statement thread pools: one for reads, one for rules, and one for parsing and commands.
 //!
-//! Reads may saturate their pool but never use the other, so a thread is always available for `KILL`.
+//! Reads may saturate their pool but never use the others, so `KILL` and rules never queue behind them.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -19,6 +19,9 @@ const STACK_BYTES: usize = 128 * 1024 * 1024;
 /// another, whether its query still runs or is over.
 const READS: Size = Size { threads: 2, threads_max: 8 * HELD_MAX, stack_bytes: STACK_BYTES };
 
+/// Threads that evaluate rules, one rule at a time.
+const RULES: Size = Size { threads: 1, threads_max: HELD_MAX, stack_bytes: STACK_BYTES };
+
 /// Threads that parse statements and run commands.
 const COMMANDS: Size = Size { threads: 1, threads_max: 8, stack_bytes: STACK_BYTES };
 
@@ -33,6 +36,8 @@ pub(super) type Statements = ThreadPool<Arc<QueryHandle>>;
 pub struct Threads {
     /// For what reads.
     pub(super) reads: Statements,
+    /// For rule evaluations.
+    pub(super) rules: Statements,
     /// For what is to be parsed, and for commands.
     pub(super) commands: Statements,
 }
@@ -43,18 +48,23 @@ impl Threads {
     /// # Errors
     /// When the system gives none.
     pub fn new() -> std::io::Result<Self> {
-        Ok(Self { reads: ThreadPool::new("unum-query", READS)?, commands: ThreadPool::new("unum-command", COMMANDS)? })
+        Ok(Self {
+            reads: ThreadPool::new("unum-query", READS)?,
+            rules: ThreadPool::new("unum-rule", RULES)?,
+            commands: ThreadPool::new("unum-command", COMMANDS)?,
+        })
     }
 
     /// Ends all statements where they next wait. Nobody waits for them.
     pub fn close(&self) {
         self.reads.close();
+        self.rules.close();
         self.commands.close();
     }
 
     /// The threads that statements have.
     pub(super) fn at_work(&self) -> Vec<AtWork<Arc<QueryHandle>>> {
-        [&self.reads, &self.commands].into_iter().flat_map(ThreadPool::at_work).collect()
+        [&self.reads, &self.rules, &self.commands].into_iter().flat_map(ThreadPool::at_work).collect()
     }
 }
 

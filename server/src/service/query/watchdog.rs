@@ -5,6 +5,7 @@
 //!
 //! It also cancels queries whose user has been dropped or whose password has changed.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,12 +33,12 @@ const SHARE_OF_LARGE: u64 = 16;
 /// What the process had at its least in such a time is not the queries'.
 const WINDOW: Duration = Duration::from_secs(30);
 
-/// How long a query that was ended for its memory has to give it back, before another one is ended.
+/// How long the memory of a cancelled query is expected to take to return to the system.
 const GIVES_BACK: Duration = Duration::from_secs(1);
 
 /// Looks after queries from now on; `begun` says when there is one.
 pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader), begun: Arc<Notify>) {
-    let mut overseer = Overseer { log, least: Least::default(), seen: BTreeMap::new(), ended: None };
+    let mut overseer = Overseer { log, least: Least::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
     let mut looked = Instant::now();
     loop {
         begun.notified().await;
@@ -63,8 +64,8 @@ struct Overseer {
     least: Least,
     /// The queries that had threads at the last look.
     seen: BTreeMap<QueryId, Seen>,
-    /// When the last one was ended for its memory.
-    ended: Option<Instant>,
+    /// The time and size of each cancellation within [`GIVES_BACK`].
+    cancelled: Vec<(Instant, u64)>,
 }
 
 /// A query that has threads.
@@ -103,30 +104,42 @@ impl Overseer {
         self.look_at_memory();
     }
 
-    /// Ends the largest query when all together took more than they may, whoever counted it.
+    /// Cancels the largest queries until their memory covers the growth of the process beyond the limit.
     fn look_at_memory(&mut self) {
         let Some(bytes) = process::resident_bytes().or_else(unum_host::memory::resident_bytes) else { return };
         let taken = bytes.saturating_sub(self.least.with(bytes));
         let max = self.log.memory().max() as u64;
         // What is counted is bounded already; a quarter is for what nobody counts.
-        if taken <= max.saturating_add(max / 4) || self.ended.is_some_and(|at| at.elapsed() < GIVES_BACK) {
+        let mut excess = taken.saturating_sub(max.saturating_add(max / 4));
+        self.cancelled.retain(|(at, _)| at.elapsed() < GIVES_BACK);
+        excess = excess.saturating_sub(self.cancelled.iter().map(|(_, bytes)| bytes).sum());
+        if excess == 0 {
             return;
         }
-        // What has little is not why, and a command makes a change.
-        let is_why = |seen: &&Seen| seen.query.has_place() && seen.bytes() >= max / SHARE_OF_LARGE;
-        let running = self.seen.values().filter(|seen| seen.query.end.get().is_none()).filter(is_why);
-        let Some(largest) = running.max_by_key(|seen| seen.bytes()) else { return };
-        let query = &largest.query;
-        tracing::warn!(
-            query = %query.id,
-            statement = query.text(),
-            bytes = largest.bytes(),
-            taken,
-            "query memory limit exceeded; cancelling the largest query"
-        );
-        metrics::counter!("unum_queries_ended_for_memory_total").increment(1);
-        query.end.set(End::OverMemory(largest.bytes()));
-        self.ended = Some(Instant::now());
+        // Spare small queries, commands, and rules that are within their own budget.
+        let is_candidate = |(bytes, query): &(u64, &Arc<QueryHandle>)| match query.rule_bytes_max() {
+            Some(budget) => *bytes > budget as u64,
+            None => query.has_place() && *bytes >= max / SHARE_OF_LARGE,
+        };
+        let running = self.seen.values().filter(|seen| seen.query.end.get().is_none());
+        let mut candidates: Vec<_> = running.map(|seen| (seen.bytes(), &seen.query)).filter(is_candidate).collect();
+        candidates.sort_unstable_by_key(|(bytes, _)| Reverse(*bytes));
+        for (bytes, query) in candidates {
+            tracing::warn!(
+                query = %query.id,
+                statement = query.text(),
+                bytes,
+                taken,
+                "query memory limit exceeded; cancelling the largest query"
+            );
+            metrics::counter!("unum_queries_ended_for_memory_total").increment(1);
+            query.end.set(End::OverMemory(bytes));
+            self.cancelled.push((Instant::now(), bytes));
+            if bytes >= excess {
+                break;
+            }
+            excess -= bytes;
+        }
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! A waiting statement holds no resources that others need. Statements that kill queries, change settings or list
 //! running queries need no execution slot and have reserved capacity above the limit.
+//!
+//! A [`Client`] may use three quarters of the slots that other clients leave free.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use unum_common::fair_share::share;
 use unum_proto::model::{QueryId, ReplicaId};
 
-use super::handle::QueryHandle;
+use super::handle::{Client, QueryHandle};
 
 /// Statements that are at a replica at one time, most of them waiting.
 const STATEMENTS_MAX: usize = 8_192;
@@ -33,7 +35,7 @@ pub enum TooMany {
         /// How many.
         max: usize,
     },
-    /// As many as one address may run.
+    /// The client's share is in use.
     #[error(
         "replica {replica} is already running {max} queries from {host}, and the remaining slots are reserved \
          for other clients; try another replica, retry later, or raise sql.queries_max"
@@ -41,7 +43,7 @@ pub enum TooMany {
     OfOne {
         /// Where.
         replica: ReplicaId,
-        /// Whose.
+        /// The address, or `user NAME` with authentication.
         host: String,
         /// How many.
         max: usize,
@@ -79,13 +81,13 @@ pub(super) struct Statements {
 
 impl Statements {
     /// Whether there is room for one more; `false`: only if it is a command.
-    pub(super) fn has_room(&self, replica: ReplicaId, host: &str) -> Result<bool, TooMany> {
+    pub(super) fn has_room(&self, replica: ReplicaId, client: Client<'_>) -> Result<bool, TooMany> {
         let there = self.all.len();
         if there >= STATEMENTS_MAX + COMMANDS_MAX {
             return Err(TooMany::Waiting { replica, max: there });
         }
         // Counted only when there are many.
-        let is_one = there >= share(STATEMENTS_MAX) && self.of(host, |_| true) >= share(STATEMENTS_MAX);
+        let is_one = there >= share(STATEMENTS_MAX) && self.of(client, |_| true) >= share(STATEMENTS_MAX);
         Ok(there < STATEMENTS_MAX && !is_one)
     }
 
@@ -105,8 +107,16 @@ impl Statements {
         if self.running >= max {
             return Err(TooMany::Running { replica, max });
         }
-        if self.running >= share(max) && self.of(query.address(), QueryHandle::has_place) >= share(max) {
-            return Err(TooMany::OfOne { replica, host: query.address().to_owned(), max: share(max) });
+        if self.running >= share(max) {
+            let client = query.request.client();
+            let own = self.of(client, QueryHandle::has_place);
+            if own >= share(max - (self.running - own)) {
+                let host = match client {
+                    Client::User(user) => format!("user {user}"),
+                    Client::Address(address) => address.to_owned(),
+                };
+                return Err(TooMany::OfOne { replica, host, max: own });
+            }
         }
         query.set_place();
         self.running += 1;
@@ -122,7 +132,7 @@ impl Statements {
         self.running -= usize::from(query.has_place());
     }
 
-    fn of(&self, host: &str, counts: impl Fn(&QueryHandle) -> bool) -> usize {
-        self.all.values().filter(|query| query.address() == host && counts(query)).count()
+    fn of(&self, client: Client<'_>, counts: impl Fn(&QueryHandle) -> bool) -> usize {
+        self.all.values().filter(|query| query.request.client() == client && counts(query)).count()
     }
 }

@@ -30,6 +30,31 @@ pub struct Request {
     pub connection: Option<QueryId>,
 }
 
+/// The holder of a share of the query slots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Client<'a> {
+    User(&'a str),
+    /// Without authentication, a client can claim any user name.
+    Address(&'a str),
+}
+
+impl Request {
+    pub(super) fn client(&self) -> Client<'_> {
+        match self.who {
+            Principal::Anybody => Client::Address(address(&self.host)),
+            _ => Client::User(&self.user),
+        }
+    }
+
+    /// The holder of a share of the query memory.
+    fn memory_user(&self) -> String {
+        match self.client() {
+            Client::User(user) => user.to_owned(),
+            Client::Address(address) => [&self.user, "@", address].concat(),
+        }
+    }
+}
+
 /// A query that runs. It has no text until its statement was prepared: nobody else knows what of it may be shown.
 #[derive(Debug)]
 pub struct QueryHandle {
@@ -44,6 +69,7 @@ pub struct QueryHandle {
     /// Whether there was room for a read when it came.
     pub(super) may_read: bool,
     has_place: AtomicBool,
+    rule_bytes_max: Option<usize>,
     statement: OnceLock<(StatementText, Arc<Digest>)>,
     /// The same for the audit log, which knows more of the values.
     audited: Mutex<Option<String>>,
@@ -68,7 +94,8 @@ impl QueryHandle {
         let end = EndSignal::default();
         Self {
             id,
-            memory: QueryMemory::sharing(request.memory_bytes_max, end.token().clone(), memory),
+            memory: QueryMemory::of_user(request.memory_bytes_max, end.token().clone(), memory, request.memory_user()),
+            rule_bytes_max: None,
             end,
             request,
             started: Instant::now(),
@@ -83,6 +110,16 @@ impl QueryHandle {
             may_have_changed: AtomicBool::new(false),
             times: Mutex::default(),
         }
+    }
+
+    /// A rule evaluation, with a memory budget of its own.
+    pub(super) fn of_rule(id: QueryId, request: Request, bytes_max: usize) -> Self {
+        Self { rule_bytes_max: Some(bytes_max), ..Self::new(id, request, true, Arc::new(SharedMemory::new(bytes_max))) }
+    }
+
+    /// The memory budget, if this is a rule evaluation.
+    pub(crate) fn rule_bytes_max(&self) -> Option<usize> {
+        self.rule_bytes_max
     }
 
     /// The stage that it is in from now on.
@@ -187,18 +224,26 @@ impl QueryHandle {
         self.masked.get_or_init(|| text.masked(digest)).as_deref().unwrap_or_else(|| text.shown())
     }
 
+    /// [`Self::text`], or with `redact` the normalized text, which has no literals or comments.
+    pub(super) fn published_text(&self, redact: bool) -> &str {
+        match redact {
+            true => self.digest().map_or(StatementText::HIDDEN, |digest| digest.text.as_str()),
+            false => self.text(),
+        }
+    }
+
     /// What it has in common with others, if its statement was understood.
     pub(super) fn digest(&self) -> Option<&Arc<Digest>> {
         self.statement.get().map(|(_, digest)| digest)
     }
 
     /// Why it failed, as far as others than its author may know: an error can quote what is not shown.
-    pub(super) fn failure(&self, end: &End) -> Option<String> {
+    pub(super) fn failure(&self, end: &End, redact: bool) -> Option<String> {
         let may_be_quoted = || self.statement.get().is_some_and(|(text, _)| text.may_be_quoted());
         match end {
             End::Finished => None,
             End::Failed(_) if self.statement.get().is_none() => Some("syntax error".to_owned()),
-            End::Failed(_) if !may_be_quoted() => {
+            End::Failed(_) if redact || !may_be_quoted() => {
                 Some("the statement was rejected (its values are not shown)".to_owned())
             }
             other => Some(other.to_string()),
@@ -207,17 +252,17 @@ impl QueryHandle {
 }
 
 /// An address without its port: each connection has another one.
-pub(super) fn address(host: &str) -> &str {
+fn address(host: &str) -> &str {
     host.rsplit_once(':').map_or(host, |(address, _)| address)
 }
 
 /// How a query went.
 #[derive(Debug)]
-pub(super) struct Ended {
+pub(super) struct Ended<'a> {
     pub(super) at_us: i64,
     pub(super) took: Duration,
     pub(super) times: Times,
     pub(super) rows: u64,
     pub(super) memory_bytes: u64,
-    pub(super) failed: Option<String>,
+    pub(super) end: &'a End,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::admission::{HELD_MAX, Statements, TooMany};
 use super::connections::{Connections, OpenConnection};
 use super::end::End;
-use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS, address};
+use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS};
 use super::processlist::Shown;
 use super::slow_query::SlowQueries;
 use super::snapshots::{SnapshotError, Snapshots};
@@ -55,6 +55,7 @@ struct Inner {
     first: u64,
     count: AtomicU64,
     slow_count: AtomicU64,
+    redacts: AtomicBool,
     statements: Mutex<Statements>,
     connections: Connections,
     watches: Watches,
@@ -78,6 +79,7 @@ impl QueryLog {
             first: xxh3_64(&clock::now_us().to_le_bytes()),
             count: AtomicU64::new(0),
             slow_count: AtomicU64::new(0),
+            redacts: AtomicBool::new(false),
             statements: Mutex::default(),
             connections: Connections::default(),
             watches: Watches::default(),
@@ -95,12 +97,29 @@ impl QueryLog {
         let Inner { replica, options, first, count, statements, memory, .. } = self.0.as_ref();
         memory.set_max(options.get().memory_bytes_max);
         let mut statements = statements.lock();
-        let may_read = statements.has_room(*replica, address(&request.host))?;
+        let may_read = statements.has_room(*replica, request.client())?;
         let number = first.wrapping_add(count.fetch_add(1, Ordering::Relaxed));
         let id = request.connection.unwrap_or_else(|| QueryId::new(*replica, number));
         let query = Arc::new(QueryHandle::new(id, request, may_read, Arc::clone(memory)));
         statements.all.insert(id, Arc::clone(&query));
         Ok(Tracked { log: self.clone(), query, is_withdrawn: false })
+    }
+
+    /// Begins a rule evaluation. It uses no slot and no shared memory, so queries cannot starve it. The caller must
+    /// evaluate one rule at a time.
+    pub(crate) fn begin_rule(&self, request: Request) -> Tracked {
+        let Inner { replica, options, first, count, statements, .. } = self.0.as_ref();
+        let id = QueryId::new(*replica, first.wrapping_add(count.fetch_add(1, Ordering::Relaxed)));
+        // The request limits only the operators. Scan buffers grow with the fleet, as the replica's limit does.
+        let bytes_max = options.get().memory_bytes_max.max(request.memory_bytes_max.saturating_mul(2));
+        let query = Arc::new(QueryHandle::of_rule(id, request, bytes_max));
+        statements.lock().all.insert(id, Arc::clone(&query));
+        Tracked { log: self.clone(), query, is_withdrawn: false }
+    }
+
+    /// Sets whether [`Self::running_table`] and [`Self::history_tables`] omit literals.
+    pub(crate) fn set_redaction(&self, redact: bool) {
+        self.0.redacts.store(redact, Ordering::Relaxed);
     }
 
     /// Lists a watch until the returned registration is dropped.
@@ -200,7 +219,8 @@ impl QueryLog {
         let running = self.queries();
         running.iter().for_each(|(_, query)| drop(idle.remove(&query.id)));
         let idle = idle.iter().map(|(id, guest)| Shown::idle(*id, guest));
-        let running = running.iter().map(|(command, query)| Shown::query(command, query, processlist::INFO_BYTES_MAX));
+        let running =
+            running.iter().map(|(command, query)| Shown::query(command, query, processlist::INFO_BYTES_MAX, false));
         running.chain(idle).map(|shown| processlist::row(&shown)).collect()
     }
 
@@ -228,9 +248,11 @@ impl QueryLog {
     /// The queries that run, as a table that fits into one push.
     pub fn running_table(&self) -> Result<TableSnapshot, Invalid> {
         let running = self.queries();
+        let redact = self.0.redacts.load(Ordering::Relaxed);
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
-        let rows =
-            running.iter().map(|(command, query)| processlist::row(&Shown::query(command, query, info_bytes_max)));
+        let rows = running
+            .iter()
+            .map(|(command, query)| processlist::row(&Shown::query(command, query, info_bytes_max, redact)));
         table("processlist", processlist::COLUMNS, rows.collect())
     }
 
@@ -238,13 +260,15 @@ impl QueryLog {
     /// that were acknowledged.
     pub fn history_tables(&self, since: HistoryMark) -> Result<(Vec<TableSnapshot>, HistoryMark), Invalid> {
         let (slow, summaries) = (self.0.slow.lock(), self.0.summaries.lock());
-        let now = HistoryMark { slow: Some(slow.changes()), summaries: Some(summaries.changes()) };
+        let redact = self.0.redacts.load(Ordering::Relaxed);
+        let since = if since.redact == redact { since } else { HistoryMark::default() };
+        let now = HistoryMark { redact, slow: Some(slow.changes()), summaries: Some(summaries.changes()) };
         let mut tables = Vec::new();
         if now.slow != since.slow {
-            tables.push(table("slow_query", slow_query::COLUMNS, slow.rows())?);
+            tables.push(table("slow_query", slow_query::COLUMNS, slow.rows(redact))?);
         }
         if now.summaries != since.summaries {
-            tables.push(table("statements_summary", statements_summary::COLUMNS, summaries.rows())?);
+            tables.push(table("statements_summary", statements_summary::COLUMNS, summaries.rows(redact))?);
         }
         Ok((tables, now))
     }
@@ -257,7 +281,7 @@ impl QueryLog {
             times: query.times(),
             rows: query.rows(),
             memory_bytes: query.memory.peak_bytes() as u64,
-            failed: query.failure(end),
+            end,
         };
         if ended.took >= self.0.options.get().slow_threshold {
             self.0.slow_count.fetch_add(1, Ordering::Relaxed);
@@ -271,6 +295,7 @@ impl QueryLog {
 /// What of the query log an acknowledged push had.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HistoryMark {
+    redact: bool,
     slow: Option<u64>,
     summaries: Option<u64>,
 }
@@ -314,11 +339,14 @@ impl Drop for Tracked {
 
 #[cfg(test)]
 mod tests {
+    use unum_proto::model::{Principal, Who};
+    use unum_sql::Digest;
+
     use super::*;
 
     fn request() -> Request {
         Request {
-            who: unum_proto::model::Principal::Anybody,
+            who: Principal::Anybody,
             user: "u".into(),
             host: "h".into(),
             schema: "unum".into(),
@@ -368,6 +396,46 @@ mod tests {
         assert!(slow.rows.iter().any(|row| row[error] == "killed".into()), "{:?}", slow.rows);
         // Nothing new happened.
         assert_eq!(log.history_tables(published).unwrap().0, []);
+    }
+
+    #[test]
+    fn each_user_leaves_slots_to_other_users_at_any_address() {
+        let log = QueryLog::new(3.into(), Tunable::new(options(16)));
+        let run = |user: &str, host: usize| {
+            let who = Principal::Known(Who::User(user.parse().unwrap()));
+            let query = log.begin(Request { who, user: user.into(), host: format!("10.0.0.{host}:1"), ..request() })?;
+            log.let_run(query.query()).map(|()| query)
+        };
+        let fill = |user| (0..16).map_while(|_| run(user, 1).ok()).collect::<Vec<_>>();
+        let ann = fill("ann");
+        assert!(run("ann", 2).unwrap_err().to_string().contains("running 12 queries from user ann"));
+        let (bob, eve) = (fill("bob"), fill("eve"));
+        assert_eq!([ann.len(), bob.len(), eve.len()], [12, 3, 1]);
+    }
+
+    #[test]
+    fn redaction_covers_running_and_earlier_statements_and_their_errors() {
+        let log = QueryLog::new(3.into(), Tunable::new(options(8)));
+        let sql = "SELECT 1 FROM t WHERE info LIKE '%ann@example.org%' -- ann@example.org";
+        let [failed, _running] = [(); 2].map(|()| {
+            let tracked = log.begin(request()).unwrap();
+            tracked.query().set_text(sql, Arc::new(Digest::of(sql)));
+            tracked
+        });
+        failed.query().end.set(End::Failed("'ann@example.org' is not a valid time".into()));
+        drop(failed);
+        let mut published = HistoryMark::default();
+        for redact in [false, true] {
+            log.set_redaction(redact);
+            let (mut tables, mark) = log.history_tables(published).unwrap();
+            published = mark;
+            tables.push(log.running_table().unwrap());
+            assert_eq!(tables.len(), 3);
+            for rows in tables.iter().map(|table| format!("{:?}", table.rows)) {
+                assert_eq!(rows.contains("example.org"), !redact, "{rows}");
+                assert!(rows.to_lowercase().contains("where info like"), "{rows}");
+            }
+        }
     }
 
     #[test]

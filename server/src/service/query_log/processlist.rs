@@ -27,7 +27,7 @@ pub(super) struct Shown<'a> {
 
 impl<'a> Shown<'a> {
     /// A query or a watch.
-    pub(super) fn query(command: &'static str, query: &'a QueryHandle, info_bytes_max: usize) -> Self {
+    pub(super) fn query(command: &'static str, query: &'a QueryHandle, info_bytes_max: usize, redact: bool) -> Self {
         let request = &query.request;
         Self {
             id: query.id,
@@ -37,7 +37,7 @@ impl<'a> Shown<'a> {
             command,
             since: query.started,
             stage: query.stage(),
-            info: Some(cut(query.text(), info_bytes_max)),
+            info: Some(cut(query.published_text(redact), info_bytes_max)),
             digest: query.digest().map(|digest| digest.id.as_str()),
             memory_bytes: query.memory.bytes() as u64,
             rows: query.rows(),

@@ -11,9 +11,10 @@ use super::processlist::cut;
 typed_rows! {
     /// One row a query, the oldest first.
     pub const COLUMNS;
-    fn row(query: &QueryHandle, ended: &Ended) {
+    fn row(query: &QueryHandle, ended: &Ended<'_>, redact: bool) {
         let request = &query.request;
-        let failed = ended.failed.as_deref();
+        let failure = query.failure(ended.end, redact);
+        let failed = failure.as_deref();
     }
     "time": Timestamp, "Time at which the query ended" => ended.at_us;
     "user": Text, "User name; client-supplied if authentication is disabled" => request.user.as_str();
@@ -28,7 +29,7 @@ typed_rows! {
     "mem_max": Int64, "Peak memory held by query operators, in bytes" => i64::try_from(ended.memory_bytes).unwrap_or(i64::MAX);
     "result_rows": Int64, "Rows sent" => i64::try_from(ended.rows).unwrap_or(i64::MAX);
     "succ": Bool, "Whether all rows were sent" => failed.is_none();
-    "query": Text, "Statement text, truncated to 2048 bytes" => cut(query.text(), TEXT_BYTES_MAX);
+    "query": Text, "Statement text, truncated to 2048 bytes" => cut(query.published_text(redact), TEXT_BYTES_MAX);
     "error": Text, "Error message, if the query failed" => failed.map(|why| cut(why, TEXT_BYTES_MAX));
 }
 
@@ -41,21 +42,22 @@ const TEXT_BYTES_MAX: usize = 2048;
 /// The ring.
 #[derive(Debug, Default)]
 pub struct SlowQueries {
-    rows: VecDeque<Row>,
+    /// Each row as it is and redacted, so that enabling redaction also covers earlier queries.
+    rows: VecDeque<(Row, Row)>,
     changes: u64,
 }
 
 impl SlowQueries {
-    pub(super) fn add(&mut self, query: &QueryHandle, ended: &Ended) {
+    pub(super) fn add(&mut self, query: &QueryHandle, ended: &Ended<'_>) {
         if self.rows.len() == QUERIES_MAX {
             self.rows.pop_front();
         }
         self.changes += 1;
-        self.rows.push_back(row(query, ended));
+        self.rows.push_back((row(query, ended, false), row(query, ended, true)));
     }
 
-    pub(super) fn rows(&self) -> Vec<Row> {
-        self.rows.iter().cloned().collect()
+    pub(super) fn rows(&self, redact: bool) -> Vec<Row> {
+        self.rows.iter().map(|(plain, redacted)| if redact { redacted } else { plain }).cloned().collect()
     }
 
     /// Grows with every change.

@@ -10,13 +10,15 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 use unum_sql::Digest;
 
+use super::end::End;
 use super::handle::{Ended, QueryHandle};
 use super::processlist::cut;
 
 typed_rows! {
     /// One row a window and digest.
     pub const COLUMNS;
-    fn row(window: &Window, schema: &str, digest: &str, summary: &Summary) {
+    fn row(window: &Window, schema: &str, digest: &str, summary: &Summary, redact: bool) {
+        let sample = if redact { &summary.digest_text } else { &summary.sample };
         let Summary { latency_ns, plan_ns, memory_bytes, rows, count, .. } = summary;
         let average = |spread: &Spread| spread.sum / count.max(&1);
         let int = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
@@ -44,7 +46,7 @@ typed_rows! {
     "min_result_rows": Int64, "Minimum number of rows returned" => rows.min.map(int);
     "first_seen": Timestamp, "End time of the first execution in the window" => summary.first_us;
     "last_seen": Timestamp, "End time of the last execution in the window" => summary.last_us;
-    "query_sample_text": Text, "Text of the slowest execution, truncated to 512 bytes" => summary.sample.as_str();
+    "query_sample_text": Text, "Text of the slowest execution, truncated to 512 bytes" => sample.as_str();
     "evicted": UInt64, "Number of digests evicted from the window" => window.evicted;
 }
 
@@ -107,7 +109,7 @@ pub struct Summaries {
 }
 
 impl Summaries {
-    pub(super) fn add(&mut self, query: &QueryHandle, ended: &Ended) {
+    pub(super) fn add(&mut self, query: &QueryHandle, ended: &Ended<'_>) {
         let begin_us = ended.at_us - ended.at_us.rem_euclid(WINDOW_US);
         if begin_us != self.current.begin_us {
             let empty = Window { begin_us, ..Window::default() };
@@ -117,8 +119,8 @@ impl Summaries {
         self.current.add(query, ended);
     }
 
-    pub(super) fn rows(&self) -> Vec<Row> {
-        self.before.rows().chain(self.current.rows()).collect()
+    pub(super) fn rows(&self, redact: bool) -> Vec<Row> {
+        self.before.rows(redact).chain(self.current.rows(redact)).collect()
     }
 
     /// Grows with every change.
@@ -128,7 +130,7 @@ impl Summaries {
 }
 
 impl Window {
-    fn add(&mut self, query: &QueryHandle, ended: &Ended) {
+    fn add(&mut self, query: &QueryHandle, ended: &Ended<'_>) {
         let digest = query.digest().cloned().unwrap_or_else(|| Arc::new(Digest::not_understood()));
         let key = (query.request.schema.clone(), digest.id.clone());
         if self.summaries.len() >= DIGESTS_MAX && !self.summaries.contains_key(&key) {
@@ -143,7 +145,7 @@ impl Window {
             ..Summary::default()
         });
         summary.count += 1;
-        summary.errors += u64::from(ended.failed.is_some());
+        summary.errors += u64::from(*ended.end != End::Finished);
         // To see whether there is a secret in a text takes longer than many a statement.
         if summary.latency_ns.add(ns(ended.took)) {
             cut(query.text(), TEXT_BYTES_MAX).clone_into(&mut summary.sample);
@@ -155,7 +157,7 @@ impl Window {
         summary.last_us = ended.at_us;
     }
 
-    fn rows(&self) -> impl Iterator<Item = Row> + '_ {
-        self.summaries.iter().map(|((schema, digest), summary)| row(self, schema, digest, summary))
+    fn rows(&self, redact: bool) -> impl Iterator<Item = Row> + '_ {
+        self.summaries.iter().map(move |((schema, digest), summary)| row(self, schema, digest, summary, redact))
     }
 }

@@ -4,6 +4,7 @@ mod as_of;
 mod clause;
 mod deltas;
 mod grants;
+mod memory;
 mod model;
 mod tables;
 

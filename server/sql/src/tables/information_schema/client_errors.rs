@@ -1,11 +1,11 @@
 //! `information_schema.client_errors_summary_*`: errors and warnings returned to clients (TiDB-compatible).
 
-use unum_proto::model::{Row, Value};
+use unum_proto::model::Value;
 use unum_proto::schemas::workload::CLIENT_ERRORS;
 
 use super::pushed::{Column, mapped_rows, renamed};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 /// Per error.
 pub static GLOBAL: SystemTable = SystemTable {
@@ -14,7 +14,7 @@ pub static GLOBAL: SystemTable = SystemTable {
     comment: "Errors and warnings returned to clients; one row per TiDB node and error",
     columns: USER_COLUMNS.split_at(1).1,
     reads: Reads::Pushed(CLIENT_ERRORS.name),
-    rows: |view| rows(view, "global", GLOBAL.columns),
+    rows: |view| rows(view, "global", GLOBAL.columns).collect(),
 };
 
 /// Per user and error.
@@ -22,7 +22,7 @@ pub static BY_USER: SystemTable = SystemTable {
     name: "client_errors_summary_by_user",
     comment: "Errors and warnings returned to clients; one row per TiDB node, user and error",
     columns: &USER_COLUMNS,
-    rows: |view| rows(view, "user", &USER_COLUMNS),
+    rows: |view| rows(view, "user", &USER_COLUMNS).collect(),
     ..GLOBAL
 };
 
@@ -31,7 +31,7 @@ pub static BY_HOST: SystemTable = SystemTable {
     name: "client_errors_summary_by_host",
     comment: "Errors and warnings returned to clients; one row per TiDB node, client host and error",
     columns: &HOST_COLUMNS,
-    rows: |view| rows(view, "host", &HOST_COLUMNS),
+    rows: |view| rows(view, "host", &HOST_COLUMNS).collect(),
     ..GLOBAL
 };
 
@@ -54,8 +54,7 @@ const fn columns(first: &'static str) -> [Column; 7] {
     ]
 }
 
-fn rows(view: &View, scope: &str, columns: &[Column]) -> Vec<Row> {
-    let mut rows = mapped_rows(view, CLIENT_ERRORS.name, &[columns, &[column("SCOPE")]].concat(), &[]);
-    rows.retain_mut(|row| matches!(row.pop(), Some(Value::Text(own)) if own == scope));
-    rows
+pub(crate) fn rows<'a>(view: &'a View, scope: &'a str, columns: &[Column]) -> RowIter<'a> {
+    let rows = mapped_rows(view, CLIENT_ERRORS.name, &[columns, &[column("SCOPE")]].concat(), &[]);
+    Box::new(rows.filter_map(move |mut row| matches!(row.pop(), Some(Value::Text(own)) if own == scope).then_some(row)))
 }

@@ -1,12 +1,12 @@
 //! `information_schema.cluster_info`: all nodes (TiDB-compatible).
 
 use unum_catalog::{Node, NodeStatus, Publisher};
-use unum_proto::model::{Row, TableName, ValueRef};
+use unum_proto::model::{TableName, ValueRef};
 use unum_proto::typed_rows;
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -36,14 +36,15 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "All nodes except removed ones",
     columns: COLUMNS,
     reads: Reads::Nodes,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let known = view.state.nodes.values().filter(|node| node.status != NodeStatus::Removed);
-    let publisher = |node: &Node| view.state.publishers.get(&node.description.key).map(|publisher| publisher.value());
+    let publisher =
+        move |node: &Node| view.state.publishers.get(&node.description.key).map(|publisher| publisher.value());
     let node_info = "node_info".parse::<TableName>().ok().and_then(|name| view.table(&name));
-    let reported_start = |node: &Node| {
+    let reported_start = move |node: &Node| {
         let table = node_info.as_ref()?;
         let info = table.node_rows(&node.description.key).next()?;
         match info.value(table.schema.position("started_at")?) {
@@ -51,7 +52,7 @@ fn rows(view: &View) -> Vec<Row> {
             _ => None,
         }
     };
-    known.map(|node| row(node, publisher(node), reported_start(node))).collect()
+    Box::new(known.map(move |node| row(node, publisher(node), reported_start(node))))
 }
 
 /// 2000-01-01: a lower epoch is a number that somebody counts, and no time.

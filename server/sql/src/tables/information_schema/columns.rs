@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field};
-use unum_proto::model::Row;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::view::{Listed, Reads, SystemTable, View, column_type, shown, type_name};
+use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown, type_name};
 
 /// What MySQL says of TEXT and BLOB.
 const TEXT_BYTES_MAX: u64 = 65_535;
@@ -66,14 +65,14 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Columns of all tables",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    let columns = view.list().into_iter().flat_map(|table| {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    let columns = view.list().into_iter().flat_map(move |table| {
         let fields = table.arrow_schema();
         let row = |(position, field): (usize, &Arc<Field>)| row(view, &table, position, field);
         fields.fields().iter().enumerate().map(row).collect::<Vec<_>>()
     });
-    columns.collect()
+    Box::new(columns)
 }

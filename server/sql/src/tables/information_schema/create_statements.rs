@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Field;
-use unum_proto::model::Row;
 use unum_proto::{stored, typed_rows};
 
 use crate::statement::view::quoted_name;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Listed, Reads, SystemTable, View, column_type, shown};
+use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown};
 
 typed_rows! {
     /// Its columns.
@@ -26,11 +25,11 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Table definitions as CREATE TABLE statements",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    view.list().iter().map(|table| row(view, table)).collect()
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    Box::new(view.list().into_iter().map(move |table| row(view, &table)))
 }
 
 fn create_view(name: &str, view: &stored::View) -> String {

@@ -1,11 +1,11 @@
 //! `information_schema.data_lock_waits`: TiDB transactions that wait for a pessimistic lock (TiDB-compatible).
 
-use unum_proto::model::{Row, Value};
+use unum_proto::model::Value;
 use unum_proto::schemas::current::LOCK_WAITS;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 /// The rows of `lock_waits` that have TiDB's transaction IDs.
 pub static TABLE: SystemTable = SystemTable {
@@ -14,7 +14,7 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "TiDB transactions waiting for locks; cluster_lock_waits covers all databases",
     columns: &COLUMNS,
     reads: Reads::Pushed(LOCK_WAITS.name),
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
 const MAPPING: [Mapping; 6] = [
@@ -28,9 +28,7 @@ const MAPPING: [Mapping; 6] = [
 
 const COLUMNS: [Column; 6] = mapped(MAPPING, LOCK_WAITS.columns);
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     const TRX_ID: usize = 2;
-    let mut rows = mapped_rows(view, LOCK_WAITS.name, &COLUMNS, &MAPPING);
-    rows.retain(|row| row[TRX_ID] != Value::Null);
-    rows
+    Box::new(mapped_rows(view, LOCK_WAITS.name, &COLUMNS, &MAPPING).filter(|row| row[TRX_ID] != Value::Null))
 }

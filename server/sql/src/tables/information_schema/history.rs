@@ -10,7 +10,7 @@ use unum_proto::typed_rows;
 use crate::history::HistoryTable;
 use crate::history::samples::{Gap, gaps};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     const SAMPLE_COLUMNS;
@@ -28,8 +28,12 @@ pub(super) static SAMPLES: SystemTable = SystemTable {
     comment: "Retained samples",
     columns: SAMPLE_COLUMNS,
     reads: Reads::Nothing,
-    rows: |view| view.state.history().samples().map(sample_row).collect(),
+    rows: |view| sample_rows(view).collect(),
 };
+
+pub(crate) fn sample_rows(view: &View) -> RowIter<'_> {
+    Box::new(view.state.history().samples().map(sample_row))
+}
 
 typed_rows! {
     const GAP_COLUMNS;

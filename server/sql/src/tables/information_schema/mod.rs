@@ -26,7 +26,7 @@ pub mod data_lock_waits;
 pub mod enabled_roles;
 pub mod engines;
 pub mod grants;
-mod history;
+pub(super) mod history;
 pub mod keywords;
 pub mod privileges;
 pub mod processlist;

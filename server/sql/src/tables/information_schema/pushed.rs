@@ -2,10 +2,10 @@
 
 use unum_catalog::Node;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_proto::model::{DataType, NodeKey, Row, TableName, Value};
+use unum_proto::model::{DataType, Row, TableName, Value};
 use unum_proto::schemas;
 
-use crate::tables::view::{Columns, View};
+use crate::tables::view::{Columns, RowIter, View};
 
 /// Whether docs/TABLES.md has a pushed table of that name, which is there as soon as it has a row.
 pub(crate) fn is_documented(name: &str) -> bool {
@@ -63,29 +63,28 @@ pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Column
 
 /// The rows of all nodes of the pushed table `name`, with these columns. TYPE and INSTANCE are the node's.
 pub(crate) fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
-    mapped_rows(view, name, columns, &[])
+    mapped_rows(view, name, columns, &[]).collect()
 }
 
-/// Like [`rows`], where `mapping` names the pushed columns.
-pub(crate) fn mapped_rows(view: &View, name: &str, columns: &[Column], mapping: &[Mapping]) -> Vec<Row> {
+/// Like [`rows`], but lazy; `mapping` names the pushed columns.
+pub(crate) fn mapped_rows<'a>(view: &'a View, name: &str, columns: &[Column], mapping: &[Mapping]) -> RowIter<'a> {
     let table = name.parse::<TableName>().ok().and_then(|name| view.table(&name));
-    let Some(table) = table else { return Vec::new() };
+    let Some(table) = table else { return Box::new(std::iter::empty()) };
     let position = |(name, ..): &Column| {
         let source = mapping.iter().find(|(own, _)| own == name).map_or(*name, |(_, source)| source);
         table.schema.position(&source.to_lowercase())
     };
-    let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
-    let of_node = |key: &NodeKey| -> Vec<Row> {
-        let Some(node) = view.state.nodes.get(key) else { return Vec::new() };
-        let value = |row: &Row, (name, data_type, _): &(&str, DataType, &str), position: Option<usize>| match *name {
-            "TYPE" => key.node_type.as_str().into(),
+    let columns: Vec<(Column, Option<usize>)> = columns.iter().map(|column| (*column, position(column))).collect();
+    let nodes = table.snapshots.keys().filter_map(move |key| view.state.nodes.get(key));
+    let rows = nodes.flat_map(move |node| table.node_rows(&node.description.key).map(move |row| (node, row.to_row())));
+    Box::new(rows.map(move |(node, row)| {
+        let value = |&((name, data_type, _), position): &(Column, Option<usize>)| match name {
+            "TYPE" => node.description.key.node_type.as_str().into(),
             "INSTANCE" => instance(node).into(),
-            _ => convert(position.and_then(|position| row.get(position)), *data_type),
+            _ => convert(position.and_then(|position| row.get(position)), data_type),
         };
-        let row = |row: Row| columns.iter().zip(&positions).map(|(column, at)| value(&row, column, *at)).collect();
-        table.node_rows(key).map(|packed| row(packed.to_row())).collect()
-    };
-    table.snapshots.keys().flat_map(of_node).collect()
+        columns.iter().map(value).collect()
+    }))
 }
 
 /// A pushed value as the type that TiDB's column has; NULL if it is no such value.

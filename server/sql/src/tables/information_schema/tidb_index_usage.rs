@@ -4,7 +4,7 @@ use unum_proto::schemas::workload::INDEX_USAGE;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 /// With the node of each row.
 pub static CLUSTER: SystemTable = SystemTable {
@@ -13,7 +13,7 @@ pub static CLUSTER: SystemTable = SystemTable {
     comment: "Reads per index on each node",
     columns: &COLUMNS,
     reads: Reads::Pushed(INDEX_USAGE.name),
-    rows: |view| mapped_rows(view, INDEX_USAGE.name, &COLUMNS, &MAPPING),
+    rows: |view| rows(view, CLUSTER.columns).collect(),
 };
 
 /// Without the node.
@@ -21,9 +21,13 @@ pub static TABLE: SystemTable = SystemTable {
     name: "tidb_index_usage",
     comment: "The rows of cluster_tidb_index_usage, without INSTANCE",
     columns: CLUSTER.columns.split_at(1).1,
-    rows: |view| mapped_rows(view, INDEX_USAGE.name, &COLUMNS[1..], &MAPPING),
+    rows: |view| rows(view, TABLE.columns).collect(),
     ..CLUSTER
 };
+
+pub(crate) fn rows<'a>(view: &'a View, columns: &[Column]) -> RowIter<'a> {
+    mapped_rows(view, INDEX_USAGE.name, columns, &MAPPING)
+}
 
 const MAPPING: [Mapping; 15] = [
     ("INSTANCE", "instance"),

@@ -1,13 +1,13 @@
 //! `information_schema.tikv_store_status`: the stores that PD knows, in TiDB's units (TiDB-compatible).
 
 use serde_json::{Map, json};
-use unum_proto::model::{DataType, Row, Value};
+use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::current::PD_STORES;
 
 use super::cluster_info::uptime;
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 /// The rows of `pd_stores`.
 pub static TABLE: SystemTable = SystemTable {
@@ -16,7 +16,7 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "TiKV and TiFlash stores; cluster_pd_stores has the sizes in bytes",
     columns: &COLUMNS,
     reads: Reads::Pushed(PD_STORES.name),
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
 const MAPPING: [Mapping; 19] = [
@@ -55,7 +55,7 @@ const COLUMNS: [Column; 19] = {
     columns
 };
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let converted = |(value, (name, ..)): (Value, &Column)| match (*name, value) {
         ("LABEL", Value::Text(labels)) => label_list(&labels).into(),
         ("CAPACITY" | "AVAILABLE", Value::UInt64(bytes)) => size(bytes).into(),
@@ -64,7 +64,7 @@ fn rows(view: &View) -> Vec<Row> {
         (_, value) => value,
     };
     let pushed = mapped_rows(view, PD_STORES.name, &PUSHED, &MAPPING);
-    pushed.into_iter().map(|row| row.into_iter().zip(&COLUMNS).map(converted).collect()).collect()
+    Box::new(pushed.map(move |row| row.into_iter().zip(&COLUMNS).map(converted).collect()))
 }
 
 fn label_list(object: &str) -> Option<String> {

@@ -1,10 +1,9 @@
 //! `information_schema.views`: the definitions of stored views (MySQL-compatible).
 
-use unum_proto::model::Row;
 use unum_proto::{stored, typed_rows};
 
 use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -29,9 +28,9 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "View definitions",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    view.stored_views().map(|(name, definition)| row(name, definition)).collect()
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    Box::new(view.stored_views().map(|(name, definition)| row(name, definition)))
 }

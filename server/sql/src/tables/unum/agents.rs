@@ -5,7 +5,7 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -35,13 +35,13 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Current publishing problems: rejected tables, failed collection and publisher conflicts",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let refused = view.state.nodes.values().flat_map(|node| refused_tables(&view.state, node.value()));
     let rivals = view.state.publishers.iter().filter_map(|(key, publisher)| rival(key, publisher.value()));
-    refused.chain(rivals).collect()
+    Box::new(refused.chain(rivals))
 }
 
 fn refused_tables(state: &State, node: &Node) -> Vec<Row> {

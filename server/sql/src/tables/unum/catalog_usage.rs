@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::{Held, NodeStatus};
-use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -28,10 +27,10 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Quota usage for the whole catalog, each address and each node",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let state = &view.state;
     let held = state.held();
     let nodes = state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
@@ -43,9 +42,10 @@ fn rows(view: &View) -> Vec<Row> {
             *nodes += 1;
             *held += own;
         }
-        of_nodes.push(row("node", &key.to_string(), 1, own));
+        of_nodes.push((key, own));
     }
     all.1.bytes = state.bytes();
+    let of_nodes = of_nodes.into_iter().map(|(key, own)| row("node", &key.to_string(), 1, own));
     let of_addresses = of_addresses.into_iter().map(|(address, (nodes, held))| row("address", address, nodes, held));
-    [row("catalog", "", all.0, all.1)].into_iter().chain(of_addresses).chain(of_nodes).collect()
+    Box::new([row("catalog", "", all.0, all.1)].into_iter().chain(of_addresses).chain(of_nodes))
 }

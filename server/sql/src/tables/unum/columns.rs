@@ -1,11 +1,11 @@
 //! `unum.columns`: pushed columns and how their types evolved.
 
 use unum_catalog::{ColumnFacts, Table};
-use unum_proto::model::{Column, Row, TableName};
+use unum_proto::model::{Column, TableName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -31,14 +31,14 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Columns of pushed tables and their type changes",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    let of_table = |(name, table): (&TableName, &Table)| {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    let of_table = move |(name, table): (&TableName, &Table)| {
         let unused = |column: &Column| view.state.unused_since_us(name, Some(&column.name));
         let columns = table.schema.columns_and_facts();
         columns.map(|(column, facts)| row(view, name, column, facts, unused(column))).collect::<Vec<_>>()
     };
-    view.tables().flat_map(of_table).collect()
+    Box::new(view.tables().flat_map(of_table))
 }

@@ -1,11 +1,10 @@
 //! `unum.nodes`: all nodes that have pushed, including removed nodes whose records are retained.
 
 use unum_catalog::Node;
-use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// One column a fact of a node.
@@ -35,9 +34,9 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "All nodes in the catalog",
     columns: COLUMNS,
     reads: Reads::Nodes,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    view.state.nodes.values().map(|node| row(node)).collect()
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    Box::new(view.state.nodes.values().map(|node| row(node)))
 }

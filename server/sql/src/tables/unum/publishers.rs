@@ -1,11 +1,11 @@
 //! `unum.publishers`: the publisher that holds each node's lease, and any competing publisher.
 
 use unum_catalog::{NodeStatus, Publisher, State};
-use unum_proto::model::{NodeKey, Row};
+use unum_proto::model::NodeKey;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -40,12 +40,12 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "The publisher that holds each node's lease, and any competing publisher",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let state = &view.state;
-    state.publishers.iter().map(|(node, publisher)| row(node, publisher, status(state, node, publisher))).collect()
+    Box::new(state.publishers.iter().map(move |(node, publisher)| row(node, publisher, status(state, node, publisher))))
 }
 
 fn status(state: &State, node: &NodeKey, publisher: &Publisher) -> &'static str {

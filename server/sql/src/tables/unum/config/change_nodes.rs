@@ -2,12 +2,12 @@
 
 use unum_catalog::State;
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
-use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Row};
+use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome};
 use unum_proto::typed_rows;
 
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -37,14 +37,12 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Status of each configuration change, by node and setting",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
-fn rows(view: &View) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for (id, targets) in &view.state.config.targets {
-        let shown = targets.iter().filter(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node));
-        rows.extend(shown.map(|(setting, target)| row(&view.state, *id, setting, target)));
-    }
-    rows
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
+    Box::new(view.state.config.targets.iter().flat_map(move |(id, targets)| {
+        let shown = targets.iter().filter(move |(setting, _)| view.shows_settings_of(&TABLE, &setting.node));
+        shown.map(move |(setting, target)| row(&view.state, *id, setting, target))
+    }))
 }

@@ -2,11 +2,11 @@
 
 use unum_catalog::State;
 use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};
-use unum_proto::model::{ChangeId, ConfigOutcome, Row};
+use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -41,7 +41,7 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Configuration changes: the last 1000 and all that are in progress",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
 /// The state of a change, from those of its targets.
@@ -65,13 +65,13 @@ fn is_applied(state: &TargetState) -> bool {
     matches!(state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart))
 }
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let state: &State = &view.state;
     // A change shows what it sets, wherever that is.
-    let is_shown = |id: &ChangeId| {
+    let is_shown = move |id: &ChangeId| {
         let mut targets = state.config.targets.get(id).into_iter().flatten();
         targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))
     };
-    let changes = state.config.changes.iter().filter(|(id, _)| is_shown(id));
-    changes.map(|(id, change)| row(state, *id, change)).collect()
+    let changes = state.config.changes.iter().filter(move |(id, _)| is_shown(id));
+    Box::new(changes.map(move |(id, change)| row(state, *id, change)))
 }

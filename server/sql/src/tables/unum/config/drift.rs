@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use unum_catalog::State;
 use unum_catalog::config::{ConfigRow, Database, Desired, Setting, TargetState, config_rows};
+use unum_history::{Refused, Reservation};
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, NodeKey, Row};
 use unum_proto::typed_rows;
@@ -11,7 +12,7 @@ use unum_proto::typed_rows;
 use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -34,23 +35,41 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Settings that differ from their desired value or among nodes of the same type",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
-    rows,
+    rows: |view| rows(view, &mut Reservation::default()).expect("there is no memory limit").collect(),
 };
 
-type Published<'a> = BTreeMap<&'a NodeKey, BTreeMap<&'a str, ConfigRow<'a>>>;
+/// By node type and key: how many nodes have each value.
+type Counts<'a> = BTreeMap<(&'a str, &'a str), BTreeMap<&'a str, usize>>;
 
-fn rows(view: &View) -> Vec<Row> {
-    let state: &State = &view.state;
-    let is_shown = |node: &&NodeKey| view.shows_settings_of(&TABLE, node);
-    let nodes = state.config.since.keys().filter(is_shown);
-    let mut published: Published<'_> = nodes.filter_map(|node| Some((node, config_rows(state, node)?))).collect();
-    let mut rows = from_desired(view, &published);
-    for (node, keys) in &mut published {
-        let (database, hostname) = (Database::of(state, node), keys.get("hostname").and_then(|row| row.value));
-        keys.retain(|key, row| !row.secret && is_comparable(database, hostname, key, row.value));
+/// The memory of a key and of a distinct value in [`Counts`], estimated.
+const KEY_BYTES: usize = 384;
+const VALUE_BYTES: usize = 48;
+
+/// Counts the values of all nodes within `memory`, then builds the rows one node at a time.
+pub(crate) fn rows<'a>(view: &'a View, memory: &mut Reservation) -> Result<RowIter<'a>, Refused> {
+    let (mut counts, mut values) = (Counts::new(), 0);
+    for (node, settings) in comparable(view) {
+        memory.resize(counts.len() * KEY_BYTES + values * VALUE_BYTES)?;
+        for (key, setting) in settings {
+            let of_key = counts.entry((node.node_type.as_str(), key)).or_default();
+            let count = of_key.entry(setting.value.unwrap_or_default()).or_default();
+            values += usize::from(*count == 0);
+            *count += 1;
+        }
     }
-    rows.extend(from_peers(&published));
-    rows
+    let peers = comparable(view).flat_map(move |(node, settings)| from_peers(&counts, node, &settings));
+    Ok(Box::new(from_desired(view).chain(peers)))
+}
+
+/// Each visible node's settings that should equal those of its peers.
+fn comparable(view: &View) -> impl Iterator<Item = (&NodeKey, BTreeMap<&str, ConfigRow<'_>>)> {
+    let state: &State = &view.state;
+    state.config.since.keys().filter(move |node| view.shows_settings_of(&TABLE, node)).filter_map(move |node| {
+        let mut settings = config_rows(state, node)?;
+        let (database, hostname) = (Database::of(state, node), settings.get("hostname").and_then(|row| row.value));
+        settings.retain(|key, row| !row.secret && is_comparable(database, hostname, key, row.value));
+        Some((node, settings))
+    })
 }
 
 /// What is not as it should be.
@@ -62,11 +81,14 @@ struct Drift<'a> {
     state: Option<&'static str>,
 }
 
-fn from_desired(view: &View, published: &Published<'_>) -> Vec<Row> {
-    let (state, mut rows) = (&view.state, Vec::new());
-    for (node, desired) in state.config.desired.iter().filter(|(node, _)| view.shows_settings_of(&TABLE, node)) {
+fn from_desired(view: &View) -> impl Iterator<Item = Row> {
+    let state: &State = &view.state;
+    let nodes = state.config.desired.iter().filter(move |(node, _)| view.shows_settings_of(&TABLE, node));
+    nodes.flat_map(move |(node, desired)| {
+        let published = state.config.since.get(node).and_then(|_| config_rows(state, node));
+        let mut rows = Vec::new();
         for (key, desired) in desired {
-            let actual = published.get(node).and_then(|keys| keys.get(key.as_str()));
+            let actual = published.as_ref().and_then(|keys| keys.get(key.as_str()));
             let has = actual.map_or(Some(false), |actual| actual.has(&desired.value));
             let Some(of_change) = heard_of(state, node, key, desired) else { continue };
             if has == Some(false) {
@@ -81,8 +103,8 @@ fn from_desired(view: &View, published: &Published<'_>) -> Vec<Row> {
                 rows.push(row(node, key, &drift));
             }
         }
-    }
-    rows
+        rows
+    })
 }
 
 /// The state of a desired value, if the node has pushed since it said that it applied it: before, it cannot show.
@@ -96,32 +118,22 @@ fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Opti
 }
 
 /// What most nodes of a type have is what is expected of the others.
-fn from_peers(published: &Published<'_>) -> Vec<Row> {
-    // By type and key: how many nodes have each value.
-    let mut values: BTreeMap<(&str, &str), BTreeMap<&str, usize>> = BTreeMap::new();
-    for (node, keys) in published {
-        for (key, row) in keys {
-            let of_key = values.entry((node.node_type.as_str(), key)).or_default();
-            *of_key.entry(row.value.unwrap_or_default()).or_default() += 1;
-        }
-    }
+fn from_peers(counts: &Counts<'_>, node: &NodeKey, settings: &BTreeMap<&str, ConfigRow<'_>>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (node, keys) in published {
-        for (key, own) in keys {
-            let Some(of_key) = values.get(&(node.node_type.as_str(), *key)) else { continue };
-            let most = of_key.values().copied().max().unwrap_or_default();
-            let mut most_frequent = of_key.iter().filter(|(_, count)| **count == most).map(|(value, _)| *value);
-            // Where no value is more frequent than all others none is expected, and every one is shown.
-            let expected = most_frequent.next().filter(|_| most_frequent.next().is_none());
-            let differs_from = |other: &str| !own.data_type.same(own.value.unwrap_or_default(), other);
-            let differs = match expected {
-                Some(expected) => differs_from(expected),
-                None => of_key.keys().any(|other| differs_from(other)),
-            };
-            if differs {
-                let drift = Drift { reason: "peers", expected, actual: own.value, change: None, state: None };
-                rows.push(row(node, key, &drift));
-            }
+    for (key, own) in settings {
+        let Some(of_key) = counts.get(&(node.node_type.as_str(), *key)) else { continue };
+        let most = of_key.values().copied().max().unwrap_or_default();
+        let mut most_frequent = of_key.iter().filter(|(_, count)| **count == most).map(|(value, _)| *value);
+        // Where no value is more frequent than all others none is expected, and every one is shown.
+        let expected = most_frequent.next().filter(|_| most_frequent.next().is_none());
+        let differs_from = |other: &str| !own.data_type.same(own.value.unwrap_or_default(), other);
+        let differs = match expected {
+            Some(expected) => differs_from(expected),
+            None => of_key.keys().any(|other| differs_from(other)),
+        };
+        if differs {
+            let drift = Drift { reason: "peers", expected, actual: own.value, change: None, state: None };
+            rows.push(row(node, key, &drift));
         }
     }
     rows

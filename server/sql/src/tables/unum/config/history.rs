@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use unum_catalog::config::{Database, config_rows};
 use unum_proto::model::secrets::is_secret;
-use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey, Row};
+use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey};
 use unum_proto::typed_rows;
 
 use super::per_node::is_per_node;
 use super::shown;
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
     /// Its columns.
@@ -34,7 +34,7 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "The last 32 values of each setting, with their revision ranges",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
-    rows,
+    rows: |view| rows(view).collect(),
 };
 
 /// A value of a setting, and between which revisions it was.
@@ -48,10 +48,10 @@ struct Span<'a> {
     by: Option<ChangeId>,
 }
 
-fn rows(view: &View) -> Vec<Row> {
+pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let config = &view.state.config;
-    let mut rows = Vec::new();
-    for (node, since) in config.since.iter().filter(|(node, _)| view.shows_settings_of(&TABLE, node)) {
+    let nodes = config.since.iter().filter(move |(node, _)| view.shows_settings_of(&TABLE, node));
+    Box::new(nodes.flat_map(move |(node, since)| {
         let now = config_rows(&view.state, node).unwrap_or_default();
         let past = config.spans.get(node);
         let mut keys: BTreeSet<&str> = now.keys().copied().collect();
@@ -59,7 +59,8 @@ fn rows(view: &View) -> Vec<Row> {
         if Database::of(&view.state, node).is_some() {
             keys.retain(|key| !is_per_node(key));
         }
-        for key in keys {
+        keys.into_iter().flat_map(move |key| {
+            let mut rows = Vec::new();
             let secret = is_secret(key) || now.get(key).is_some_and(|row| row.secret);
             let (mut from, mut from_us, mut by) = (since.revision, since.at_us, None);
             let (first, last) = ((key.to_owned(), 0), (key.to_owned(), u64::MAX));
@@ -73,7 +74,7 @@ fn rows(view: &View) -> Vec<Row> {
                 let current = Span { value: current.value, from, from_us, until: None, until_us: None, by };
                 rows.push(row(node, key, secret, &current));
             }
-        }
-    }
-    rows
+            rows
+        })
+    }))
 }

@@ -1,0 +1,31 @@
+//! The size of the batches that scans produce.
+//!
+//! Filters, projections and the result queue hold batches without reserving memory. Scans therefore keep their batches
+//! small, and reserve memory on behalf of those consumers.
+
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::compute::take_arrays;
+use datafusion::error::Result;
+
+/// The row limit of a batch; DataFusion's default.
+pub(crate) const BATCH_ROWS: usize = 8192;
+
+/// The target size of a batch.
+pub(crate) const BATCH_BYTES: usize = 256 * 1024;
+
+/// The batches of one scan that can exist at once in the operators, the result queue and the send buffers, estimated.
+pub(crate) const BATCHES_IN_FLIGHT: usize = 8;
+
+/// The number of rows in a batch, given the size of some rows.
+pub(crate) fn rows_per_batch(bytes: usize, rows: usize) -> usize {
+    (BATCH_BYTES.saturating_mul(rows) / bytes.max(1)).clamp(1, BATCH_ROWS)
+}
+
+/// Copies a slice of a larger batch. Sorts and joins would charge the query for the whole batch once per slice.
+pub(crate) fn compact(slice: &RecordBatch) -> Result<RecordBatch> {
+    let columns = take_arrays(slice.columns(), &UInt32Array::from_iter_values(0..slice.num_rows() as u32), None)?;
+    let options = RecordBatchOptions::new().with_row_count(Some(slice.num_rows()));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(slice.schema_ref()), columns, &options)?)
+}
