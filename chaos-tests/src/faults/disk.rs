@@ -9,7 +9,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 
 use super::membership;
-use super::process::Paused;
+use super::process::pause;
 use crate::harness::cluster::{Cluster, Frozen, PATIENCE, Process, until, until_in};
 use crate::harness::host::ToolFailed;
 
@@ -28,7 +28,7 @@ const FLIPPED: usize = 8;
 /// The power goes for these replicas at one moment: their processes end, and their disks are what the device had.
 pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     // Held until all are dead: whatever fails here, none is left standing.
-    let stopped = Paused::all(cluster, hit)?;
+    let stopped = pause(cluster, hit)?;
     let images: Vec<_> = hit.iter().map(|id| cluster.disk(*id)?.copy()).collect::<anyhow::Result<_>>()?;
     for (id, image) in hit.iter().zip(images) {
         cluster.kill(*id)?;
@@ -40,7 +40,7 @@ pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
 
 /// What the disks of these replicas have at one moment.
 pub fn snapshot(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<(u64, PathBuf)>> {
-    let _stopped = Paused::all(cluster, hit)?;
+    let _stopped = pause(cluster, hit)?;
     hit.iter().map(|id| Ok((*id, cluster.disk(*id)?.copy()?))).collect()
 }
 

@@ -1,15 +1,6 @@
 //! Process faults: kill, pause and restart.
 
-use std::path::Path;
-use std::time::{Duration, Instant};
-
-use anyhow::bail;
-
-use crate::harness::cluster::Cluster;
-use crate::harness::host::ToolFailed;
-
-/// How long a thread that waits for a core may take to see that it is to stop.
-const STOPS_WITHIN: Duration = Duration::from_secs(5);
+use crate::harness::cluster::{Cluster, signal};
 
 /// SIGKILL to all, then they are waited for.
 pub fn kill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
@@ -19,9 +10,15 @@ pub fn kill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// SIGSTOP to all. They stand still when this returns.
+/// Sends SIGSTOP to each replica, and returns once all have stopped.
 pub fn pause(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<Paused>> {
-    Paused::all(cluster, hit)
+    let stop = |id: &u64| {
+        // Created first, so that the process also continues if the wait fails.
+        let paused = Paused(cluster.process(*id)?.id());
+        signal(paused.0, "STOP")?;
+        Ok(paused)
+    };
+    hit.iter().map(stop).collect()
 }
 
 /// SIGTERM and a start, one after the other.
@@ -38,45 +35,9 @@ pub fn restart(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
 #[derive(Debug)]
 pub struct Paused(u32);
 
-impl Paused {
-    /// Stops these, and waits until they stand still: a thread goes on until it next has a core, and that was 80 ms after
-    /// the signal on a host with many threads that wait.
-    pub(super) fn all(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<Self>> {
-        let stop = |id: &u64| {
-            let process = cluster.process(*id)?.id();
-            crate::harness::cluster::signal(process, "STOP")?;
-            Ok(Self(process))
-        };
-        let paused = hit.iter().map(stop).collect::<anyhow::Result<Vec<_>>>()?;
-        let sent = Instant::now();
-        while !paused.iter().map(Self::stands_still).collect::<anyhow::Result<Vec<_>>>()?.into_iter().all(|still| still)
-        {
-            if sent.elapsed() > STOPS_WITHIN {
-                bail!(ToolFailed(format!("replicas {hit:?} run on {} s after SIGSTOP", STOPS_WITHIN.as_secs())));
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        Ok(paused)
-    }
-
-    /// Whether every thread of it is stopped, by the signal or by who traces it.
-    fn stands_still(&self) -> anyhow::Result<bool> {
-        for thread in Path::new("/proc").join(self.0.to_string()).join("task").read_dir()? {
-            // One that ended meanwhile runs no more.
-            let Ok(stat) = std::fs::read_to_string(thread?.path().join("stat")) else { continue };
-            // `id (name) state ...`, and a name may have anything in it.
-            let state = stat.rsplit(')').next().and_then(|rest| rest.trim_start().chars().next());
-            if !matches!(state, Some('T' | 't' | 'Z' | 'X')) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-}
-
 impl Drop for Paused {
     fn drop(&mut self) {
         // A process that is gone needs no SIGCONT.
-        let _ = crate::harness::cluster::signal(self.0, "CONT");
+        let _ = signal(self.0, "CONT");
     }
 }

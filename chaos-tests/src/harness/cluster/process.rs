@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
+use crate::harness::host::ToolFailed;
+
 /// Where the `unum` command keeps what it needs over restarts.
 const STATE_DIRECTORY: &str = "UNUM_STATE_DIR";
 
@@ -107,14 +109,16 @@ pub fn signal(process: u32, name: &str) -> anyhow::Result<()> {
 /// The kernel delivers SIGSTOP to one thread. Until that thread is scheduled, the others can still answer requests.
 fn wait_until_stopped(process: u32) -> anyhow::Result<()> {
     const TIMEOUT: Duration = Duration::from_secs(10);
-    // A thread that has ended has no status. One in uninterruptible sleep stops before it returns from the kernel.
+    // A thread that has ended has no status. One in uninterruptible sleep (D) may still be writing to the disk.
     let is_active = |thread: std::fs::DirEntry| {
         let status = std::fs::read_to_string(thread.path().join("status"));
-        status.is_ok_and(|status| status.contains("State:\tR") || status.contains("State:\tS"))
+        status.is_ok_and(|status| ["State:\tR", "State:\tS", "State:\tD"].iter().any(|state| status.contains(state)))
     };
     let started = Instant::now();
     while std::fs::read_dir(format!("/proc/{process}/task"))?.flatten().any(is_active) {
-        anyhow::ensure!(started.elapsed() < TIMEOUT, "process {process} did not stop within {TIMEOUT:?}");
+        if started.elapsed() > TIMEOUT {
+            bail!(ToolFailed(format!("process {process} did not stop within {TIMEOUT:?}")));
+        }
         std::thread::sleep(Duration::from_millis(1));
     }
     Ok(())
