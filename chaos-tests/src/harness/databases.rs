@@ -276,11 +276,13 @@ impl Database {
     /// Its native client, reading statements from standard input.
     pub fn interactive_client(&self) -> Command {
         let port = self.port.to_string();
+        // Tests start thousands of clients. Debian's Perl wrapper for psql, or setting up TLS, would cost more than the query.
+        let psql = format!("{POSTGRES}/psql");
         let (program, args) = match self.kind {
             Kind::Mariadb | Kind::Mysql => {
-                ("mariadb", vec!["--no-defaults", "-h127.0.0.1", "-uroot", "-P", &port, "-NB"])
+                ("mariadb", vec!["--no-defaults", "--skip-ssl", "-h127.0.0.1", "-uroot", "-P", &port, "-NB"])
             }
-            Kind::Postgres => ("psql", vec!["-XqAt", "-h127.0.0.1", "-p", &port, "-Upostgres", "-F", "\t"]),
+            Kind::Postgres => (psql.as_str(), vec!["-XqAt", "-h127.0.0.1", "-p", &port, "-Upostgres", "-F", "\t"]),
             Kind::Redis => ("redis-cli", vec!["-p", &port]),
         };
         let mut command = Command::new(program);

@@ -11,6 +11,9 @@ use crate::harness::host::{skip, skip_unless};
 /// A program may be compiled first, beside other tests.
 const SLOW_START: Duration = Duration::from_secs(90);
 
+/// A `java` option that disables the optimizing compiler, which takes a third of a short program's CPU time.
+pub const JAVA_QUICK_START: &str = "-XX:TieredStopAtLevel=1";
+
 /// One replica, which is a node in its own tables by now.
 pub async fn cluster_with_a_node() -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(1).await?;

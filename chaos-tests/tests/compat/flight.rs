@@ -20,7 +20,15 @@ fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {
     let endpoint = cluster.endpoints().remove(0);
     let (host, port) = endpoint.split_once(':').context("a port")?;
     let drivers = format!("{}/*", driver.display());
-    let args = ["--add-opens=java.base/java.nio=ALL-UNNAMED", "-cp", &drivers, JAVA, host, port];
+    let args = [
+        third_party::JAVA_QUICK_START,
+        "--add-opens=java.base/java.nio=ALL-UNNAMED",
+        "-cp",
+        &drivers,
+        JAVA,
+        host,
+        port,
+    ];
     let asked = run(Path::new("java"), &[&args, more].concat(), "")?;
     eprintln!("{}", asked.stdout);
     ensure!(asked.code == Some(0), "{}{}", asked.stdout, asked.stderr);

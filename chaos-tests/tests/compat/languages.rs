@@ -37,7 +37,7 @@ fn programs() -> Vec<Program> {
         program("Go", &["go", "-C", "SCRIPTS/go", "run", "."], &[&["go", "-C", "SCRIPTS/go", "list", "-deps", "."]]),
         program(
             "Java",
-            &["java", "-cp", "CLIENTS/java/*", "SCRIPTS/java/Clients.java"],
+            &["java", third_party::JAVA_QUICK_START, "-cp", "CLIENTS/java/*", "SCRIPTS/java/Clients.java"],
             &[&["java", "-version"], &["test", "-d", "CLIENTS/java"]],
         ),
         program(

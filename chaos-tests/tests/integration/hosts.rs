@@ -139,7 +139,6 @@ async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
     }
     let stage = Stage::new().await?;
     let client = stage.client()?;
-    let mut agents = Vec::new();
     let cases: [(&str, &[&str]); 8] = [
         ("/proc/stat", &["cpu", "cpu_iowait"]),
         ("/proc/meminfo", &["memory", "memory_total", "memory_used", "swap_total", "swap_used"]),
@@ -150,7 +149,7 @@ async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
         ("/proc/sys/kernel/hostname", &[]),
         ("/proc/diskstats", &[]),
     ];
-    for (number, (file, _)) in cases.iter().enumerate() {
+    for (number, (file, columns)) in cases.iter().enumerate() {
         let namespace = Namespace::new(&["mount"])?;
         let empty = stage.dir.path().join("empty");
         std::fs::write(&empty, "")?;
@@ -160,10 +159,8 @@ async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
         } else {
             namespace.sh(&["mount", "--bind", &empty.to_string_lossy(), file])?;
         }
-        agents.push((stage.agent(&format!("n{number}"), &namespace.enter(), &[])?, namespace));
-    }
-    for (number, (file, columns)) in cases.iter().enumerate() {
         let id = format!("n{number}");
+        let _agent = stage.agent(&id, &namespace.enter(), &[])?;
         let arch: String = fact(&client, &id, "arch").await.with_context(|| format!("without {file}"))?;
         assert!(!arch.is_empty());
         for column in *columns {

@@ -42,8 +42,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Under which the directories are encrypted, if they are.
 const KEY_FILE: &str = "unum.key";
 
-/// Between two looks at a condition.
-const POLL: Duration = Duration::from_millis(20);
+/// The range of pauses between two checks of a condition.
+const POLL_MIN: Duration = Duration::from_millis(20);
+const POLL_MAX: Duration = Duration::from_millis(200);
 
 /// A cluster. Dropping it ends all processes and removes the directory.
 #[derive(Debug)]
@@ -468,7 +469,7 @@ impl Cluster {
             if started.elapsed() > PATIENCE {
                 bail!("replica {id} does not answer: {error}\n{}", process.log());
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_MIN).await;
         }
     }
 
@@ -554,6 +555,7 @@ pub async fn until_in<T>(
         if started.elapsed() > patience {
             bail!("waited {} s in vain until {what}", patience.as_secs());
         }
-        tokio::time::sleep(POLL).await;
+        // A check often runs a query or a program, so a long wait at the shortest pause would occupy half a core.
+        tokio::time::sleep((started.elapsed() / 8).clamp(POLL_MIN, POLL_MAX)).await;
     }
 }
