@@ -72,6 +72,8 @@ impl MariaDb {
             "--skip-test-db",
             "--auth-root-authentication-method=normal",
             &format!("--datadir={data}"),
+            // At startup, a server deletes all temporary tables in this directory, including another server's.
+            &format!("--tmpdir={}", dir.path().display()),
         ];
         host::sh("setpriv", &unprivileged(&install))?;
         let options = options(PathBuf::from(&socket), connections);
@@ -157,6 +159,7 @@ async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
         &format!("--max-statement-time={STATEMENT_TIMEOUT_S}"),
         &format!("--datadir={}", place("data")),
         &format!("--socket={}", place("socket")),
+        &format!("--tmpdir={}", dir.display()),
     ];
     let args: Vec<String> = unprivileged(&serve).into_iter().map(str::to_owned).collect();
     let mut process = Process::spawn(Path::new("setpriv"), &args, &dir.join("log"))?;
