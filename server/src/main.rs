@@ -9,6 +9,7 @@
 //! - 75: temporary failure; retry later.
 //! - 78: configuration error; fix it before restarting.
 
+mod allocator;
 mod cli;
 
 use std::io::{self, Write};
@@ -51,6 +52,9 @@ pub(crate) fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return if error.use_stderr() { ExitCode::from(USAGE) } else { ExitCode::SUCCESS },
     };
+    if matches!(cli.command, Command::Serve(_)) {
+        allocator::shorten_purge_delay();
+    }
     // A page of 2 MB stays for a few bytes in it: an empty replica had half as much memory again, and one that was emptied never gave it back.
     // A system that has no such pages refuses, and that is as good.
     #[cfg(target_os = "linux")]
