@@ -64,7 +64,7 @@ typed_rows! {
     "state": Text, "Execution stage" => shown.stage;
     "info": Text, "Statement text, truncated to 4096 bytes (fewer when many queries are running)" => shown.info;
     "digest": Text, "Statement digest" => shown.digest;
-    "mem": UInt64, "Memory held by query operators, in bytes" => shown.memory_bytes;
+    "mem": UInt64, "Memory held by query operators and scans, in bytes" => shown.memory_bytes;
     "disk": UInt64, "Always 0: queries do not spill to disk" => 0u64;
     "txnstart": Text, "Always NULL" => Null;
     "resource_group": Text, "Always NULL" => Null;

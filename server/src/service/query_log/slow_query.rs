@@ -26,7 +26,7 @@ typed_rows! {
     "db": Text, "Default schema" => request.schema.as_str();
     "is_internal": Bool, "Always false" => false;
     "digest": Text, "Statement digest" => query.digest().map(|digest| digest.id.as_str());
-    "mem_max": Int64, "Peak memory held by query operators, in bytes" => i64::try_from(ended.memory_bytes).unwrap_or(i64::MAX);
+    "mem_max": Int64, "Peak memory held by query operators and scans, in bytes" => i64::try_from(ended.memory_bytes).unwrap_or(i64::MAX);
     "result_rows": Int64, "Rows sent" => i64::try_from(ended.rows).unwrap_or(i64::MAX);
     "succ": Bool, "Whether all rows were sent" => failed.is_none();
     "query": Text, "Statement text, truncated to 2048 bytes" => cut(query.published_text(redact), TEXT_BYTES_MAX);
