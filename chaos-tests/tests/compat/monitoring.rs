@@ -43,6 +43,10 @@ async fn metrics_pass_the_promtool_linter() -> anyhow::Result<()> {
     // Many series are absent until their first event.
     let client = cluster.client(1)?;
     publisher(&client, "a").push(counter(1)).await?;
+    // A rule runs only on samples that are taken after its installation.
+    let has_rules =
+        async || client.query("SELECT name FROM inspection.rules").await.ok().filter(|rules| rules.row_count() > 0);
+    until("the built-in rules are installed", has_rules).await?;
     client.query("CREATE SAMPLE").await?;
     assert_fails(client.query("SELECT * FROM absent").await, "absent");
     until("the rules have run", async || cluster.metric(1, "unum_rules_round_seconds_count")).await?;
