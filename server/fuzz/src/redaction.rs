@@ -1,8 +1,10 @@
-//! Fuzz target for the agent's statement redaction. No part of a literal or of a TiDB argument may survive.
+//! Fuzz target for the agent's redaction. No part of a literal, a TiDB argument or a command's password may survive.
 
 // The agent does not export this module.
 #[path = "../../../client/agent/src/sources/redact/statement.rs"]
 mod statement;
+
+use unum_proto::model::secrets::redacted;
 
 use self::statement::{Dialect, without_literals};
 
@@ -18,6 +20,14 @@ pub fn run(input: &[u8]) {
         }
     }
     assert_eq!(without_literals(&format!("SELECT ? [arguments: {value}"), Dialect::MySql), "SELECT ?");
+    check_command(&value);
+}
+
+fn check_command(value: &str) {
+    redacted(value, []);
+    // POSIX shell quoting.
+    let command = format!("sshpass -p 'hush{}hush' scp a b", value.replace('\'', r"'\''"));
+    assert!(!redacted(&command, []).contains("hush"), "{command:?}");
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -28,4 +38,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ]
     .map(Vec::from)
     .to_vec()
+}
+
+#[test]
+fn any_quoted_password_of_up_to_four_tokens_is_masked() {
+    const TOKENS: [&str; 11] = ["", " ", "\n", ",", "'", "\"", "\\", "é", ";", "--password", "******"];
+    for number in 0..TOKENS.len().pow(4) {
+        check_command(&[0, 1, 2, 3].map(|digit| TOKENS[number / TOKENS.len().pow(digit) % TOKENS.len()]).concat());
+    }
 }

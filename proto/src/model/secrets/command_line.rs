@@ -40,8 +40,9 @@ pub(super) fn credentials(text: &str) -> Vec<Range<usize>> {
             && word.starts_with('-')
             && (program_options.iter().any(|option| *option == word) || names_credential(word));
         if is_value || program_options.iter().any(|option| has_attached_value(word, option)) {
-            if !word.ends_with(MASK) {
-                found.push(start..start + shell_word_length(&text[start..]));
+            let value = start..start + shell_word_length(&text[start..]);
+            if !text[value.clone()].trim_end_matches(',').trim_matches(QUOTES).ends_with(MASK) {
+                found.push(value);
             }
         } else if token.ends_with(['|', ';', '&']) {
             program_options.clear();
