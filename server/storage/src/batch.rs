@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::engine::{Engine, Error, Tree, Write};
 use crate::record;
 
-/// Records to put and to remove, in order.
+/// Puts and removals that are applied atomically, in order.
 #[derive(Debug, Default, Clone)]
 pub struct Batch {
     ops: Vec<Op>,
@@ -18,7 +18,7 @@ enum Op {
 }
 
 impl Batch {
-    /// Puts a record in place of any of that key.
+    /// Inserts a record, replacing any with the same key.
     pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.ops.push(Op::Put { key, value });
     }
@@ -34,12 +34,12 @@ impl Batch {
         self.ops.push(Op::RemoveRange { from, to });
     }
 
-    /// Whether there is nothing to do.
+    /// Whether the batch has no operations.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 
-    /// The engine's writes: parts of records, and removals of what stands in the engine now.
+    /// Converts the batch to engine writes: splits records into parts and expands ranges to the existing keys.
     pub(super) fn resolve(self, engine: &dyn Engine, tree: Tree) -> Result<Vec<Write>, Error> {
         let mut writes: BTreeMap<Vec<u8>, Option<Vec<u8>>> = BTreeMap::new();
         let remove = |writes: &mut BTreeMap<_, _>, from: &[u8], to: &[u8]| {
@@ -56,7 +56,7 @@ impl Batch {
                 Op::RemoveRange { from, to } => remove(&mut writes, &from, &to)?,
                 Op::Put { key, value } => {
                     let parts = record::split(&key, &value);
-                    // A longer record of that key may stand there, or come before in the batch: no part of it may remain.
+                    // Remove leftover parts of a longer record with this key, whether stored or earlier in the batch.
                     let (rest, end) = (record::part_key(&key, parts.len() as u16), record::end_key(&key));
                     if engine.get(tree, &rest)?.is_some() || writes.range(rest.clone()..end.clone()).next().is_some() {
                         remove(&mut writes, &rest, &end)?;

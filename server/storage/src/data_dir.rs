@@ -26,7 +26,7 @@ use crate::engine::{Engine, Error, Tree};
 use crate::store_key::StoreKey;
 use crate::{Batch, Durability, SledEngine, Store, format, high_water, keys, record};
 
-/// A data directory: drawn once, so that it is told from another one that the same replica had before it was wiped.
+/// A data directory's random id. It lets peers detect that a replica's directory was wiped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoreId(NonZeroU64);
 
@@ -35,39 +35,39 @@ impl StoreId {
         Self(rand::random())
     }
 
-    /// As records and messages have it; none for 0, which stands for a directory that is not known.
+    /// Decodes a stored or transmitted id. Returns `None` for 0, which means unknown.
     pub fn from_u64(id: u64) -> Option<Self> {
         NonZeroU64::new(id).map(Self)
     }
 
-    /// As records and messages have it.
+    /// The id as stored and transmitted.
     pub fn get(self) -> u64 {
         self.0.get()
     }
 }
 
-/// Whose directory it is.
+/// Binds a data directory to one replica of one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster.
+    /// The cluster that the replica belongs to.
     pub cluster_id: ClusterId,
-    /// The replica.
+    /// The replica that owns the directory.
     pub replica: ReplicaId,
-    /// This directory.
+    /// The directory's own id.
     pub store_id: StoreId,
 }
 
-/// Where a directory is: a copy of it is elsewhere, whatever its path. A machine's snapshot is not.
+/// A directory's file system identity, used to detect copies. It cannot detect a restored VM snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// Of the file that is locked.
+    /// The inode of the `LOCK` file.
     inode: u64,
-    /// When that file was made, where the file system knows it: an inode that is free is given out again.
+    /// The creation time of `LOCK`, or 0 if unavailable. Needed because inodes are reused.
     made_ns: u64,
 }
 
 impl Place {
-    /// As its record has it.
+    /// Encodes the value of the `PLACE` record.
     pub fn to_bytes(self) -> Vec<u8> {
         [self.inode, self.made_ns].map(u64::to_le_bytes).concat()
     }
@@ -77,7 +77,7 @@ impl Place {
         Some(Self { inode: u64::from_le_bytes(inode), made_ns: u64::from_le_bytes(made_ns) })
     }
 
-    /// Whether that is the same. Not every system says at any time when a file was made.
+    /// Whether both identify the same directory. Creation times are compared only if both are available.
     fn is(self, other: Self) -> bool {
         self.inode == other.inode && (self.made_ns == other.made_ns || self.made_ns == 0 || other.made_ns == 0)
     }
@@ -86,7 +86,7 @@ impl Place {
 /// An open, locked directory.
 #[derive(Debug)]
 pub struct DataDir {
-    /// Where the log is, and all else.
+    /// Holds the Raft log, the Raft snapshot and the metadata.
     pub store: Store,
     path: PathBuf,
     store_key: Option<StoreKey>,
@@ -97,7 +97,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory, or makes it if it is missing: with a key file it is encrypted.
+    /// Opens or creates the directory. A new directory is encrypted if `key_file` is given.
     pub async fn open(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
         Self::open_with(path, key_file, format::SUPPORTED, |path, key_file| {
             StoreKey::to_use(path, SledEngine::is_new(path)?, key_file)
@@ -105,7 +105,7 @@ impl DataDir {
         .await
     }
 
-    /// Opens one that is only looked at. The key file opens those that are encrypted.
+    /// Opens a directory for inspection. `key_file` is used only if the directory is encrypted.
     pub async fn open_to_read(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
         Self::open_with(path, key_file, format::SUPPORTED, StoreKey::to_read).await
     }
@@ -130,7 +130,7 @@ impl DataDir {
     ) -> Result<Self, Error> {
         std::fs::create_dir_all(path)
             .map_err(|e| Error::Refused(format!("cannot create the data directory {}: {e}", path.display())))?;
-        // What nodes say of themselves is nobody else's; where it is not ours to set, somebody has seen to that.
+        // Published data is private. If we may not change the mode, assume that the operator has set it.
         let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
         let lock = lock(path)?;
         let (opened, key_file) = (path.to_owned(), key_file.map(Path::to_owned));
@@ -164,15 +164,16 @@ impl DataDir {
         self.store_key.as_ref()
     }
 
-    /// Whose directory it is; none if it is new.
+    /// The directory's identity, or `None` if it is new.
     pub fn identity(&self) -> Option<Identity> {
         self.identity
     }
 
-    /// The same for a replica that is started with it.
+    /// The directory's identity, after checking that it belongs to `replica`.
     ///
     /// # Errors
-    /// When it is another one's.
+    ///
+    /// If the directory belongs to another replica.
     pub fn identity_of(&self, replica: ReplicaId) -> Result<Option<Identity>, Error> {
         match self.identity {
             Some(found) if found.replica != replica => Err(refused(
@@ -186,8 +187,8 @@ impl DataDir {
         }
     }
 
-    /// Makes a new directory that replica's of that cluster, for good. If it founds the cluster, it names the first voters: the group begins
-    /// with them at the next start, whenever that is.
+    /// Permanently assigns a new directory to a replica and cluster. When bootstrapping, `founders` lists the initial
+    /// voters. They are persisted so that the Raft group can still be initialized after a restart.
     pub async fn claim(
         &mut self,
         cluster_id: ClusterId,
@@ -232,22 +233,23 @@ impl DataDir {
         Ok(format::number(&self.store, keys::INITIAL_LEVEL)?.map(FeatureLevel::new))
     }
 
-    /// Where it is now, if it was copied there.
+    /// The directory's new file system identity if it is a copy, otherwise `None`.
     pub fn copied_to(&self) -> Result<Option<Place>, Error> {
         let kept = self.store.get(Tree::Meta, keys::PLACE)?.and_then(|bytes| Place::from_bytes(&bytes));
         Ok(kept.is_some_and(|kept| !kept.is(self.place)).then_some(self.place))
     }
 
-    /// The first voters, where this replica founded its group.
+    /// The initial voters if this replica bootstrapped the cluster, otherwise empty.
     pub fn founders(&self) -> Result<BTreeMap<ReplicaId, String>, Error> {
         let Some(bytes) = self.store.get(Tree::Meta, keys::FOUNDERS)? else { return Ok(BTreeMap::new()) };
         postcard::from_bytes(&bytes).map_err(|e| Error::Corrupt(format!("cannot decode the initial members: {e}")))
     }
 
-    /// Whoever served only those who showed who they are goes on so.
+    /// Records that authentication is enabled, so that a restart cannot disable it by accident.
     ///
     /// # Errors
-    /// When it did, and is to serve all from now on.
+    ///
+    /// If the directory was used with authentication and `is_secured` is false.
     pub async fn keep_secured(&self, is_secured: bool) -> Result<(), Error> {
         match (self.store.get(Tree::Meta, keys::SECURED)?, is_secured) {
             (Some(_), false) => Err(refused(
@@ -263,12 +265,12 @@ impl DataDir {
         }
     }
 
-    /// Whether its replica served only those who showed who they are.
+    /// Whether the directory has been used with authentication enabled.
     pub fn is_secured(&self) -> Result<bool, Error> {
         Ok(self.store.get(Tree::Meta, keys::SECURED)?.is_some())
     }
 
-    /// Makes all that was written durable and gives the directory up.
+    /// Syncs all writes and releases the lock.
     pub async fn close(self) -> Result<(), Error> {
         self.store.close().await
     }
@@ -308,14 +310,14 @@ fn lock(path: &Path) -> Result<File, Error> {
         }
         Err(TryLockError::Error(e)) => return Err(refused(format!("LOCK: {e}"))),
     }
-    // For the message above only; the lock itself is the kernel's.
+    // The process id is only for the error message above; the kernel enforces the lock.
     file.set_len(0)
         .and_then(|()| writeln!(file, "{}", std::process::id()))
         .map_err(|e| refused(format!("LOCK: {e}")))?;
     Ok(file)
 }
 
-/// The identity in a store of a known format; none in one that is new.
+/// Checks the format version and reads the identity. Returns `None` for a new store.
 fn read_identity(store: &Store, path: &Path, formats: RangeInclusive<u32>) -> Result<Option<Identity>, Error> {
     let Some(version) = format::read(store)? else {
         return match store.high_water().is_none() && store.is_empty()? {

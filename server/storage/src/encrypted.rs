@@ -19,28 +19,28 @@ use crate::store_key::StoreKey;
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
-/// By so much a value is longer than what is in it.
+/// The encryption overhead per value.
 pub(crate) const ADDED_BYTES: usize = SALT_BYTES + NONCE_LEN + TAG_BYTES;
 
-/// Values that one key encrypts: each has a nonce that was drawn, and of so many no two are the same.
+/// The maximum number of values per derived key, which keeps a collision of random nonces negligibly likely.
 const VALUES_A_KEY: u32 = 1 << 30;
 
-/// Keys that are kept besides the one that is written with. There is one for each start.
+/// The capacity of the cache of earlier keys. Each process start derives a new key.
 const KEYS_MAX: usize = 256;
 
-/// An engine that writes to another one.
+/// Stores each value in the inner engine as `salt ++ nonce ++ ciphertext ++ tag`.
 #[derive(Debug)]
 pub(crate) struct EncryptedEngine<E> {
     inner: E,
     store_key: StoreKey,
     random: SystemRandom,
-    /// What is written with.
+    /// The key for new writes.
     current: ArcSwap<ValueKey>,
-    /// What was read with.
+    /// Cached decryption keys, by salt.
     known: Mutex<HashMap<[u8; SALT_BYTES], Arc<ValueKey>>>,
 }
 
-/// A key for some of the values, made of the store's.
+/// A key derived from the store key and a random salt.
 #[derive(Debug)]
 struct ValueKey {
     salt: [u8; SALT_BYTES],
@@ -58,13 +58,13 @@ impl ValueKey {
     }
 }
 
-/// What a value belongs to.
+/// The associated data that binds a value to its tree and key.
 fn place(tree: Tree, key: &[u8]) -> Aad<Vec<u8>> {
     Aad::from([&[tree as u8], key].concat())
 }
 
 impl<E: Engine> EncryptedEngine<E> {
-    /// An engine over another one that has nothing else.
+    /// Wraps `inner`, which must not contain unencrypted values.
     pub(crate) fn new(inner: E, store_key: StoreKey) -> Self {
         let current = ArcSwap::from_pointee(ValueKey::drawn(&store_key));
         Self { inner, store_key, random: SystemRandom::new(), current, known: Mutex::default() }
@@ -76,7 +76,7 @@ impl<E: Engine> EncryptedEngine<E> {
             self.current.store(Arc::new(ValueKey::drawn(&self.store_key)));
             with = self.current.load();
         }
-        // Of the system: whoever goes on from a machine's snapshot draws others.
+        // Use the kernel's generator: one in user space would repeat nonces after a VM snapshot is restored.
         let nonce = ring::rand::generate::<[u8; NONCE_LEN]>(&self.random).map(Random::expose);
         let nonce = nonce.map_err(|_| Error::Io("the system random number generator failed".into()))?;
         let sealed =
@@ -137,7 +137,7 @@ impl<E: Engine> Engine for EncryptedEngine<E> {
         self.inner.sync()
     }
 
-    /// As they are: what is copied stays encrypted.
+    /// Copies the ciphertext without decrypting it.
     fn write_anew(&self, bytes: usize) -> Result<Anew, Error> {
         self.inner.write_anew(bytes)
     }
@@ -176,7 +176,7 @@ mod tests {
         let raw = engine.inner.get(Tree::Log, b"a").unwrap().unwrap();
         assert_eq!(raw.len(), 6 + ADDED_BYTES);
         assert!(memchr::memmem::find(&raw, b"canary").is_none());
-        // As a start reads it, and another one.
+        // Simulate a restart, which derives a new key for writes.
         let inner = std::mem::take(&mut { engine }.inner);
         let again = EncryptedEngine::new(inner, store_key);
         put(&again, b"c", b"new");

@@ -1,12 +1,12 @@
 //! The storage engine interface: an ordered key-value store.
 
-/// A tree: a key space of its own. A batch changes one tree; the trees share one physical log, so what is
-/// durable is always a prefix of all writes in the order they were made.
+/// A separate key space. A batch changes one tree. All trees share one physical log, so a crash preserves a prefix of
+/// all writes, across trees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tree {
-    /// Raft log entries, and up to where they were purged.
+    /// Raft log entries and the last purged log id.
     Log,
-    /// The newest raft snapshot, in pieces, and what is wanted of this replica's own settings.
+    /// The chunks of the latest Raft snapshot, and this replica's desired settings.
     Catalog,
     /// Format version, identity, vote.
     Meta,
@@ -18,35 +18,35 @@ pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 /// One write: a value for a key, or none to remove it.
 pub(crate) type Write = (Vec<u8>, Option<Vec<u8>>);
 
-/// Why the store did not do what it was asked.
+/// A storage error.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// The disk, or what is under it, refused. The replica must stop: what is on disk is not known any more.
+    /// An I/O operation failed. The replica must stop, because the disk's contents are now unknown.
     #[error("storage failed: {0}")]
     Io(String),
-    /// What is on disk is not what was written.
+    /// Stored data is damaged or missing.
     #[error(
         "the store is corrupt: {0}; replace this replica: run `unum member remove ID`, wipe its data directory, \
          rejoin under an unused id with `unumd serve --id NEW_ID --data-dir DIR --listen HOST:PORT --join ENDPOINT`, \
          then run `unum member promote NEW_ID`"
     )]
     Corrupt(String),
-    /// The directory cannot be used by this process as it was started.
+    /// The directory cannot be used with this binary, these options or these permissions.
     #[error("{0}")]
     Refused(String),
-    /// Another process has it.
+    /// Another process holds the directory's lock.
     #[error("{0}")]
     InUse(String),
 }
 
-/// How far a store is that is written anew.
+/// The outcome of one defragmentation step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Anew {
-    /// Something is left to copy.
+    /// More data remains to be copied.
     GoesOn,
-    /// The new one has taken the place of the old one.
+    /// The new store has replaced the old one.
     Done,
-    /// The old one stays.
+    /// Defragmentation was abandoned; the old store stays active.
     GivenUp,
 }
 
@@ -66,22 +66,22 @@ pub trait Engine: Send + Sync + std::fmt::Debug + 'static {
     /// Makes all writes visible at once, and durable with the next [`Engine::sync`].
     fn write(&self, tree: Tree, writes: Vec<Write>) -> Result<(), Error>;
 
-    /// Returns when everything written before is on the medium and would survive a loss of power.
+    /// Blocks until all earlier writes would survive a power loss.
     fn sync(&self) -> Result<(), Error>;
 
-    /// Copies so many bytes more, or a few more, into a new store, which takes the place of this one when it has all: an engine may not give back
-    /// what it once took of the disk. Nothing that goes wrong beside this store is an error.
+    /// Runs one defragmentation step, for engines that do not reclaim disk space: copies about `bytes` to a new store,
+    /// which replaces this one when complete. A failure while copying is reported as `Anew::GivenUp`, not as an error.
     fn write_anew(&self, bytes: usize) -> Result<Anew, Error>;
 
-    /// What it takes of the disk.
+    /// The disk space in use.
     fn disk_bytes(&self) -> u64;
 
-    /// The high-water mark: a small record outside the trees, of what they must at least hold.
+    /// The high-water mark: a small record, kept outside the trees, of the minimum that they must contain.
     fn high_water(&self) -> Option<Vec<u8>>;
 
-    /// Writes the mark, after what it speaks of was synced. On the medium at once if `durable`, else soon.
+    /// Writes the mark, and syncs it immediately if `durable`. The data that it covers must already be synced.
     fn set_high_water(&self, mark: &[u8], durable: bool) -> Result<(), Error>;
 
-    /// Returns when the newest mark is on the medium.
+    /// Blocks until the latest mark is durable.
     fn sync_high_water(&self) -> Result<(), Error>;
 }

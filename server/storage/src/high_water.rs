@@ -20,10 +20,10 @@ use crate::Error;
 /// The file's name in the data directory.
 pub(super) const FILE: &str = "high-water";
 
-/// Between two syncs of the file.
+/// How long a mark may stay unsynced before the next write syncs it.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Each slot is a sector of its own.
+/// One sector per slot, so that a torn write damages only one.
 const SLOT_BYTES: usize = 512;
 
 const MAGIC: [u8; 4] = *b"unhw";
@@ -31,7 +31,6 @@ const MAGIC: [u8; 4] = *b"unhw";
 /// magic, crc32 of the rest, generation (8), length (2), payload.
 const HEADER_BYTES: usize = 18;
 
-/// The mark of one store.
 #[derive(Debug)]
 pub(crate) struct HighWaterFile(Mutex<Open>);
 
@@ -44,7 +43,7 @@ struct Open {
 }
 
 impl HighWaterFile {
-    /// Opens or makes the file.
+    /// Opens or creates the file.
     pub(crate) fn open(path: &Path) -> Result<Self, Error> {
         let io = |e: std::io::Error| Error::Io(format!("{}: {e}", path.display()));
         let mut file = File::options().create(true).truncate(false).read(true).write(true).open(path).map_err(io)?;
@@ -63,7 +62,7 @@ impl HighWaterFile {
         self.lock().payload.clone()
     }
 
-    /// Writes a mark; on the medium at once if `durable`.
+    /// Overwrites the older slot, and syncs immediately if `durable`.
     pub(crate) fn write(&self, payload: &[u8], durable: bool) -> Result<(), Error> {
         let mut open = self.lock();
         open.generation += 1;
@@ -78,7 +77,7 @@ impl HighWaterFile {
         Ok(())
     }
 
-    /// Returns when the newest mark is on the medium.
+    /// Blocks until the latest mark is durable.
     pub(crate) fn sync(&self) -> Result<(), Error> {
         self.lock().sync()
     }
@@ -146,7 +145,7 @@ mod tests {
             HighWaterFile::open(&path).unwrap().write(mark, true).unwrap();
             assert_eq!(HighWaterFile::open(&path).unwrap().read().unwrap(), mark);
         }
-        // The third is the third generation: it stands in the second slot.
+        // Corrupt generation 3, which is in the second slot.
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[SLOT_BYTES + 100] ^= 1;
         std::fs::write(&path, &bytes).unwrap();

@@ -10,21 +10,21 @@ pub const LAST_PURGED: &[u8] = b"p";
 
 /// Tree `Meta`: the version of this format, first thing written and first thing read.
 pub const FORMAT: &[u8] = b"format";
-/// Tree `Meta`: whose directory this is.
+/// Tree `Meta`: the cluster, replica and store ids of this directory.
 pub const IDENTITY: &[u8] = b"identity";
-/// Tree `Meta`: the first voters of a group that this replica founded.
+/// Tree `Meta`: the initial voters, if this replica bootstrapped the cluster.
 pub const FOUNDERS: &[u8] = b"founders";
 /// Tree `Meta`: the feature level that the cluster starts at, on the replica that bootstrapped it.
 pub const INITIAL_LEVEL: &[u8] = b"initial-level";
-/// Tree `Meta`: the data directory of another replica, as first heard from it.
+/// Tree `Meta`: the first store id that each peer reported.
 pub const PEER_PREFIX: &[u8] = b"peer/";
-/// Tree `Meta`: what another replica said that it has on its disk.
+/// Tree `Meta`: the durable state that each peer reported, used to detect rollbacks.
 pub const HAD_PREFIX: &[u8] = b"had/";
-/// Tree `Meta`: the replica shows who it is, and others have to.
+/// Tree `Meta`: present once the replica has run with authentication.
 pub const SECURED: &[u8] = b"secured";
-/// Tree `Meta`: where the directory is, so that a copy is known.
+/// Tree `Meta`: the directory's file system identity, used to detect copies.
 pub const PLACE: &[u8] = b"place";
-/// Tree `Meta`: from which entry on the group went on without what is committed here, if it did.
+/// Tree `Meta`: the index at which the cluster's log diverged from this replica's committed entries, if it did.
 pub const CONTRADICTED: &[u8] = b"contradicted";
 /// Tree `Meta`: the cluster that this replica was recovered from.
 pub const PREDECESSOR: &[u8] = b"predecessor";
@@ -33,11 +33,11 @@ pub const SUCCESSOR: &[u8] = b"successor";
 /// Tree `Meta`: the Raft vote.
 pub const VOTE: &[u8] = b"vote";
 
-/// Tree `Catalog`: which raft snapshot is kept, and in which slot.
+/// Tree `Catalog`: the metadata and slot of the stored Raft snapshot.
 pub const SAVED: &[u8] = b"saved";
-/// Tree `Catalog`: the pieces of it.
+/// Tree `Catalog`: the chunks of the Raft snapshot.
 const SAVED_PIECE: u8 = b'p';
-/// Tree `Catalog`: what is wanted of this replica's own settings.
+/// Tree `Catalog`: this replica's desired settings.
 pub const WANTED: &[u8] = b"wanted";
 
 /// The key of a log entry.
@@ -56,7 +56,7 @@ pub fn log_index(key: &[u8]) -> Option<u64> {
     (first == LOG_ENTRY).then_some(u64::from_be_bytes(index.try_into().ok()?))
 }
 
-/// The key past all keys that start so.
+/// The exclusive upper bound of the keys that start with `prefix`.
 pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     *end.last_mut().expect("prefixes are not empty") += 1;
@@ -68,7 +68,7 @@ pub fn saved_piece(slot: u8, number: u32) -> Vec<u8> {
     [&[SAVED_PIECE, slot][..], &number.to_be_bytes()].concat()
 }
 
-/// The key of the data directory of another replica.
+/// The key of a peer's store id.
 pub fn peer(replica: ReplicaId) -> Vec<u8> {
     [PEER_PREFIX, format!("{replica:020}").as_bytes()].concat()
 }
@@ -78,7 +78,7 @@ pub fn parse_peer(key: &[u8]) -> Option<ReplicaId> {
     parse_replica(key.strip_prefix(PEER_PREFIX)?)
 }
 
-/// The key of what another replica has.
+/// The key of a peer's reported durable state.
 pub fn had(replica: ReplicaId) -> Vec<u8> {
     [HAD_PREFIX, format!("{replica:020}").as_bytes()].concat()
 }

@@ -15,7 +15,6 @@ pub struct MemoryEngine {
 
 impl MemoryEngine {
     fn tree(&self, tree: Tree) -> MutexGuard<'_, BTreeMap<Vec<u8>, Vec<u8>>> {
-        // A poisoned lock is a panic elsewhere between two whole operations: the maps are intact.
         self.trees[tree as usize].lock()
     }
 }

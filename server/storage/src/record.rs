@@ -14,8 +14,8 @@ pub(crate) const PAYLOAD_BYTES_MAX: usize = 6 * 1024 - HEADER_BYTES - ADDED_BYTE
 const HEADER_BYTES: usize = 6;
 const SUFFIX_BYTES: usize = 2;
 
-/// Parts of one record. It keeps every part's key, and the end after them, below the key of any other record that
-/// begins with all of this one's key (`writer_13` and `writer_1`): the names in keys have no character under 0x20.
+/// The maximum number of parts per record. Names in keys have no byte below 0x20, so all part keys of `writer_1`, and
+/// its end key, sort before a longer key such as `writer_13`.
 const PARTS_MAX: usize = 0x2000;
 
 /// The largest record.
@@ -26,15 +26,16 @@ pub(crate) fn part_key(key: &[u8], part: u16) -> Vec<u8> {
     [key, &part.to_be_bytes()].concat()
 }
 
-/// The first key past every part of the record, and before every record whose key begins with all of this one.
+/// The exclusive upper bound of a record's parts. It sorts before any record whose key extends `key`.
 pub(crate) fn end_key(key: &[u8]) -> Vec<u8> {
     part_key(key, PARTS_MAX as u16)
 }
 
-/// The parts of a record, with their keys.
+/// Splits a record into checksummed parts with their engine keys.
 ///
 /// # Panics
-/// On a record over [`RECORD_BYTES_MAX`]: limits far below it stand at the edge.
+///
+/// If the record exceeds [`RECORD_BYTES_MAX`]. Request validation enforces much lower limits.
 pub(crate) fn split(key: &[u8], value: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
     assert!(value.len() <= RECORD_BYTES_MAX, "a record of {} bytes is over {RECORD_BYTES_MAX}", value.len());
     let payloads: Vec<&[u8]> = match value.is_empty() {
@@ -59,7 +60,7 @@ fn checksum(key: &[u8], following: u16, payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Puts records together again from parts in key order, whole records only.
+/// Reassembles records from parts in key order. Fails if a part is damaged or a record is incomplete.
 pub(crate) fn join(parts: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Pairs, Error> {
     let mut records = Vec::new();
     let mut open: Option<(Vec<u8>, Vec<u8>, u16, u16)> = None; // key, value so far, next part, parts that follow

@@ -16,17 +16,17 @@ use ring::hkdf::{HKDF_SHA256, Salt};
 
 use crate::Error;
 
-/// Where the directory's key is, encrypted.
+/// The file that holds the wrapped data key.
 const FILE: &str = "store-key";
 
-/// Bytes of every key here.
+/// The length of both data keys and wrapping keys.
 const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 12;
 
-/// Lines of a key file.
+/// The maximum number of keys in a key file.
 const KEYS_MAX: usize = 16;
 
-/// What the key of a directory is encrypted for.
+/// The associated data used when wrapping the data key.
 const PURPOSE: &[u8] = b"unum store key v1";
 
 /// The key by which all records of a directory are encrypted.
@@ -39,7 +39,7 @@ impl std::fmt::Debug for StoreKey {
     }
 }
 
-/// Keys of an operator, the one in use first.
+/// The operator's wrapping keys, the current one first.
 struct KeyFile(Vec<[u8; KEY_BYTES]>);
 
 impl KeyFile {
@@ -68,7 +68,7 @@ fn refused(dir: &Path, why: &str) -> Error {
     Error::Refused(format!("cannot use the data directory {}: {why}", dir.display()))
 }
 
-/// The key of a directory, as it is in it.
+/// The wrapped data key, as stored in the directory.
 struct Kept(Vec<u8>);
 
 impl Kept {
@@ -84,7 +84,7 @@ impl Kept {
         }
     }
 
-    /// The key, the file that opens it, and which of its keys does.
+    /// Unwraps the data key. Also returns the wrapping keys and the index of the one that matched.
     fn open(&self, dir: &Path, key_file: Option<&Path>) -> Result<(StoreKey, KeyFile, usize), Error> {
         let key_file = key_file.ok_or_else(|| refused(dir, "it is encrypted; pass --key-file"))?;
         let keys = KeyFile::read(key_file)?;
@@ -104,16 +104,17 @@ fn cipher(key: &[u8; KEY_BYTES]) -> LessSafeKey {
 }
 
 impl StoreKey {
-    /// A new one.
+    /// Generates a random key.
     pub fn drawn() -> Self {
         Self(rand::random())
     }
 
-    /// The key of a directory that is started with; none of one that is not encrypted. A new one, which has no store yet, is from its beginning on,
-    /// if there is a key file.
+    /// Loads the key at replica startup, rewrapping it after a rotation. Generates one if the directory is new and
+    /// `key_file` is given. Returns `None` for an unencrypted directory.
     ///
     /// # Errors
-    /// When the file's keys do not open it, or there are records that are not encrypted.
+    ///
+    /// If the key cannot be unwrapped, or `key_file` is given for an existing unencrypted store.
     pub fn to_use(dir: &Path, is_new: bool, key_file: Option<&Path>) -> Result<Option<Self>, Error> {
         match (Kept::in_dir(dir)?, key_file) {
             (None, Some(_)) if !is_new => Err(refused(
@@ -140,15 +141,16 @@ impl StoreKey {
         }
     }
 
-    /// The key of a directory that is looked at, which may be anybody's and stays as it is.
+    /// Loads the key without modifying the directory. Returns `None` for an unencrypted directory.
     ///
     /// # Errors
-    /// When it is encrypted, and the file's keys do not open it.
+    ///
+    /// If the directory is encrypted and no key in `key_file` unwraps its key.
     pub fn to_read(dir: &Path, key_file: Option<&Path>) -> Result<Option<Self>, Error> {
         Kept::in_dir(dir)?.map(|kept| kept.open(dir, key_file).map(|(key, ..)| key)).transpose()
     }
 
-    /// Writes it, encrypted by the first key: the file has the old one or the new one.
+    /// Wraps this key with the first of `keys` and atomically replaces the stored copy.
     fn keep(&self, dir: &Path, keys: &KeyFile) -> Result<(), Error> {
         let nonce: [u8; NONCE_BYTES] = rand::random();
         let mut sealed = self.0.to_vec();
@@ -177,7 +179,7 @@ impl StoreKey {
     }
 }
 
-/// With a checksum before it: a damaged file is told from a wrong key.
+/// Prepends a checksum, which distinguishes a damaged file from a wrong key.
 fn framed(bytes: &[u8]) -> Vec<u8> {
     [&crc32fast::hash(bytes).to_le_bytes()[..], bytes].concat()
 }
@@ -241,7 +243,7 @@ mod tests {
         fs::remove_file(&path).unwrap();
         is_new.set(false);
         assert!(refusal(&second).contains("replace this replica with a new one"));
-        // Of those that are looked at some may be encrypted, and some not.
+        // Inspection may use one key file for a mix of encrypted and unencrypted directories.
         assert!(StoreKey::to_read(dir.path(), Some(file.path())).unwrap().is_none());
     }
 }

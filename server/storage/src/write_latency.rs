@@ -3,13 +3,13 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Of one writer. Times are in milliseconds, and one more: 0 is none.
+/// Times are stored as milliseconds plus one, so that 0 means none.
 #[derive(Debug)]
 pub(crate) struct WriteLatency {
     first: Instant,
-    /// When the round began that goes on.
+    /// The start time of the group commit in progress.
     began: AtomicU64,
-    /// The longest that ended since the last look.
+    /// The longest group commit completed since the last sample.
     longest: AtomicU64,
 }
 
@@ -31,7 +31,7 @@ impl WriteLatency {
         self.longest.fetch_max(self.now() - began + 1, Ordering::Relaxed);
     }
 
-    /// The longest round since the last look, one that still goes on included; none if there was none.
+    /// The longest group commit since the previous call, including one still in progress.
     pub(crate) fn look(&self) -> Option<Duration> {
         let ended = self.longest.swap(0, Ordering::Relaxed).checked_sub(1);
         let goes_on = match self.began.load(Ordering::Relaxed) {

@@ -14,7 +14,7 @@ const FIRST: &str = "sled";
 const FILE: &str = "current";
 const WRITTEN: &str = "current.new";
 
-/// The number of a store's directory; none for what is none.
+/// Parses `sled` as 0 and `sled.N` as N. Returns `None` for other names.
 fn number(name: &str) -> Option<u64> {
     match name.strip_prefix(FIRST)? {
         "" => Some(0),
@@ -36,12 +36,12 @@ pub(super) fn is_none(dir: &Path) -> Result<bool, Error> {
     Ok(stores(dir)?.is_empty())
 }
 
-/// The directory of the store that is in use, or will be. Others, which a crash left behind, are removed.
+/// Returns the active store's directory, which may not exist yet. Removes other stores left by a crash.
 pub(super) fn find(dir: &Path) -> Result<PathBuf, Error> {
     let (path, stores) = (dir.join(FILE), stores(dir)?);
     let is_there = |number: u64| stores.iter().any(|(known, _)| *known == number);
     let current = match std::fs::read_to_string(&path) {
-        // A name that was cut off could be another one.
+        // Require the newline: a truncated name could match another store.
         Ok(name) => name.strip_suffix('\n').and_then(number).filter(|number| is_there(*number)).ok_or_else(|| {
             Error::Corrupt(format!("{} refers to store {name:?}, which does not exist", path.display()))
         })?,
@@ -69,7 +69,7 @@ pub(super) fn next(dir: &Path) -> Result<PathBuf, Error> {
     Ok(dir.join(format!("{FIRST}.{}", last.unwrap_or(0) + 1)))
 }
 
-/// Writes the name of a store, which is not yet the one in use.
+/// Writes and syncs the new pointer file without activating it.
 pub(super) fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
     let path = dir.join(WRITTEN);
     let name = store.file_name().unwrap_or_default().to_string_lossy();
@@ -81,7 +81,7 @@ pub(super) fn prepare(dir: &Path, store: &Path) -> Result<(), Error> {
     sync_dir(dir)
 }
 
-/// From now on it is the one in use, after a loss of power, too.
+/// Atomically and durably activates the store passed to `prepare`.
 pub(super) fn take_over(dir: &Path) -> Result<(), Error> {
     let path = dir.join(FILE);
     std::fs::rename(dir.join(WRITTEN), &path).map_err(|e| io(&path, &e))?;

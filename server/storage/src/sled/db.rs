@@ -9,14 +9,15 @@ use unum_common::fault_injection::{Bug, planted};
 
 use crate::engine::{Error, Pairs, Tree, Write};
 
-/// Pages that sled keeps in memory. Reads of the catalog are served from the state, not from here.
+/// The size of sled's page cache. It can be small because queries read the in-memory catalog.
 const CACHE_BYTES: usize = 16 * 1024 * 1024;
 
-/// sled looks what it keeps of each 256th of its pages when that was asked for 64 times, however large the pages are. So a large value is asked
-/// for as often as it would be if it were as many small ones, or a raft snapshot that was written or read once would stay in memory whole.
+/// The number of accesses between cache evictions: sled evicts from each of its 256 shards once per 64 accesses,
+/// regardless of page size. Large values therefore get extra reads in proportion to their size. Otherwise a Raft
+/// snapshot that was accessed once would stay in memory in full.
 const ASKED_FOR_CACHE: usize = 256 * 64;
 
-/// How long a lock of sled's is waited for, and between two tries.
+/// The timeout and poll interval when waiting for sled's file lock.
 const LOCK_PATIENCE: Duration = Duration::from_secs(5);
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
@@ -25,7 +26,6 @@ const DB_FILE: &str = "db";
 
 type Trees = (sled::Db, [sled::Tree; 3]);
 
-/// An open directory.
 #[derive(Debug)]
 pub(super) struct SledDb {
     pub dir: PathBuf,
@@ -36,7 +36,7 @@ pub(super) struct SledDb {
 }
 
 impl SledDb {
-    /// Opens or makes the trees in a directory, with what they have on the medium.
+    /// Opens or creates the database and syncs its contents.
     pub(super) fn open(dir: PathBuf) -> Result<Self, Error> {
         std::fs::create_dir_all(&dir).map_err(|e| io(&dir, &e))?;
         remove_half_made_snapshots(&dir)?;
@@ -45,7 +45,7 @@ impl SledDb {
         let file = File::open(&path).map_err(|e| io(&path, &e))?;
         let opened = Self { dir, trees, db, file };
         opened.sync()?;
-        // The directory's own entries: without them a new file can be gone after a loss of power.
+        // Sync the directory entries too, or a power loss could lose a new file.
         sync_dir(&opened.dir)?;
         Ok(opened)
     }
@@ -66,7 +66,7 @@ impl SledDb {
         Ok(value)
     }
 
-    /// Lets sled's cache count values by their size.
+    /// Rereads large values to trigger cache eviction; see `ASKED_FOR_CACHE`.
     fn settle<K: AsRef<[u8]>>(&self, tree: Tree, values: impl Iterator<Item = (K, usize)>) -> Result<(), Error> {
         for (key, bytes) in values {
             for _ in 0..bytes * ASKED_FOR_CACHE / CACHE_BYTES {
@@ -76,7 +76,7 @@ impl SledDb {
         Ok(())
     }
 
-    /// What a tree has after that key, up to so many bytes, but one pair at least.
+    /// Reads the pairs after `key`, up to and including the first that brings the total above `bytes`.
     pub(super) fn after(&self, tree: Tree, key: Option<&[u8]>, bytes: usize) -> Result<Pairs, Error> {
         let from = key.map_or(Bound::Unbounded, Bound::Excluded);
         let mut left = Some(bytes);
@@ -117,7 +117,7 @@ impl SledDb {
         self.file.sync_data().map_err(|e| Error::Io(format!("sync of {DB_FILE}: {e}")))
     }
 
-    /// Closes it and removes its directory. sled's own threads write there until they give its lock up.
+    /// Closes and deletes the database. Waits for sled's threads, which may write until they release the lock.
     pub(super) fn remove(self) -> Result<(), Error> {
         let Self { dir, trees, db, file } = self;
         drop((trees, db));
@@ -133,13 +133,13 @@ fn pair(pair: Result<(sled::IVec, sled::IVec), sled::Error>) -> Result<(Vec<u8>,
     pair.map(|(key, value)| (key.to_vec(), value.to_vec()))
 }
 
-/// The entries of a directory are on the medium when it returns.
+/// Makes a directory's entries durable.
 pub(super) fn sync_dir(dir: &Path) -> Result<(), Error> {
     File::open(dir).and_then(|open| open.sync_all()).map_err(|e| io(dir, &e))
 }
 
-/// sled can panic over its own page-table snapshot. The log has everything that is in it, so it is set aside and the
-/// opening tried once more; what the log itself lacks is found by those who read the trees.
+/// Opens sled, retrying once without its page-table snapshots, because a damaged one can make it panic. sled rebuilds
+/// the page table from its log. Readers of the trees detect any loss in the log itself.
 fn open_or_set_snapshots_aside(dir: &Path) -> Result<Trees, Error> {
     let open = || {
         std::panic::catch_unwind(|| open_db(dir))
@@ -154,7 +154,7 @@ fn open_or_set_snapshots_aside(dir: &Path) -> Result<Trees, Error> {
     }
 }
 
-/// Whether there were any.
+/// Renames sled's page-table snapshots so that it ignores them. Returns whether there were any.
 fn set_snapshots_aside(dir: &Path) -> Result<bool, Error> {
     let snapshots = files(dir, |name| name.starts_with("snap."))?;
     for path in &snapshots {
@@ -164,8 +164,8 @@ fn set_snapshots_aside(dir: &Path) -> Result<bool, Error> {
     Ok(!snapshots.is_empty())
 }
 
-/// sled's own threads give its lock up a moment after its last handle has gone, which a restart within one process
-/// can overtake. Other processes are kept away by the directory's own lock, before this.
+/// Opens sled, waiting for its lock. Its threads release the lock shortly after the last handle is dropped, which races
+/// with reopening in the same process. The data directory's lock already excludes other processes.
 fn open_db(dir: &Path) -> Result<Trees, Error> {
     let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES as u64).flush_every_ms(None);
     let started = Instant::now();
@@ -180,13 +180,13 @@ fn open_db(dir: &Path) -> Result<Trees, Error> {
     Ok((db, trees))
 }
 
-/// sled has no kind of its own for this error.
+/// Matches the message, because sled has no error variant for a held lock.
 fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(io) if io.to_string().starts_with("could not acquire lock"))
 }
 
-/// A crash while sled writes its page-table snapshot leaves a half-made one, which the next open would take for
-/// the newest. The log has everything it had.
+/// Removes partial page-table snapshots left by a crash, which sled would load as the latest. Their contents are also
+/// in sled's log.
 fn remove_half_made_snapshots(dir: &Path) -> Result<(), Error> {
     for path in files(dir, |name| name.ends_with(".generating"))? {
         tracing::warn!(path = %path.display(), "removing an incomplete sled snapshot");
@@ -209,7 +209,7 @@ pub(super) fn io(path: &Path, error: &std::io::Error) -> Error {
 pub(super) fn from_sled(error: sled::Error) -> Error {
     match error {
         sled::Error::Corruption { .. } | sled::Error::ReportableBug(_) => Error::Corrupt(error.to_string()),
-        // Every build so far has written the same: it is not another version's, it is damaged.
+        // All releases write the same sled configuration, so a mismatch means corruption.
         sled::Error::Unsupported(why) => Error::Corrupt(format!("sled's configuration file: {why}")),
         other => Error::Io(other.to_string()),
     }
