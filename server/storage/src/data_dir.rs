@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_in_use_or_of_others_is_refused_and_opens_again_for_its_own() {
+    async fn directory_opens_only_when_unlocked_and_for_its_own_replica() {
         let dir = tempfile::tempdir().unwrap();
         let (held, first) = open(dir.path(), 1).await.unwrap();
         let in_use = refusal(dir.path(), 1).await;

@@ -165,7 +165,7 @@ mod tests {
     use crate::MemoryEngine;
 
     #[test]
-    fn a_value_opens_where_it_was_written_and_nowhere_else() {
+    fn value_decrypts_only_under_its_own_tree_and_key() {
         let store_key = StoreKey::drawn();
         let engine = EncryptedEngine::new(MemoryEngine::default(), store_key.clone());
         let put = |engine: &EncryptedEngine<MemoryEngine>, key: &[u8], value: &[u8]| {

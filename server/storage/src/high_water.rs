@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_mark_is_read_again_and_a_torn_one_leaves_the_one_before() {
+    fn torn_mark_falls_back_to_the_previous_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("high-water");
         assert_eq!(HighWaterFile::open(&path).unwrap().read(), None);

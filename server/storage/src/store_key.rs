@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_opens_with_its_key_file_alone_and_keys_can_be_replaced() {
+    fn store_key_requires_its_key_file_and_survives_rotation() {
         let (dir, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
         let (first, second, is_new) = (line(), line(), std::cell::Cell::new(true));
         let open = |text: &str| {

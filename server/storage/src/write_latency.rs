@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_round_is_seen_once_when_it_has_ended_and_each_time_before() {
+    fn round_is_reported_while_running_and_once_after_it_ends() {
         let pace = WriteLatency::new();
         assert_eq!(pace.look(), None);
         pace.begin();

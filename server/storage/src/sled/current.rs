@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_store_in_use_is_found_and_others_go() {
+    fn find_returns_the_active_store_and_removes_leftovers() {
         let dir = tempfile::tempdir().unwrap();
         let (dir, make) = (dir.path(), |name: &str| std::fs::create_dir(dir.path().join(name)).unwrap());
         assert_eq!(find(dir).unwrap(), dir.join("sled"));
