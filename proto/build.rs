@@ -26,9 +26,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?).join("unum_descriptor.bin");
     std::fs::write(&out, descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
-        // Ordered maps: equal messages have equal bytes.
+        // Use ordered maps, so that equal messages encode to equal bytes.
         .btree_map(".")
-        // Shared with the message that they came in, not copied.
+        // Decode these fields as `Bytes`, which shares the receive buffer instead of copying it.
         .bytes(".unum.v1.QueryReply.arrow_stream")
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;

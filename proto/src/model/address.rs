@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use super::Invalid;
 use super::invalid::quoted;
 
-/// The longest name, and the longest part of one between two dots: RFC 1035.
+/// The maximum lengths of a DNS name and of each of its labels (RFC 1035).
 const NAME_CHARS_MAX: usize = 253;
 const LABEL_CHARS_MAX: usize = 63;
 
@@ -20,7 +20,7 @@ pub struct Address {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Host {
     Ip(IpAddr),
-    /// In lower case: it is the same in any.
+    /// Stored in lower case, because DNS names are case-insensitive.
     Name(String),
 }
 
@@ -81,7 +81,7 @@ fn is_nobodys(ip: IpAddr) -> bool {
     ip.is_unspecified() || ip.is_multicast() || ip == IpAddr::from([255; 4])
 }
 
-/// Digits alone: what parses as a number may have a sign.
+/// Accepts only digits; `str::parse` alone would also accept a leading `+`.
 fn parse_port(text: &str) -> Result<u16, String> {
     let number = text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse().ok()).flatten();
     number.filter(|port| *port != 0).ok_or_else(|| format!("{} is not a port from 1 to 65535", quoted(text)))
@@ -98,7 +98,7 @@ impl Host {
         if text.contains(':') {
             return Err("too many colons (enclose an IPv6 address in brackets)".to_owned());
         }
-        // Resolvers take a name that ends in a number for an IPv4 address, and leave out parts of it.
+        // Resolvers treat a name that ends in a number as a possibly abbreviated IPv4 address, so require a full one.
         let ends_in_a_number = |name: &str| {
             let last = name.rsplit('.').next().unwrap_or_default();
             !last.is_empty() && last.bytes().all(|b| b.is_ascii_digit())
@@ -107,7 +107,7 @@ impl Host {
         if ends_in_a_number(name) {
             return text.parse().map(Self::Ip).map_err(|_| format!("{} is not a valid IPv4 address", quoted(text)));
         }
-        // Names of containers may have an underscore.
+        // Container names may contain underscores.
         let is_legal = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         let is_label = |label: &str| (1..=LABEL_CHARS_MAX).contains(&label.len()) && label.bytes().all(is_legal);
         match name.len() <= NAME_CHARS_MAX && name.split('.').all(is_label) {

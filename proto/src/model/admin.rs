@@ -101,16 +101,16 @@ impl Change {
     }
 }
 
-/// A change, and whether another replica has handed it on.
+/// An administrative change with its requester and forwarding state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeRequest {
     /// The change.
     pub change: Change,
-    /// Who asks, as the client says.
+    /// The client-supplied user name, which is not authenticated.
     pub user: String,
-    /// It goes one hop: the receiver must lead.
+    /// Whether another replica forwarded the request. It is forwarded at most once, so the receiver must be the leader.
     pub forwarded: bool,
-    /// On whose behalf, as the replica says that hands it on. What a client says of it counts for nothing.
+    /// The original caller. Trusted only if a forwarding replica set it.
     pub by: Principal,
 }
 

@@ -85,12 +85,12 @@ impl ValueRef<'_> {
     }
 }
 
-/// Writes rows, a value after the other.
+/// Encodes values in row order. Each is its length plus one (LEB128), then its bytes; a single 0 is NULL.
 #[derive(Debug, Default)]
 pub struct CellsWriter(Vec<u8>);
 
 impl CellsWriter {
-    /// The next value.
+    /// Appends a value.
     pub fn push(&mut self, value: ValueRef<'_>) {
         match value {
             ValueRef::Null => self.0.push(0),
@@ -113,37 +113,39 @@ impl CellsWriter {
         self.0.extend_from_slice(bytes);
     }
 
-    /// Bytes so far.
+    /// Returns the number of bytes written.
     pub fn bytes(&self) -> usize {
         self.0.len()
     }
 
-    /// All of them.
+    /// Returns the encoded rows.
     pub fn finish(self) -> Bytes {
         self.0.into()
     }
 }
 
-/// Rows that were written so. Each value is one of its column's type, or NULL.
+/// Validated rows in the encoding of [`CellsWriter`]. Each value has its column's type or is NULL.
 #[derive(Debug, Clone)]
 pub struct Cells {
     bytes: Bytes,
-    /// Where each value is: from, to. What begins at 0 is NULL, for a length stands before every other one.
+    /// The start and end offset of each value. A start of 0 means NULL, because any other value follows a length
+    /// prefix.
     places: Vec<(u32, u32)>,
     columns: usize,
 }
 
 impl Cells {
-    /// So many rows of columns of these types.
+    /// Validates and indexes `rows` rows whose columns have the given types.
     ///
     /// # Errors
-    /// When the bytes are something else.
+    /// If the bytes are truncated, contain an invalid value or hold a different number of rows.
     pub fn parse(bytes: Bytes, types: &[DataType], rows: u64) -> Result<Self, Invalid> {
         let invalid = |what: &str| {
             Invalid::new(format!("malformed result: the rows {what}"), "use compatible client and server versions")
         };
         let values = usize::try_from(rows).ok().and_then(|rows| rows.checked_mul(types.len()));
-        // A value has a byte at least, and a row a value.
+        // Bound the declared row count before allocating: a value takes at least one byte, and a row at least one
+        // value.
         let values = values.filter(|values| *values <= bytes.len() && (rows == 0 || *values > 0));
         let values = values.ok_or_else(|| invalid("are fewer than declared"))?;
         let mut rest = &bytes[..];
@@ -171,15 +173,15 @@ impl Cells {
         }
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub fn rows(&self) -> usize {
         self.places.len().checked_div(self.columns).unwrap_or(0)
     }
 
-    /// A value, whose column has that type.
+    /// Returns one value. `data_type` must be the column's type.
     ///
     /// # Panics
-    /// Where there is none, and for another type than it was parsed with.
+    /// May panic if the position is out of range or `data_type` differs from the type passed to [`Cells::parse`].
     pub fn get(&self, row: usize, column: usize, data_type: DataType) -> ValueRef<'_> {
         let (from, to) = self.places[row * self.columns + column];
         if from == 0 {
@@ -199,7 +201,7 @@ impl Cells {
     }
 }
 
-/// What stands before a value, and is no part of the rest any more.
+/// Consumes a value's LEB128 length prefix.
 fn length(rest: &mut &[u8]) -> Option<usize> {
     let mut length = 0;
     for shift in (0..32).step_by(7) {
@@ -261,7 +263,7 @@ mod tests {
         TYPES.iter().enumerate().map(|(column, of)| cells.get(row, column, *of)).collect()
     }
 
-    /// Old clients read what new replicas write, and the other way round.
+    /// Clients and replicas of different versions exchange this encoding.
     #[test]
     fn the_bytes_are_those_of_every_version() {
         let bytes = written(&[&row()[..], &[ValueRef::Null, ValueRef::Text("")]].concat());
@@ -289,7 +291,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whoever answers may write anything: it is an error, or rows, and never a panic.
+        /// A server's reply is untrusted input, so parsing it must never panic.
         #[test]
         fn any_bytes_are_rows_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..64), rows in 0..4_u64) {
             if let Ok(cells) = Cells::parse(bytes.into(), &TYPES, rows) {

@@ -137,7 +137,7 @@ impl ConfigType {
     }
 }
 
-/// `true`, `on`, `yes`, `1` and their opposites.
+/// Parses `true`, `on`, `yes`, `1` and their opposites, ignoring case.
 pub fn parse_boolean(text: &str) -> Option<bool> {
     match text.to_lowercase().as_str() {
         "true" | "on" | "yes" | "1" => Some(true),
@@ -146,7 +146,7 @@ pub fn parse_boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// `1h30m` in microseconds.
+/// Parses a duration such as `1h30m` into microseconds.
 pub fn parse_duration(text: &str) -> Option<u128> {
     const UNITS: [(&str, u128); 7] = [
         ("d", 86_400_000_000),
@@ -174,7 +174,7 @@ pub fn parse_duration(text: &str) -> Option<u128> {
     Some(total)
 }
 
-/// `64KiB` in bytes. `KB` is taken for `KiB`, as TiDB and TiKV do.
+/// Parses a size such as `64KiB` into bytes. `KB` means `KiB`, as in TiDB and TiKV.
 pub fn parse_size(text: &str) -> Option<u128> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
@@ -191,7 +191,7 @@ pub fn parse_size(text: &str) -> Option<u128> {
     Some((number * factor as f64) as u128)
 }
 
-/// The name of a setting.
+/// Checks that a setting name is non-empty, within the size limit, and free of whitespace and control characters.
 pub fn check_key(key: &str) -> Result<(), Invalid> {
     let printable = |c: char| !c.is_control() && !c.is_whitespace();
     if key.is_empty() || !key.chars().all(printable) {
@@ -203,7 +203,7 @@ pub fn check_key(key: &str) -> Result<(), Invalid> {
     at_most("the config key", key.len(), CONFIG_KEY_BYTES_MAX, "bytes")
 }
 
-/// A value of a setting.
+/// Checks a setting's value against the size limit. For a secret, the limit applies to the plaintext.
 pub fn check_value(key: &str, value: &ConfigValue) -> Result<(), Invalid> {
     let bytes = match value {
         ConfigValue::Plain(text) => text.len(),
@@ -212,11 +212,11 @@ pub fn check_value(key: &str, value: &ConfigValue) -> Result<(), Invalid> {
     at_most(format_args!("the value of {key}"), bytes, CONFIG_VALUE_BYTES_MAX, "bytes")
 }
 
-/// What a setting is to be. On disk and on the wire it is a text: that of a sealed one can be told from all others.
+/// The desired value of a setting. It is stored and sent as a string, in which a prefix marks a sealed value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum ConfigValue {
-    /// As it is.
+    /// An unencrypted value.
     Plain(String),
     /// A secret that only the node can read.
     Sealed(Sealed),
@@ -256,16 +256,16 @@ impl From<ConfigValue> for String {
     }
 }
 
-/// What a node is to set a key to.
+/// A value that a node must apply to one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredValue {
-    /// The change that wants it.
+    /// The configuration change that requested the value.
     pub change: ChangeId,
-    /// The setting.
+    /// The setting name.
     pub key: String,
-    /// Its new value.
+    /// The value to apply.
     pub value: ConfigValue,
-    /// How often the node has tried.
+    /// The number of attempts that the node has made.
     pub attempts: u32,
 }
 
@@ -294,21 +294,21 @@ impl ConfigOutcome {
     }
 }
 
-/// A [`ConfigOutcome`], and of what.
+/// A node's report on one attempt to change a setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigReport {
-    /// The change.
+    /// The configuration change that was attempted.
     pub change: ChangeId,
-    /// The setting.
+    /// The setting name.
     pub key: String,
-    /// What came of it.
+    /// The outcome of the attempt.
     pub outcome: ConfigOutcome,
-    /// Which attempt it was, from 1. A report that is sent again has the same.
+    /// The attempt number, starting at 1. A resent report keeps its number.
     pub attempt: u32,
 }
 
 impl ConfigReport {
-    /// A report whose error is cut to what is kept.
+    /// Creates a report, truncating its error message to [`CONFIG_ERROR_BYTES_MAX`].
     pub fn new(change: ChangeId, key: String, outcome: ConfigOutcome, attempt: u32) -> Self {
         let cut = |mut why: String| {
             why.truncate(why.floor_char_boundary(CONFIG_ERROR_BYTES_MAX));
@@ -345,12 +345,12 @@ impl ReportDetails {
     }
 }
 
-/// What a node says of its settings at once.
+/// A batch of configuration reports from one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigReports {
-    /// The node.
+    /// The reporting node.
     pub node: NodeKey,
-    /// One for each key.
+    /// One report per setting.
     pub reports: Vec<ConfigReport>,
 }
 

@@ -10,11 +10,12 @@ use super::{Invalid, NodeKey, ReplicaId, UserName};
 
 const SCHEME: &str = "unum://";
 
-/// Who signs the certificates of a cluster: drawn when its keys are made. A group that is founded anew keeps it.
+/// Identifies a cluster's certificate authority (CA). It is generated with the CA's keys and stays the same if the
+/// cluster is bootstrapped again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AuthorityId(u64);
 
-/// As it was drawn.
+/// Wraps a raw ID.
 impl From<u64> for AuthorityId {
     fn from(drawn: u64) -> Self {
         Self(drawn)
@@ -31,7 +32,7 @@ impl FromStr for AuthorityId {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        // As it is shown, and in no other way: two texts are two authorities.
+        // Accept only the canonical form, so that different strings always identify different CAs.
         let id = u64::from_str_radix(text, 16).map(Self).ok().filter(|id| id.to_string() == text);
         id.ok_or_else(|| {
             Invalid::new(format!("{} is not a valid CA id", quoted(text)), "expected 16 lowercase hexadecimal digits")
@@ -39,47 +40,48 @@ impl FromStr for AuthorityId {
     }
 }
 
-/// Whose a certificate is: `unum://AUTHORITY/replica/1`, `unum://AUTHORITY/node/tikv/tikv_1` or `unum://AUTHORITY/user/ann`.
+/// The identity in a certificate: `unum://AUTHORITY/replica/1`, `unum://AUTHORITY/node/tikv/tikv_1` or
+/// `unum://AUTHORITY/user/ann`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Who signs for the cluster.
+    /// The cluster's CA.
     pub authority: AuthorityId,
-    /// Who in it.
+    /// The certificate's owner.
     pub who: Who,
 }
 
-/// Who.
+/// A replica, node or user within a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Who {
     /// A replica.
     Replica(ReplicaId),
     /// The agent of a node.
     Node(NodeKey),
-    /// A person, or a program that asks.
+    /// A person or client application.
     User(UserName),
 }
 
-/// The user who may do everything, whatever is granted or taken away: who holds the keys of the authority can be him.
+/// The superuser, who has all privileges regardless of grants. Any holder of the CA's keys can issue its certificate.
 pub const ROOT: &str = "root";
 
-/// On whose behalf something is asked.
+/// The caller on whose behalf a request runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Principal {
-    /// Nobody shows who he is here, and whoever it is may do everything.
+    /// An anonymous caller with all privileges, on a cluster where authentication is disabled.
     Anybody,
-    /// Somebody who has shown it.
+    /// An authenticated replica, node or user.
     Known(Who),
-    /// A user who has shown it by his password.
+    /// A user who authenticated with a password.
     LoggedIn {
-        /// Who.
+        /// The user name.
         user: UserName,
-        /// The revision since which the password is what it was.
+        /// The revision at which the password was last set.
         since: u64,
     },
 }
 
 impl Principal {
-    /// The name of a user who has shown who he is.
+    /// Returns the user name if the caller is an authenticated user.
     pub fn user(&self) -> Option<&UserName> {
         match self {
             Self::Known(Who::User(user)) | Self::LoggedIn { user, .. } => Some(user),
@@ -88,7 +90,7 @@ impl Principal {
     }
 }
 
-/// As a replica tells another one; empty for anybody.
+/// Uses the format of forwarded requests, in which an anonymous caller is the empty string.
 impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -140,7 +142,7 @@ impl FromStr for Who {
             ["user", name] => Self::User(name.parse()?),
             _ => return Err(nobody()),
         };
-        // `replica/01` is not replica 1.
+        // Reject non-canonical forms such as `replica/01`.
         if who.to_string() == text { Ok(who) } else { Err(nobody()) }
     }
 }

@@ -53,8 +53,8 @@ id! {
 }
 
 id! {
-    /// A query that runs or ran: what `processlist` shows and KILL takes. Its high half is the low half of its replica's id,
-    /// its low half counts.
+    /// The query ID that `processlist` shows and KILL accepts. Its high 32 bits are the low 32 bits of the replica ID,
+    /// and its low 32 bits are a counter.
     QueryId
 }
 
@@ -105,29 +105,29 @@ impl fmt::Display for ClusterId {
 const REPLICA_SHIFT: u32 = 32;
 const COUNT_MASK: u64 = u32::MAX as u64;
 
-/// The same of a connection, whose id has 32 bits in all.
+/// A connection ID has only 32 bits: 10 for the replica and 22 for the counter.
 const CONNECTION_REPLICA_SHIFT: u32 = 22;
 const CONNECTION_REPLICA_MASK: u64 = (1 << (REPLICA_SHIFT - CONNECTION_REPLICA_SHIFT)) - 1;
 const CONNECTION_COUNT_MASK: u64 = (1 << CONNECTION_REPLICA_SHIFT) - 1;
 
 impl QueryId {
-    /// The id of a replica's query of that number.
+    /// Creates a query ID from a replica ID and that replica's query counter.
     pub fn new(replica: ReplicaId, number: u64) -> Self {
         Self(((replica.0 & COUNT_MASK) << REPLICA_SHIFT) | (number & COUNT_MASK))
     }
 
-    /// The id of a replica's connection of that number, and of whatever runs on it. MySQL's clients have 32 bits for it.
+    /// Creates the ID shared by a connection and its queries. It fits in 32 bits, as the MySQL protocol requires.
     pub fn of_connection(replica: ReplicaId, number: u32) -> Self {
         let replica = (replica.0 & CONNECTION_REPLICA_MASK) << CONNECTION_REPLICA_SHIFT;
         Self(replica | (u64::from(number) & CONNECTION_COUNT_MASK))
     }
 
-    /// As MySQL's clients have it, if it is the id of a connection.
+    /// Returns the 32-bit MySQL connection ID, or `None` if this ID does not identify a connection.
     pub fn connection(self) -> Option<u32> {
         u32::try_from(self.0).ok()
     }
 
-    /// Whether it is a query or a connection of that replica, as far as an id says.
+    /// Whether the query or connection can belong to `replica`. Only the low bits of the replica ID are compared.
     pub fn is_of(self, replica: ReplicaId) -> bool {
         match self.connection() {
             Some(_) => replica.0 & CONNECTION_REPLICA_MASK == self.0 >> CONNECTION_REPLICA_SHIFT,

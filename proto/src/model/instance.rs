@@ -6,7 +6,7 @@ use super::invalid::{at_most, quoted};
 use super::limits::{DESCRIPTION_CHARS_MAX, INSTANCE_ID_CHARS_MAX};
 use super::{Invalid, NodeKey};
 
-/// A publisher that runs, or ran, somewhere. Right by construction.
+/// A publisher's instance ID and location, validated on construction and deserialization.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unchecked")]
 pub struct Instance {
@@ -14,20 +14,20 @@ pub struct Instance {
     evidence: Evidence,
 }
 
-/// Where a publisher runs, as far as it knows; each may be empty.
+/// A publisher's self-reported location. Any field may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The name of its host.
+    /// The host name.
     pub host: String,
-    /// The address that it gives as its own.
+    /// The publisher's IP address.
     pub ip: String,
-    /// What the kernel calls this boot.
+    /// The kernel's boot ID.
     pub boot_id: String,
-    /// What the system calls this machine. Clones of an image may have one in common.
+    /// The operating system's machine ID. Machines cloned from one image may share it.
     pub machine_id: String,
 }
 
-/// An instance as it is read.
+/// A deserialized instance before validation.
 #[derive(Deserialize)]
 struct Unchecked {
     id: String,
@@ -43,10 +43,11 @@ impl TryFrom<Unchecked> for Instance {
 }
 
 impl Instance {
-    /// An instance by its id, which it keeps over restarts or makes anew each time.
+    /// Creates an instance. A publisher either persists `id` across restarts or generates one per process.
     ///
     /// # Errors
-    /// When the id is none, or a text is too long or has control characters.
+    /// If `id` is not 1 to 128 visible ASCII characters, or a field of `evidence` is too long or has control
+    /// characters.
     pub fn new(id: impl Into<String>, evidence: Evidence) -> Result<Self, Invalid> {
         let id = id.into();
         let is_legal = |c: char| c.is_ascii_graphic();
@@ -72,47 +73,47 @@ impl Instance {
         Ok(Self { id, evidence })
     }
 
-    /// Its id.
+    /// Returns the instance ID.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Where it runs.
+    /// Returns the publisher's location.
     pub fn evidence(&self) -> &Evidence {
         &self.evidence
     }
 
-    /// Whether the other one is this one, started again: of one id, on one machine, since it was booted. An id that was copied with
-    /// a machine is found by its boot.
+    /// Whether `other` is this publisher or a restart of it: the instance, machine and boot IDs all match. The boot ID
+    /// distinguishes cloned machines that share the other two.
     pub fn is_same(&self, other: &Self) -> bool {
         let of = |one: &Self| (one.id.clone(), one.evidence.boot_id.clone(), one.evidence.machine_id.clone());
         of(self) == of(other)
     }
 }
 
-/// A publisher asks for a name.
+/// A publisher's request for the lease on a node name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// The name.
+    /// The node name to lease.
     pub node: NodeKey,
-    /// Who asks.
+    /// The requesting publisher.
     pub instance: Instance,
-    /// Whether to take the name from a publisher that is live.
+    /// Whether to acquire the lease even if a live publisher holds it.
     pub take_over: bool,
-    /// The last epoch that the name had when it was asked for, 0 if none: if another one was given since, this one came late and
-    /// changes nothing. None: whatever was given.
+    /// The name's latest epoch known to the caller, or 0 for none. If it is outdated, the request has no effect, so a
+    /// delayed request cannot displace a newer publisher. `None` skips this check.
     pub after: Option<u64>,
 }
 
-/// What came of it: the epoch of its pushes, which no other publisher ever has.
+/// The result of a registration: the epoch that this publisher alone uses for its pushes.
 pub type Registered = Result<u64, NotRegistered>;
 
-/// Why a publisher was not given a name.
+/// Why a registration failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotRegistered {
-    /// Another one has it: who, and what to do.
+    /// Another publisher holds the lease. The message identifies it and gives the remedy.
     Held(String),
-    /// This is the last epoch that the name had, and not the one that was asked after.
+    /// [`Registration::after`] is outdated. Contains the name's latest epoch.
     Late(u64),
 }
 

@@ -17,7 +17,7 @@ impl Invalid {
     }
 }
 
-/// At most `max` of something, or an error that names both numbers. What it is is made to text only then.
+/// Checks that `count` does not exceed `max`. `what` is formatted only on failure.
 pub(super) fn at_most(what: impl std::fmt::Display, count: usize, max: usize, unit: &str) -> Result<(), Invalid> {
     if count <= max {
         return Ok(());
@@ -25,7 +25,7 @@ pub(super) fn at_most(what: impl std::fmt::Display, count: usize, max: usize, un
     Err(Invalid::new(format!("{what} has {count} {unit}"), format!("the limit is {max}")))
 }
 
-/// The start of a value that is quoted in an error, so that a huge one does not fill the message.
+/// Quotes a value for an error message, truncating it so that a huge value does not fill the message.
 pub(crate) fn quoted(value: &str) -> String {
     const CHARS_MAX: usize = 80;
     let mut short: String = value.chars().take(CHARS_MAX).collect();

@@ -10,8 +10,8 @@ use super::invalid::quoted;
 use super::limits::{IDENTIFIER_CHARS_MAX, NODE_NAME_CHARS_MAX, USER_NAME_CHARS_MAX};
 use super::{Invalid, ReplicaId};
 
-/// What `cluster_t` says of the node of each row, behind the columns of `t`: no table that is pushed has columns of such names. It says
-/// `status`, too, but so do many others of something else: a table may have that one from its first push on.
+/// The columns that `cluster_t` appends to those of `t` to describe each row's origin. Pushed tables cannot use these
+/// names. `status` is also appended, but is too common a name to reserve: a table may use it if its first push does.
 pub const PROVENANCE_COLUMNS: [&str; 5] = ["node_type", "node_id", "collected_at", "received_at", "revision"];
 
 /// The node type under which replicas publish themselves.
@@ -44,7 +44,7 @@ macro_rules! text_newtype {
     };
 }
 
-/// Reads a name that is legal by a check: what is kept, or came from another replica, may be anything.
+/// A serde visitor that validates a name, because data from disk or another replica may be invalid.
 struct Legal(fn(&str) -> Result<(), Invalid>);
 
 impl de::Visitor<'_> for Legal {
@@ -73,7 +73,7 @@ text_newtype!(
 text_newtype!(
     /// The name of a pushed table: `[a-z_][a-z0-9_]{0,63}`, excluding reserved names and the `cluster_` prefix.
     TableName,
-    // As a record may have it: see `of_record`.
+    // Stored records may contain reserved names; see `of_record`.
     |text| identifier("table", text)
 );
 text_newtype!(
@@ -122,8 +122,8 @@ fn node_name(text: &str) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Tables of schema `unum` that the catalog makes itself, as far as [`CLUSTER_PREFIX`] does not reserve them. A pushed table of
-/// the same name could not be reached. A test of the server ties this list to its tables.
+/// System tables in the `unum` schema that [`CLUSTER_PREFIX`] does not already reserve. They would shadow pushed tables
+/// of the same name. A server test checks this list against the actual tables.
 pub const RESERVED_TABLES: [&str; 13] = [
     "alarms",
     "nodes",
@@ -140,7 +140,7 @@ pub const RESERVED_TABLES: [&str; 13] = [
     "config_drift",
 ];
 
-/// What `cluster_T` is made of; a pushed table must not look like one.
+/// The prefix of cluster-wide tables. A pushed table's name must not start with it.
 pub const CLUSTER_PREFIX: &str = "cluster_";
 
 impl TableName {

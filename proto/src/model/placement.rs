@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::Invalid;
 
-/// Where the rows of a table snapshot belong.
+/// How the rows of a table snapshot combine with the stored rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// Which part of a larger table snapshot they are; none: all of it.
+    /// The position in a multipart snapshot, or `None` for a complete snapshot.
     pub part: Option<Part>,
-    /// They are added to those that are there, of which so much is kept; none: they replace them.
+    /// If set, the rows are appended with these retention limits. Otherwise they replace the stored rows.
     pub added: Option<Kept>,
 }
 
@@ -53,13 +53,13 @@ impl Kept {
 }
 
 impl Placement {
-    /// All rows of the table.
+    /// A complete snapshot that replaces the stored rows.
     pub const WHOLE: Self = Self { part: None, added: None };
 
-    /// A part of that number.
+    /// Creates a placement from its wire fields. A `number` of 0 means a complete snapshot.
     ///
     /// # Errors
-    /// When parts follow one that has no number.
+    /// If `more` is set without a part number.
     pub(super) fn new(number: u32, more: bool, added: Option<Kept>) -> Result<Self, Invalid> {
         if number == 0 && more {
             return Err(Invalid::new("a part of a table that has no number", "count parts from 1"));
@@ -67,7 +67,7 @@ impl Placement {
         Ok(Self { part: (number > 0).then_some(Part { number, is_last: !more }), added })
     }
 
-    /// Whether the rows are visible with their push: other parts do not follow.
+    /// Whether the rows become visible with this push, because no more parts follow.
     pub fn is_visible(&self) -> bool {
         self.part.is_none_or(|part| part.is_last)
     }

@@ -77,7 +77,7 @@ pub struct TableSnapshot {
     pub placement: Placement,
 }
 
-/// What nodes say of their hosts. Its rows have their node between the figures and the detail.
+/// The host summary table. Unlike other tables, it has the node's type and ID among its own columns.
 const NODE_INFO: &str = "node_info";
 
 impl TableSnapshot {
@@ -104,8 +104,8 @@ impl TableSnapshot {
         self.check_identity(node)
     }
 
-    /// A row belongs to the node that pushed it, and the catalog says which that is. In `node_info` the row does so itself, and
-    /// has to be right.
+    /// Prevents a node from attributing rows to another node. Tables cannot define provenance columns, except for
+    /// `node_info`, whose `node_type` and `id` values must match the sender.
     fn check_identity(&self, node: &NodeKey) -> Result<(), Invalid> {
         let name = &self.schema.name;
         if name.as_str() != NODE_INFO {
@@ -172,42 +172,43 @@ impl TableRefusal {
     }
 }
 
-/// A table whose rows are those that its node has already.
+/// A reference to rows that the node pushed earlier and that have not changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnchangedTable {
-    /// Its name.
+    /// The table name.
     pub table: TableName,
-    /// The revision of the push that brought the rows.
+    /// The revision of the push that stored the rows.
     pub revision: u64,
-    /// The node's wall clock when it read them again, microseconds since the epoch.
+    /// The latest collection time by the node's clock, in microseconds since the Unix epoch.
     pub collected_at_us: i64,
 }
 
-/// What a node sends: table snapshots under its next sequence.
+/// A set of table snapshots from one node, identified by epoch and sequence number.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Push {
-    /// Who pushes.
+    /// The sending node.
     pub node: NodeDescription,
-    /// The node's incarnation.
+    /// The publisher's epoch, which increases with each registration.
     pub epoch: u64,
-    /// Counts pushes in the epoch, from 1.
+    /// The sequence number within the epoch, starting at 1.
     pub sequence: u64,
-    /// What it pushes; no table twice.
+    /// The snapshots, at most one per table.
     pub tables: Vec<TableSnapshot>,
-    /// What of it was left out on the way. The same push always loses the same.
+    /// Tables already rejected by the publisher or a replica. The same push always yields the same rejections.
     pub refused: Vec<TableRefusal>,
-    /// Whether nothing of it is to be applied where a table of it is refused.
+    /// Whether to reject the entire push if any table is rejected.
     pub whole: bool,
-    /// Tables of it that are not among `tables`, for nothing is new in them. The log has them apart, as most pushes have none.
+    /// Tables omitted from `tables` because their rows have not changed. The Raft log encodes these separately, because
+    /// most pushes have none.
     #[serde(skip)]
     pub unchanged: Vec<UnchangedTable>,
 }
 
 impl Push {
-    /// A push whose every part is within its limits.
+    /// Creates a validated push.
     ///
     /// # Errors
-    /// When one is not: with the value and the remedy.
+    /// If any field or table is invalid or exceeds a limit.
     pub fn new(node: NodeDescription, epoch: u64, sequence: u64, tables: Vec<TableSnapshot>) -> Result<Self, Invalid> {
         check_around(&node, (epoch, sequence), tables.len())?;
         for (position, table) in tables.iter().enumerate() {
@@ -216,11 +217,11 @@ impl Push {
         Ok(Self { node, epoch, sequence, tables, refused: Vec::new(), whole: false, unchanged: Vec::new() })
     }
 
-    /// Whether its every part is within its limits, and as [`Push::new`] would have it. Those that are read are held to it before
-    /// they are applied.
+    /// Runs the checks of [`Push::new`], and checks the rejected and unchanged tables. Deserialized pushes must pass
+    /// this before they are applied.
     ///
     /// # Errors
-    /// When one is not: with the value and the remedy.
+    /// If any field or table is invalid or exceeds a limit.
     pub fn check(&self) -> Result<(), Invalid> {
         let Self { node, epoch, sequence, tables, refused, .. } = self;
         check_around(node, (*epoch, *sequence), tables.len() + refused.len())?;
@@ -252,10 +253,10 @@ impl Push {
         Ok(())
     }
 
-    /// A push of those of its tables that are within their limits; the others are told in it.
+    /// Creates a push from the valid tables and lists the others in `refused`.
     ///
     /// # Errors
-    /// When what the node says of itself is not, or there are too many tables.
+    /// If the node description, epoch or sequence number is invalid, or there are too many tables.
     pub fn without_refused(
         node: NodeDescription,
         epoch: u64,
@@ -278,7 +279,7 @@ impl Push {
     }
 }
 
-/// All that is not a table's own.
+/// Validates the node description, epoch, sequence number and table count.
 fn check_around(node: &NodeDescription, (epoch, sequence): (u64, u64), tables: usize) -> Result<(), Invalid> {
     if sequence == 0 {
         return Err(Invalid::new(format!("a push of node {} has sequence 0", node.key), "sequence numbers start at 1"));
@@ -302,49 +303,49 @@ pub(super) fn twice(table: &TableName, node: &NodeKey) -> Invalid {
     Invalid::new(format!("a push of node {node} has the table {table} twice"), "send each table once")
 }
 
-/// The decided end of a push: what `apply` says, and what a publisher is told.
+/// The final outcome of a push, which `apply` returns and the publisher receives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PushOutcome {
-    /// Every table of the push but the refused ones is visible at `revision`. `duplicate` when an earlier attempt had done it.
+    /// All tables except the rejected ones are visible at `revision`.
     Accepted {
         /// The applied Raft index.
         revision: u64,
-        /// Whether this attempt changed nothing because an earlier one had.
+        /// Whether an earlier attempt had already applied the push.
         duplicate: bool,
         /// The tables that were left out.
         refused: Vec<TableRefusal>,
-        /// What was taken in another way than it was sent.
+        /// Adjustments made to the data, such as out-of-range timestamps stored as NULL.
         notes: Vec<String>,
     },
     /// Nothing of the push was applied, and nothing will be.
     Refused {
-        /// Why, and what to do.
+        /// The cause and the remedy.
         message: String,
     },
-    /// Nothing of the push was applied: the catalog has other rows of a table that is unchanged. The same sequence is to be
-    /// pushed with all rows.
+    /// Nothing was applied, because an unchanged table or a delta does not match the stored rows. Resend all rows under
+    /// the next sequence number; a push without deltas may also keep its number.
     RowsNeeded,
 }
 
-/// A push that is not decided as far as the replica knows; the same sequence may be sent again.
+/// A transient push failure. The push can be retried with the same sequence number.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}; retry in {retry_after_ms} ms")]
 pub struct PushRetry {
-    /// What stood in the way.
+    /// The cause of the failure.
     pub message: String,
-    /// When to try again.
+    /// The delay before retrying, in milliseconds.
     pub retry_after_ms: u32,
-    /// What is known of it.
+    /// Whether the push may have been written.
     pub reason: RetryReason,
 }
 
-/// What is known of a push that is not decided.
+/// The state of a push after a transient failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetryReason {
     /// Nothing was written.
     NotWritten,
-    /// It may have been written.
+    /// The push may have been written.
     OutcomeUnknown,
-    /// Nothing was written, for want of disk or of room in a queue.
+    /// Nothing was written, because disk space is low or a queue is full.
     ResourceExhausted,
 }

@@ -11,43 +11,43 @@ use super::limits::{
 };
 use super::{Invalid, ReplicaId, Value};
 
-/// One SQL statement and how long its caller waits.
+/// One SQL statement and its execution options.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     /// The statement.
     pub sql: String,
-    /// From arrival to the last row.
+    /// The time limit from the request's arrival to the last row.
     pub timeout: Duration,
-    /// How fresh the answer has to be.
+    /// The read consistency level.
     pub consistency: Consistency,
-    /// The answer is at this revision or a later one, at any level.
+    /// The minimum revision of the result, at any consistency level.
     pub min_revision: u64,
-    /// What earlier statements set.
+    /// Session state from earlier statements.
     pub session: SqlSession,
-    /// Who asks, as the client says. Nobody checks it.
+    /// The client-supplied user name, which is not authenticated.
     pub user: String,
-    /// What tells a retry of this statement from another one; empty if each attempt is one of its own.
+    /// The idempotency key shared by retries of this statement. If empty, each attempt is a separate change.
     pub change_key: String,
     /// A value for each `?` of the statement, in order.
     pub parameters: Vec<Value>,
-    /// The memory that it may take at most, where the replica would give it more; none: as much as that gives.
+    /// A memory limit that can only lower the replica's limit. `None` selects the replica's limit.
     pub memory_bytes_max: Option<NonZeroU64>,
 }
 
-/// What USE and SET set, and the last warnings. It travels with each request: no replica remembers it, so the next
-/// statement may go to another one.
+/// The state set by USE and SET, and the latest warnings. It is sent with each request instead of being stored on a
+/// replica, so any replica can run the next statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SqlSession {
-    /// The schema of names without one; empty is the default.
+    /// The schema for unqualified names; empty selects the default.
     pub schema: String,
-    /// Variables that were SET, by name: lower case, user variables with their `@`.
+    /// Variables assigned with SET. Names are lower case, and user variables include the `@`.
     pub variables: BTreeMap<String, String>,
-    /// The warnings of the statement before.
+    /// Warnings from the previous statement.
     pub warnings: Vec<String>,
 }
 
 impl SqlSession {
-    /// A session within its limits.
+    /// Creates a session, checking its size limits.
     pub fn new(schema: String, variables: BTreeMap<String, String>, warnings: Vec<String>) -> Result<Self, Invalid> {
         at_most("the session's schema", schema.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         at_most("the session", variables.len(), SESSION_VARIABLES_MAX, "variables")?;
@@ -61,8 +61,8 @@ impl SqlSession {
         Ok(Self { schema, variables, warnings })
     }
 
-    /// Takes over what a statement changed of the session that it was `sent` with, and its warnings. What other statements
-    /// changed meanwhile stays.
+    /// Merges a statement's changes relative to the session it was `sent` with, and replaces the warnings. Changes made
+    /// by concurrent statements are preserved.
     pub fn apply(&mut self, sent: &Self, footer: &ResultFooter) {
         if let Some(changed) = &footer.session {
             if changed.schema != sent.schema {
@@ -71,7 +71,7 @@ impl SqlSession {
             let news = changed.variables.iter().filter(|(name, value)| sent.variables.get(*name) != Some(*value));
             self.variables.extend(news.map(|(name, value)| (name.clone(), value.clone())));
         }
-        // Never more than the next request may carry.
+        // Truncate the warnings so that the next request stays within the session limits.
         let cut = |warning: &String| warning[..warning.floor_char_boundary(WARNING_BYTES_MAX)].to_owned();
         self.warnings = footer.warnings.iter().take(SESSION_WARNINGS_MAX).map(cut).collect();
     }
@@ -129,7 +129,7 @@ impl std::str::FromStr for Consistency {
 }
 
 impl Query {
-    /// A linearizable query within its limits; `timeout_ms` 0 is the default.
+    /// Creates a linearizable query, checking the statement's size. A `timeout_ms` of 0 selects the default.
     pub fn new(sql: String, timeout_ms: u32) -> Result<Self, Invalid> {
         at_most("the statement", sql.len(), SQL_BYTES_MAX, "bytes")?;
         let timeout_ms = match timeout_ms {
@@ -151,28 +151,28 @@ impl Query {
     }
 }
 
-/// What is known before the first row.
+/// Result metadata sent before the first row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResultHeader {
-    /// The applied Raft index that the answer is a consistent cut at.
+    /// The applied Raft index of the consistent snapshot that was read.
     pub revision: u64,
-    /// The replica that answered.
+    /// The replica that served the query.
     pub replica: ReplicaId,
-    /// Nodes with rows in the tables that were read, and up.
+    /// How many of the nodes in `nodes_total` are up.
     pub nodes_up: u32,
-    /// Nodes with rows in the tables that were read.
+    /// The number of nodes with rows in the queried tables.
     pub nodes_total: u32,
 }
 
-/// What is known after the last row.
+/// Result metadata sent after the last row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResultFooter {
-    /// Rows of the result.
+    /// The number of rows in the result.
     pub rows: u64,
-    /// Time on the server, barrier included.
+    /// Time spent on the server, including the read barrier.
     pub elapsed: Duration,
-    /// What the reader should know about the rows.
+    /// Warnings about the result, for example that a node is down.
     pub warnings: Vec<String>,
-    /// The session as the statement left it, if it changed it.
+    /// The new session state, if the statement changed it.
     pub session: Option<SqlSession>,
 }

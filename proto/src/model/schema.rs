@@ -31,7 +31,7 @@ pub struct TableSchema {
     pub columns: Vec<Column>,
 }
 
-/// A schema as it is read.
+/// A deserialized schema before validation.
 #[derive(Deserialize)]
 struct Unchecked {
     name: TableName,

@@ -11,22 +11,22 @@ use super::limits::PUSH_BYTES_MAX;
 use super::{DeltaPush, Invalid, Placement, Push, TableDelta, TableRefusal, TableSchema, TableSnapshot};
 use crate::wire;
 
-/// Schemas that are numbered; later ones are sent in full each time.
+/// The maximum number of cached schemas per stream. Further schemas are sent in full each time.
 const NUMBERED_MAX: usize = 256;
 
-/// What a sender has sent on one stream.
+/// The sender's schema cache for one stream.
 #[derive(Debug, Default)]
 pub struct SchemasSent(Vec<Arc<TableSchema>>);
 
-/// What a receiver has received on one stream; also what was wrong.
+/// The receiver's schema cache for one stream. It includes invalid schemas, to keep the sender's numbering.
 #[derive(Debug, Default)]
 pub struct SchemasSeen(Vec<Schema>);
 
-/// The schema of a table, or the name that was sent and what is wrong.
+/// A valid schema, or the table name and the validation error.
 type Schema = Result<Arc<TableSchema>, TableRefusal>;
 
 impl SchemasSent {
-    /// The next push of the stream.
+    /// Encodes the stream's next push, replacing previously sent schemas with their numbers.
     pub fn push(&mut self, push: &Push) -> wire::Push {
         let tables = push.tables.iter().map(|table| {
             let known = self.0.iter().position(|sent| Arc::ptr_eq(sent, &table.schema) || *sent == table.schema);
@@ -60,10 +60,10 @@ impl SchemasSent {
 }
 
 impl SchemasSeen {
-    /// The next push of the stream, without those of its tables that are not within their limits.
+    /// Decodes the stream's next push, moving invalid tables to its `refused` list.
     ///
     /// # Errors
-    /// When the push itself is not: with the value and the remedy. Later pushes can be right.
+    /// If the push as a whole is invalid or has deltas. The cache remains usable for later pushes.
     pub fn push(&mut self, wire: wire::Push) -> Result<Push, Invalid> {
         match self.delta_push(wire)? {
             DeltaPush { push, deltas } if deltas.is_empty() => Ok(push),

@@ -8,7 +8,7 @@ mod command_line;
 /// The placeholder that replaces a secret value.
 pub const MASK: &str = "******";
 
-/// Words that make a setting a secret, alone or at the end of another word.
+/// Words in a setting name that indicate a secret.
 const WORDS: [&str; 20] = [
     "accesskey",
     "apikey",
@@ -32,7 +32,7 @@ const WORDS: [&str; 20] = [
     "webhook",
 ];
 
-/// The same, of which words are made: `requirepass`, `dbpassword`.
+/// Word suffixes that indicate a secret, as in `requirepass` and `dbpassword`.
 const ENDS: [&str; 11] = [
     "apikey",
     "authtoken",
@@ -91,7 +91,7 @@ enum Rules {
     Current,
 }
 
-/// Two words that are one: `sasl.jaas.config`, `connection_string`.
+/// Final word pairs that indicate a secret, as in `sasl.jaas.config` and `connection_string`.
 const PAIRS: [(&str, &str); 6] = [
     ("connection", "string"),
     ("jaas", "config"),
@@ -101,7 +101,7 @@ const PAIRS: [(&str, &str); 6] = [
     ("secret", "name"),
 ];
 
-/// What a secret has, and is none: its length, how long it lives, where it is.
+/// Final words that indicate a harmless property of a secret, such as its length, lifetime or location.
 const ABOUT: [&str; 48] = [
     "algorithm",
     "buffer",
@@ -153,7 +153,7 @@ const ABOUT: [&str; 48] = [
     "verify",
 ];
 
-/// Words behind which a key is none that opens something.
+/// Words after which `key` does not mean a credential, as in `primary_key`.
 const NO_KEY: [&str; 14] = [
     "cache",
     "foreign",
@@ -171,7 +171,8 @@ const NO_KEY: [&str; 14] = [
     "unique",
 ];
 
-/// How tokens begin that people paste: of GitHub, GitLab, Slack, AWS, Google, OpenAI, Vault, npm, SendGrid, JWT.
+/// Prefixes and minimum lengths of well-known tokens, such as those of GitHub, GitLab, Slack, AWS, Google, OpenAI,
+/// Vault, npm and SendGrid, and JWTs.
 const TOKENS: [(&str, usize); 19] = [
     ("unum_enroll_", 20),
     ("ghp_", 20),
@@ -194,13 +195,12 @@ const TOKENS: [(&str, usize); 19] = [
     ("eyJ", 40),
 ];
 
-/// Addresses that are secrets as a whole.
+/// Substrings of webhook URLs, where the entire URL is a secret.
 const HOOKS: [&str; 3] = ["hooks.slack.com/services/", "/api/webhooks/", "webhook.office.com/"];
 
-/// What stands around words.
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
-/// Whether the value of a setting is a secret, as far as its name says.
+/// Whether a setting's name suggests that its value is a secret.
 pub fn is_secret(key: &str) -> bool {
     is_secret_name(key, Rules::Current)
 }
@@ -228,7 +228,8 @@ fn is_secret_name(key: &str, rules: Rules) -> bool {
     let is_key = |at: usize| !(words[at] == "key" && at > 0 && NO_KEY.contains(&words[at - 1]));
     let is_word = |at: usize| WORDS.contains(&words[at]) && is_key(at);
     let ends = |word: &str| ENDS.iter().chain(later_ends).any(|end| word.ends_with(end));
-    // Of the last segment any word counts: `password_2`. Of those before it, what holds secrets: `secrets.db`.
+    // Any word of the last segment can match (`password_2`). Earlier segments match only if they name a collection of
+    // secrets (`secrets.db`).
     let own = segments.iter().rev().find(|words| !words.iter().all(|word| word.chars().all(|c| c.is_ascii_digit())));
     let own = own.map_or(0, Vec::len).min(words.len());
     let start = words.len() - own;
@@ -236,7 +237,7 @@ fn is_secret_name(key: &str, rules: Rules) -> bool {
         || words[..start].iter().any(|word| matches!(*word, "secrets" | "secret" | "passwords" | "credentials"))
 }
 
-/// `sslKey-file` is ssl, key, file.
+/// Splits a name into lowercase words: `sslKey-file` becomes `ssl`, `key` and `file`.
 fn words(segment: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut before_lower = false;
@@ -256,7 +257,7 @@ fn words(segment: &str) -> Vec<String> {
     words
 }
 
-/// Whether a value is a secret, or has one in it, as far as it looks like it.
+/// Whether a value appears to contain a secret.
 pub fn is_secret_value(value: &str) -> bool {
     has_secret(value, Rules::Current) || !command_line::credentials(value).is_empty()
 }
@@ -275,19 +276,20 @@ fn has_secret(value: &str, rules: Rules) -> bool {
         || has_bearer(value)
 }
 
-/// Whether a statement may have a secret in it: a text that looks like one, or any text beside a name that secrets have.
+/// Whether a statement may contain a secret: it has a value that looks like one, a secret's name together with a
+/// literal or assignment, or an IDENTIFIED clause.
 pub fn is_secret_statement(text: &str) -> bool {
     let mut names = text.split(|c: char| !c.is_alphanumeric() && !"_-.@".contains(c));
     let mut is_beside = || names.any(|name| !name.eq_ignore_ascii_case("key") && is_secret(name));
     is_secret_value(text) || (text.contains(['\'', '"', ':', '=']) && is_beside()) || is_identified(text)
 }
 
-/// `CREATE USER a IDENTIFIED BY 'b'`.
+/// Detects statements such as `CREATE USER a IDENTIFIED BY 'b'`.
 fn is_identified(text: &str) -> bool {
     text.split_whitespace().any(|word| word.eq_ignore_ascii_case("identified"))
 }
 
-/// `Bearer abc`, as in headers.
+/// Detects a bearer token, as in an HTTP `Authorization` header.
 fn has_bearer(value: &str) -> bool {
     let mut words = value
         .split_whitespace()
@@ -301,7 +303,7 @@ fn is_secret_word(word: &str, rules: Rules) -> bool {
     is_token || has_password_in_address(word) || has_secret_part(word, rules)
 }
 
-/// `mysql://me:pass@host`, `me:pass@tcp`.
+/// Detects a password in a URL or DSN, such as `mysql://me:pass@host` or `me:pass@tcp`.
 fn has_password_in_address(word: &str) -> bool {
     let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
     let Some((user, host)) = rest.split('/').next().and_then(|before| before.rsplit_once('@')) else { return false };
@@ -309,7 +311,7 @@ fn has_password_in_address(word: &str) -> bool {
     is_address && user.split_once(':').is_some_and(|(_, password)| !password.is_empty())
 }
 
-/// `password=abc`, `--token=abc`, `?apikey=abc`: a name that says it, and something behind it.
+/// Detects a value assigned to a secret's name, such as `password=abc`, `--token=abc` or `?apikey=abc`.
 fn has_secret_part(word: &str, rules: Rules) -> bool {
     word.split(['&', '?']).any(|part| {
         let Some((name, value)) = part.split_once('=') else { return false };
@@ -323,11 +325,11 @@ fn has_secret_part(word: &str, rules: Rules) -> bool {
     })
 }
 
-/// A text without these secrets, and without what looks like one.
+/// Masks the given secrets in `text`, and anything else that looks like a secret.
 pub fn redacted<'a>(text: &str, secrets: impl IntoIterator<Item = &'a str>) -> String {
     let mut text = text.to_owned();
     for secret in secrets.into_iter().filter(|secret| !secret.is_empty()) {
-        // As it is, and as it is quoted.
+        // Mask both the raw and the escaped form.
         let quoted = format!("{secret:?}");
         text = text.replace(secret, MASK).replace(quoted.trim_matches('"'), MASK);
     }

@@ -5,24 +5,24 @@
 
 use super::{ChangeId, DataType, QueryId, ReplicaId, Value};
 
-/// A type of columns, by the name that [`DataType`] has for it.
+/// A marker type for the [`DataType`] variant of the same name.
 pub trait Kind {
-    /// The type.
+    /// The corresponding column type.
     const TYPE: DataType;
 }
 
-/// What a column of this type can have as its value.
+/// A Rust type that can be stored in a column of type `K`.
 pub trait Cell<K: Kind> {
-    /// The value.
+    /// Converts `self` to a column value.
     fn into_value(self) -> Value;
 }
 
-/// The value of a column of this type.
+/// Converts a value for a column of type `K`.
 pub fn cell<K: Kind>(value: impl Cell<K>) -> Value {
     value.into_value()
 }
 
-/// A value that is never there.
+/// SQL NULL, for a column of any type.
 #[derive(Debug, Clone, Copy)]
 pub struct Null;
 
@@ -75,7 +75,7 @@ kinds! {
     Timestamp: i64;
 }
 
-/// A table's columns, and the function that makes one of its rows, from one line a column.
+/// Defines a table's column list and row constructor, with one line per column.
 ///
 /// ```
 /// unum_proto::typed_rows! {

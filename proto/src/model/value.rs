@@ -25,7 +25,7 @@ pub enum Value {
     Timestamp(i64),
 }
 
-/// One value a column, in the schema's order.
+/// One value per column, in schema order.
 pub type Row = Vec<Value>;
 
 impl Value {

@@ -5,10 +5,10 @@
 
 use super::{DataType, Value, ValueRef};
 
-/// Up to here every whole number is a double of its own.
+/// Every integer up to this magnitude is exactly representable as an `f64`.
 const DOUBLE_EXACT_MAX: u64 = 1 << 53;
 
-/// All types, the narrowest first: a column becomes the first that holds all its values.
+/// All types, narrowest first. A column widens to the first one that can hold all its values.
 const NARROWEST_FIRST: [DataType; 7] = [
     DataType::Bool,
     DataType::Int64,
@@ -44,7 +44,7 @@ impl DataType {
         wider.find(|wider| holds_known(*wider)).unwrap_or(Self::Bytes)
     }
 
-    /// Whether a column of that type may become one of this.
+    /// Whether a column of type `narrow` can be widened to this type.
     fn is_wider_than(self, narrow: Self) -> bool {
         use DataType::{Bool, Bytes, Float64, Int64, Text, Timestamp, UInt64};
         match narrow {

@@ -19,28 +19,29 @@ use crate::model::ReplicaId;
 use crate::net::resolver::Resolver;
 use crate::pki::tls::{Certificates, PeerTrust};
 
-/// The header that names a cluster: on a request the one that it is for, where that is known, on an answer the one that it is from.
+/// The header with the cluster ID: the intended cluster in a request, if known, and the responding cluster in a reply.
 pub const CLUSTER: &str = "unum-cluster";
 
-/// What is read at once of an encrypted answer: as many bytes as four of its records can have. rustls asks for 4 KiB at a time.
+/// The read buffer size for TLS connections: four full TLS records. Unbuffered, rustls reads only 4 KiB at a time.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Who connects, and to whom, where both sides show who they are.
+/// TLS settings for an outbound connection.
 #[derive(Debug, Clone)]
 pub struct Secured {
-    /// As whom it comes, and whom it believes.
+    /// The caller's credentials and trusted CAs.
     pub certificates: Certificates,
-    /// Whom it wants to speak with; any replica if nobody is named.
+    /// The expected replica, or `None` to accept any replica.
     pub to: Option<ReplicaId>,
 }
 
-/// A connection to that endpoint, made when it is first used, and again when it breaks. The endpoint has no timeout for it of its own:
-/// that one would hide that nobody was reached.
+/// Creates a channel that connects on first use and reconnects after a failure. Do not set a connect timeout on
+/// `endpoint`: its error would hide that no connection was established.
 pub fn connect_lazy(endpoint: &Endpoint, timeout: Duration, secured: Option<Secured>) -> Channel {
     connect_lazy_or(endpoint, timeout, secured, |_| Vec::new())
 }
 
-/// The same for somebody who may have moved: where nobody is reached, `elsewhere` names other addresses of whoever had that `host:port`.
+/// Like [`connect_lazy`], for a peer that may have moved. If connecting fails, tries the addresses that `elsewhere`
+/// returns for the endpoint's `host:port`.
 pub fn connect_lazy_or(
     endpoint: &Endpoint,
     timeout: Duration,
@@ -50,7 +51,7 @@ pub fn connect_lazy_or(
     let mut connector = HttpConnector::new_with_resolver(Resolver);
     connector.enforce_http(false);
     connector.set_connect_timeout(Some(timeout));
-    // Every small message would wait 40 ms for a delayed acknowledgement.
+    // With Nagle's algorithm, every small message would wait 40 ms for a delayed ACK.
     connector.set_nodelay(true);
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
         let others = uri.authority().map_or_else(Vec::new, |authority| elsewhere(authority.as_str()));

@@ -14,25 +14,25 @@ use std::time::Duration;
 use hyper_util::client::legacy::connect::dns::Name;
 use tower::Service;
 
-/// How long a name is looked up that was found before: then it is taken to be where it was.
+/// How long to wait for DNS before falling back to a host's last known addresses.
 const PATIENCE: Duration = Duration::from_millis(250);
 
-/// Names that are remembered. A process has a few.
+/// The maximum number of cached host names. A process normally uses only a few.
 const NAMES_MAX: usize = 1024;
 
-/// A host that was looked up.
+/// The cache entry for one host name.
 #[derive(Debug, Default)]
 struct Host {
-    /// Where it was last.
+    /// The last known addresses.
     found: Mutex<Vec<SocketAddr>>,
-    /// Held while it is looked up, by a thread that may hang: one for each name.
+    /// Held during a lookup, so that a hanging resolver blocks at most one thread per name.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 static HOSTS: LazyLock<Mutex<HashMap<String, Arc<Host>>>> = LazyLock::new(Mutex::default);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it is held.
+    // Poisoning can be ignored, because no code panics while holding the lock.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -54,13 +54,13 @@ impl Host {
         let turn = match Arc::clone(&self.turn).try_lock_owned() {
             Ok(turn) => turn,
             Err(_) if !known.is_empty() => return Ok(known),
-            // Somebody is at it.
+            // Another lookup is in progress; wait for its result.
             Err(_) => {
                 drop(self.turn.lock().await);
                 return Some(self.found()).filter(|found| !found.is_empty()).ok_or_else(|| not_found(&name));
             }
         };
-        // It goes on when nobody waits any more.
+        // Spawn the lookup so that it still updates the cache after the caller stops waiting.
         let asked = tokio::spawn(async move {
             let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
             if found.is_empty() {
@@ -84,16 +84,16 @@ fn not_found(name: &str) -> Error {
     Error::new(ErrorKind::NotFound, format!("cannot resolve host {name}"))
 }
 
-/// Looks up the host of a `host:port` that may be needed when it is not found any more.
+/// Resolves the host of `addr` (`host:port`) in advance, so that it has fallback addresses if DNS fails later.
 pub async fn learn(addr: String) {
     let host = addr.rsplit_once(':').map_or(addr.as_str(), |(host, _)| host);
     if !host.starts_with('[') && host.parse::<IpAddr>().is_err() {
-        // Whoever connects to it says why it is not found.
+        // A resolution failure is reported when a connection is attempted.
         let _ = Host::named(host).look_up(host.to_owned()).await;
     }
 }
 
-/// Finds the hosts of connections.
+/// A DNS resolver that falls back to each host's last known addresses.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Resolver;
 
@@ -124,7 +124,7 @@ mod tests {
         let was = vec![SocketAddr::from(([127, 0, 0, 1], 0))];
         lock(&host.found).clone_from(&was);
         assert_eq!(Arc::clone(&host).look_up(GONE.to_owned()).await.unwrap(), was);
-        // A thread hangs over it.
+        // Simulate a hanging lookup.
         let _turn = host.turn.lock().await;
         assert_eq!(Arc::clone(&host).look_up(GONE.to_owned()).await.unwrap(), was);
         learn("localhost:7400".to_owned()).await;

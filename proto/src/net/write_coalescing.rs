@@ -18,34 +18,34 @@ use tonic::transport::server::Connected;
 
 use crate::pki::tls::PeerTrust;
 
-/// Whoever has not written for so long is alone, and has nothing to wait for.
+/// After this long without a write, the connection is considered idle and flushes immediately.
 const COMPANY: Duration = Duration::from_micros(100);
 
-/// Bytes that may wait for more.
+/// The maximum number of buffered bytes.
 const TOGETHER_BYTES_MAX: usize = 64 * 1024;
 
-/// So many are not copied: they go by themselves.
+/// Writes of at least this size bypass the buffer, to avoid a copy.
 const LARGE_BYTES: usize = 8 * 1024;
 
-/// A socket whose writes of one moment go together.
+/// A socket wrapper that combines bursts of small writes.
 #[derive(Debug)]
 pub struct CoalescingStream<S> {
     stream: S,
     waiting: BytesMut,
-    /// The connection's task was woken for what waits.
+    /// Whether the connection's task has been woken to write the buffered bytes.
     is_woken: bool,
     written: Option<Instant>,
-    /// Where the other side has shown who it is.
+    /// The revocation check for the peer of an outbound TLS connection.
     answerer: Option<PeerTrust>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> CoalescingStream<S> {
-    /// Over that socket.
+    /// Wraps a socket.
     pub fn new(stream: S) -> Self {
         Self { stream, waiting: BytesMut::new(), is_woken: false, written: None, answerer: None }
     }
 
-    /// Fails reads once the peer's certificate is revoked or expires.
+    /// Fails reads once the peer's certificate is revoked.
     pub(super) fn checking(self, answerer: Option<PeerTrust>) -> Self {
         Self { answerer, ..self }
     }
@@ -61,14 +61,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> CoalescingStream<S> {
             }
             self.waiting.advance(written);
         }
-        // Its whole room again.
+        // Keep the allocation for the next writes.
         self.waiting.clear();
         self.is_woken = false;
         self.written = Some(Instant::now());
         Poll::Ready(Ok(()))
     }
 
-    /// Makes room for so many bytes, or for what is to go by itself.
+    /// Drains the buffer if a write of this size would overflow or bypass it.
     fn make_room(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<Result<()>> {
         match self.waiting.len() + bytes > TOGETHER_BYTES_MAX || bytes >= LARGE_BYTES {
             true => self.write_waiting(context),
@@ -81,12 +81,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for CoalescingStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         self.answerer.as_mut().map_or(Ok(()), PeerTrust::check)?;
         let written = match self.write_waiting(context) {
-            // A socket that encrypts may hold back what was written to it.
+            // A TLS stream has its own write buffer, which must also be flushed.
             Poll::Ready(Ok(())) => Pin::new(&mut self.stream).poll_flush(context),
             written => written,
         };
         match (Pin::new(&mut self.stream).poll_read(context, buffer), written) {
-            // Whoever went away has said things before.
+            // Report a write error only after reading everything that the peer sent before it disconnected.
             (Poll::Pending, Poll::Ready(Err(error))) => Poll::Ready(Err(error)),
             (read, _) => read,
         }
@@ -130,7 +130,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         }
         if self.written.is_none_or(|at| at.elapsed() > COMPANY) {
             ready!(self.write_waiting(context))?;
-            // Whoever writes seldom holds no memory meanwhile.
+            // Free the buffer, so that mostly idle connections hold no memory.
             self.waiting = BytesMut::new();
             return Pin::new(&mut self.stream).poll_flush(context);
         }
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    /// What a connection does each time it is woken: it reads until there is nothing.
+    /// Polls for a read, as an HTTP/2 connection does on every wake-up, and expects no data.
     async fn read_nothing(socket: &mut CoalescingStream<DuplexStream>) {
         poll_fn(|context| {
             let mut room = [0; 8];
@@ -176,7 +176,7 @@ mod tests {
         futures_now(other.read(&mut room)).unwrap_or(0)
     }
 
-    /// The value of what is ready.
+    /// Polls a future once and returns its value if it is ready.
     fn futures_now<T>(future: impl Future<Output = Result<T>>) -> Option<T> {
         match std::pin::pin!(future).poll(&mut Context::from_waker(std::task::Waker::noop())) {
             Poll::Ready(done) => Some(done.unwrap()),
@@ -191,7 +191,7 @@ mod tests {
         socket.write_all(b"first").await.unwrap();
         socket.flush().await.unwrap();
         assert_eq!(arrived(&mut far), 5, "nobody wrote before it");
-        // However long this took until here.
+        // Keep the connection from appearing idle, however slowly the test runs.
         socket.written = Some(Instant::now() + Duration::from_secs(60));
         for _ in 0..3 {
             socket.write_all(b"more").await.unwrap();
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(arrived(&mut far), 12);
     }
 
-    /// As a socket does that encrypts.
+    /// `BufWriter` stands in for the buffering of a TLS stream.
     #[tokio::test]
     async fn what_the_socket_holds_back_is_flushed() {
         let (near, mut far) = duplex(1024 * 1024);

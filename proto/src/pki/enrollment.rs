@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::model::{Invalid, NodeKey, NodeName, ReplicaId, Who};
 
-/// What such a token begins with, so that people and programs that look for secrets know it.
+/// Makes enrollment tokens recognizable to people and secret scanners.
 const PREFIX: &str = "unum_enroll_";
 
 /// The identities that may enroll with a token. The variant order is part of the on-disk format.
@@ -114,7 +114,7 @@ impl FromStr for EnrolmentToken {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        // The text is a secret, and is not repeated.
+        // The input is a secret, so the error must not include it.
         let no_token = || {
             Invalid::new(
                 "invalid enrollment token",

@@ -17,15 +17,15 @@ use crate::pki::enrollment::CertificateRequest;
 /// Certificates are backdated by this much, to tolerate clock skew.
 pub const HOLDS_BEFORE: std::time::Duration = std::time::Duration::from_secs(3600);
 
-/// For how many days the certificate of a node holds: it is renewed by itself …
+/// Validity of a node certificate, which is renewed automatically.
 const DAYS_OF_NODE: u16 = 30;
-/// … and that of a replica as long as that of whoever signed it: `unum cert issue` renews both.
+/// Validity of a replica certificate, in practice capped by its signer's expiry. `unum cert issue` renews both.
 const DAYS_OF_REPLICA: u16 = 3650;
 
 /// Validity of a replica's signing certificates. Until they expire, the replica renews its own certificate.
 pub const ISSUER_DAYS: u16 = 3650;
 
-/// Bytes of a key on P-256, uncompressed.
+/// The size of an uncompressed P-256 public key.
 const PUBLIC_KEY_BYTES: usize = 65;
 
 fn of_rcgen(error: rcgen::Error) -> Invalid {
@@ -38,17 +38,17 @@ fn named(name: String) -> DistinguishedName {
     named
 }
 
-/// Whom one key of an authority signs for.
+/// The kind of identity that a CA key certifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignsFor {
     /// Replicas.
     Replicas,
-    /// Nodes and users; a replica that does it signs for nodes alone.
+    /// Nodes and users. A replica's signing key of this kind certifies only nodes.
     Clients,
 }
 
 impl SignsFor {
-    /// Where a replica has what it signs with for them: its certificate for that, and the key.
+    /// Returns the file names of a replica's signing certificate and signing key.
     pub fn issuer_files(self) -> [&'static str; 2] {
         match self {
             Self::Replicas => ["replicas-issuer.pem", "replicas-issuer.key"],
@@ -57,7 +57,7 @@ impl SignsFor {
     }
 }
 
-/// What the certificate of an authority says: always the same, as what it signs refers to it.
+/// Returns the parameters of a CA certificate. They must not change, because issued certificates refer to them.
 pub fn authority(signs_for: SignsFor, id: AuthorityId) -> CertificateParams {
     let name = match signs_for {
         SignsFor::Replicas => "replicas",
@@ -66,17 +66,17 @@ pub fn authority(signs_for: SignsFor, id: AuthorityId) -> CertificateParams {
     signer(format!("unum {name} {id}"), 1)
 }
 
-/// What the certificate says by which a replica signs for others.
+/// Returns the parameters of a replica's signing (intermediate CA) certificate.
 ///
 /// # Errors
-/// None that is expected: an identity is text that can stand there.
+/// If the identity cannot be encoded as a URI name, which indicates a bug.
 pub fn issuer(replica: &Identity, signs_for: SignsFor) -> Result<CertificateParams, Invalid> {
     let name = match signs_for {
         SignsFor::Replicas => "replicas",
         SignsFor::Clients => "nodes",
     };
     let mut params = signer(format!("unum {name} {} by {}", replica.authority, replica.who), 0);
-    // Whoever revokes the replica's certificates revokes what this one has signed.
+    // Include the replica's identity, so that revoking the replica also revokes the certificates that it signed.
     params.subject_alt_names = vec![uri(replica)?];
     Ok(params)
 }
@@ -93,7 +93,7 @@ fn signer(name: String, signers_below: u8) -> CertificateParams {
     params
 }
 
-/// From when on, and until when, a certificate holds that is made now.
+/// Sets the validity period to end `days` from now, with its start backdated by [`HOLDS_BEFORE`].
 pub fn holding(mut params: CertificateParams, days: u16) -> CertificateParams {
     params.not_before = OffsetDateTime::now_utc() - HOLDS_BEFORE;
     params.not_after = OffsetDateTime::now_utc() + Duration::days(days.into());
@@ -101,10 +101,10 @@ pub fn holding(mut params: CertificateParams, days: u16) -> CertificateParams {
     params
 }
 
-/// What the certificate of somebody says.
+/// Returns the parameters of an end-entity certificate for `identity`.
 ///
 /// # Errors
-/// None that is expected: an identity is text that can stand there.
+/// If the identity cannot be encoded as a URI name, which indicates a bug.
 pub fn owner(identity: &Identity, days: u16) -> Result<CertificateParams, Invalid> {
     let mut params = CertificateParams::default();
     params.distinguished_name = named(identity.who.to_string());
@@ -117,10 +117,10 @@ pub fn owner(identity: &Identity, days: u16) -> Result<CertificateParams, Invali
     Ok(holding(params, days))
 }
 
-/// Says in a replica's certificate which hosts it runs on: foreign clients go by that.
+/// Adds hosts to a replica's certificate as subject alternative names, which third-party clients verify.
 ///
 /// # Errors
-/// When one is neither an address nor a name that can stand there.
+/// If a host is not a valid IP address or DNS name.
 pub fn add_hosts(params: &mut CertificateParams, hosts: &[String]) -> Result<(), Invalid> {
     for host in hosts {
         let wrong = || Invalid::new(format!("invalid host {host:?}"), "use a host name or IP address without a port");
@@ -134,7 +134,7 @@ pub fn add_hosts(params: &mut CertificateParams, hosts: &[String]) -> Result<(),
     Ok(())
 }
 
-/// A key whose other half somebody else has.
+/// A requester's P-256 public key. The private key stays with the requester.
 struct PublicKey<'a>(&'a [u8]);
 
 impl PublicKeyData for PublicKey<'_> {
@@ -147,19 +147,19 @@ impl PublicKeyData for PublicKey<'_> {
     }
 }
 
-/// What a replica signs with for others.
+/// A replica's credentials for issuing certificates.
 #[derive(Debug)]
 pub(crate) struct Signer<'a> {
     pub(crate) replica: &'a Identity,
-    /// PEM.
+    /// The signing key, PEM-encoded.
     pub(crate) key: &'a str,
-    /// Until when its own certificate holds, since the epoch: nothing that it signs holds for longer.
+    /// The latest expiry of an issued certificate, as time since the Unix epoch. It must not exceed the signer's own.
     pub(crate) until: std::time::Duration,
 }
 
 impl Signer<'_> {
-    /// The certificate that somebody asks for: PEM. One that takes the place of another was made when that one was, in microseconds since the
-    /// epoch: who revokes the one revokes the other.
+    /// Issues a PEM-encoded certificate. A renewal passes the original issue time as `made_at_us` (microseconds since
+    /// the Unix epoch), so that revoking the original also revokes the renewal.
     pub(crate) fn sign(&self, request: &CertificateRequest, made_at_us: Option<i64>) -> Result<String, Invalid> {
         let CertificateRequest { who, public_key, hosts } = request;
         if public_key.len() != PUBLIC_KEY_BYTES || public_key[0] != 4 {

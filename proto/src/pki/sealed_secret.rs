@@ -22,21 +22,22 @@ use serde::{Deserialize, Serialize};
 use crate::model::{Invalid, NodeKey};
 use crate::owner_only;
 
-/// Where a node's key is, among its certificates: PKCS #8, as `openssl genpkey -algorithm x25519` writes it.
+/// The file in a node's certificate directory that holds its decryption key. The format is PKCS #8, as written by
+/// `openssl genpkey -algorithm x25519`.
 pub const OPENING_KEY_FILE: &str = "secrets.key";
 
-/// What this is, for whoever has the same key for something else.
+/// The HPKE `info` string, which separates this use of the key from any other.
 const INFO: &[u8] = b"unum setting v1";
 
-/// What the text of a sealed value begins with.
+/// The prefix of a sealed value's text form.
 const PREFIX: &str = "unum_sealed_";
 
 const KEY_BYTES: usize = 32;
 
-/// Bytes by which a sealed value is longer than what is in it: a key that was made for it alone, and what shows that it is whole.
+/// The bytes that sealing adds to the plaintext: the ephemeral public key and the authentication tag.
 const OVERHEAD_BYTES: usize = KEY_BYTES + 16;
 
-/// What PKCS #8 has before the 32 bytes of a key on X25519 (RFC 8410).
+/// The PKCS #8 header that precedes a 32-byte X25519 private key (RFC 8410).
 const PKCS8_HEAD: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x6e, 0x04, 0x22, 0x04, 0x20];
 
@@ -44,36 +45,36 @@ type PrivateKey = <X25519HkdfSha256 as Kem>::PrivateKey;
 type PublicKey = <X25519HkdfSha256 as Kem>::PublicKey;
 type Encapsulated = <X25519HkdfSha256 as Kem>::EncappedKey;
 
-/// The key that secrets of a node are sealed to. Everybody may know it.
+/// The public key with which secrets are encrypted for a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealingKey([u8; KEY_BYTES]);
 
-/// The key that opens them, which the node alone has.
+/// The private key with which a node decrypts its secrets.
 #[derive(Clone)]
 pub struct OpeningKey {
     private: PrivateKey,
     sealing: SealingKey,
 }
 
-/// A secret that only its node can read. As text it is a word without spaces.
+/// An encrypted secret that only its node can decrypt. Its text form contains no whitespace.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Sealed(Vec<u8>);
 
-/// The setting that a secret is for.
+/// Returns the associated data that binds a ciphertext to one node and setting.
 fn setting(node: &NodeKey, key: &str) -> Vec<u8> {
     format!("{node} {key}").into_bytes()
 }
 
 impl SealingKey {
-    /// The same as bytes.
+    /// Returns the raw X25519 public key.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Seals the value of a setting.
+    /// Encrypts `value` for the setting `key` of `node`.
     ///
     /// # Errors
-    /// When the key is none: whoever made it up has no secrets.
+    /// If the public key is invalid, such as a low-order point.
     pub fn seal(&self, node: &NodeKey, key: &str, value: &str) -> Result<Sealed, Invalid> {
         let told = |e: hpke::HpkeError| {
             Invalid::new(
@@ -106,7 +107,7 @@ impl TryFrom<&[u8]> for SealingKey {
 }
 
 impl OpeningKey {
-    /// A new one.
+    /// Generates a random key.
     pub fn generate() -> Self {
         Self::of(X25519HkdfSha256::gen_keypair().0)
     }
@@ -116,11 +117,11 @@ impl OpeningKey {
         Self { private, sealing: SealingKey(public.into()) }
     }
 
-    /// The one of a directory of certificates, which is made if there is none. It stays when certificates are renewed: what was sealed to it
-    /// waits in the catalog.
+    /// Loads the key from a certificate directory, creating it if necessary. Certificate renewal keeps the key, because
+    /// the catalog may still hold secrets sealed to it.
     ///
     /// # Errors
-    /// When it cannot be read, or there is none and the directory cannot be written.
+    /// If the key cannot be read or created.
     pub fn in_dir(dir: &Path) -> Result<Self, Invalid> {
         let path = dir.join(OPENING_KEY_FILE);
         let told = |error: &dyn fmt::Display| {
@@ -136,15 +137,15 @@ impl OpeningKey {
         Ok(Self::of(private.map_err(|e| told(&e))?))
     }
 
-    /// What others seal with.
+    /// Returns the corresponding public key.
     pub fn sealing(&self) -> SealingKey {
         self.sealing
     }
 
-    /// The value of a setting.
+    /// Decrypts the value of the setting `key` of `node`.
     ///
     /// # Errors
-    /// When it was sealed to another key, or for another setting.
+    /// If the value is corrupt or was sealed for another key, node or setting.
     pub fn open(&self, node: &NodeKey, key: &str, sealed: &Sealed) -> Result<String, Invalid> {
         let told = || {
             Invalid::new(
@@ -166,10 +167,10 @@ impl OpeningKey {
     }
 }
 
-/// Writes a new key, whole or not at all. Of two that do it at once one is the first, and both read that one.
+/// Creates a key file atomically. If callers race, the first one wins and all of them read its key.
 fn make(dir: &Path, path: &Path) -> io::Result<()> {
     let made = OpeningKey::generate();
-    // No two have the same key, and so the same name.
+    // The public key makes the temporary file name unique.
     let new = dir.join(format!("{OPENING_KEY_FILE}.{}.new", URL_SAFE_NO_PAD.encode(&made.sealing.0[..9])));
     let key = [&PKCS8_HEAD[..], made.private.to_bytes().as_slice()].concat();
     let mut file = owner_only::open_options()?.write(true).create(true).truncate(true).open(&new)?;
@@ -184,13 +185,13 @@ fn make(dir: &Path, path: &Path) -> io::Result<()> {
 }
 
 impl Sealed {
-    /// The one that a text is, if it is one.
+    /// Parses the text form. Returns `None` if `text` is not a sealed value.
     pub fn of_text(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX)?).ok()?;
         (bytes.len() >= OVERHEAD_BYTES).then_some(Self(bytes))
     }
 
-    /// How long the secret is, in bytes.
+    /// Returns the plaintext length in bytes.
     pub fn value_bytes(&self) -> usize {
         self.0.len() - OVERHEAD_BYTES
     }
@@ -246,7 +247,7 @@ mod tests {
         for text in ["", "hush", PREFIX, "unum_sealed_AAAA", "unum_sealed_ä"] {
             assert_eq!(Sealed::of_text(text), None);
         }
-        // Nobody lives under a key that is a point of small order.
+        // A low-order point is not a valid public key.
         assert!(SealingKey([0; 32]).seal(&node("1"), "a", "x").is_err());
     }
 

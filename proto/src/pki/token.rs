@@ -12,13 +12,13 @@ use x509_cert::der::{Reader, SliceReader};
 use crate::model::Invalid;
 use crate::pki::tls::{Certificates, Shown};
 
-/// What is signed begins with it: nothing that is signed for another purpose is ever taken for a token.
+/// Prefixes the signed payload, so that data signed for another purpose is never accepted as a token.
 const PURPOSE: &[u8] = b"unum token 1\0";
 
-/// Characters of a token: a certificate, those that it stands on, a signature and a few words.
+/// The maximum length of a token: enough for a certificate chain, a signature and a short payload.
 pub const TOKEN_CHARS_MAX: usize = 12_000;
 
-/// What follows it, if anything, are the certificates on which that of the signer stands, one after the other.
+/// The start of an encoded token. The signer's intermediate CA certificates, if any, follow as concatenated DER.
 #[derive(Debug, Serialize, Deserialize)]
 struct Token {
     said: Vec<u8>,

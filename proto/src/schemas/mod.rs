@@ -11,14 +11,14 @@ pub mod workload;
 
 use crate::model::DataType;
 
-/// A table that Unum itself publishes: its schema is in the code, and others push no other one.
+/// A built-in table. Its schema is defined in code, and all publishers must conform to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PublishedTable {
-    /// The table's name on one node; over all nodes it is `cluster_` and this.
+    /// The name under which a node pushes the table. The cluster-wide table adds the prefix `cluster_`.
     pub name: &'static str,
-    /// What its rows are.
+    /// A description of the table.
     pub comment: &'static str,
-    /// Its columns: name, type, and what it means, with its unit.
+    /// The name, type and description (including the unit) of each column.
     pub columns: &'static [(&'static str, DataType, &'static str)],
 }
 

@@ -10,7 +10,7 @@ use crate::model::{
 };
 use crate::wire;
 
-/// 0 is no replica.
+/// Decodes an optional replica ID, for which 0 means none.
 fn replica(id: u64) -> Option<ReplicaId> {
     (id != 0).then_some(id.into())
 }

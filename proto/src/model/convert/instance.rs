@@ -38,7 +38,7 @@ impl From<&Registration> for wire::RegisterRequest {
 }
 
 impl wire::RegisterReply {
-    /// The reply that says so.
+    /// Encodes the result of a registration.
     pub fn new(registered: Registered) -> Self {
         use wire::register_reply::Result as Reply;
         Self {
@@ -50,10 +50,10 @@ impl wire::RegisterReply {
         }
     }
 
-    /// What the reply says.
+    /// Decodes the result of a registration.
     ///
     /// # Errors
-    /// When it says nothing.
+    /// If the reply has no result.
     pub fn into_registered(self) -> Result<Registered, Invalid> {
         use wire::register_reply::Result as Reply;
         Ok(match required(self.result, "registration result")? {

@@ -143,7 +143,7 @@ impl From<wire::Value> for Value {
             Some(Kind::BoolValue(v)) => Self::Bool(v),
             Some(Kind::Int64Value(v)) => Self::Int64(v),
             Some(Kind::Uint64Value(v)) => Self::UInt64(v),
-            // No zero is negative: as keys of groups and joins both would be different ones.
+            // Adding 0.0 turns negative zero into zero. Otherwise the two would be distinct grouping and join keys.
             Some(Kind::Float64Value(v)) => Self::Float64(v + 0.0),
             Some(Kind::TextValue(v)) => Self::Text(v),
             Some(Kind::BytesValue(v)) => Self::Bytes(v),
@@ -176,7 +176,7 @@ impl From<&TableSnapshot> for wire::TableSnapshot {
 }
 
 impl wire::TableSnapshot {
-    /// A table whose schema was sent before, with that number.
+    /// Encodes a table snapshot that refers by number to a schema sent earlier.
     pub(in crate::model) fn numbered(table: &TableSnapshot, schema_number: u32) -> Self {
         let Placement { part, added } = table.placement;
         Self {
@@ -191,7 +191,7 @@ impl wire::TableSnapshot {
     }
 }
 
-/// No limit, which a message says by 0.
+/// An unlimited retention value, encoded as 0 on the wire.
 const UNLIMITED: u64 = u64::MAX;
 
 impl From<Kept> for wire::Kept {
@@ -211,14 +211,14 @@ impl From<wire::Kept> for Kept {
 impl TryFrom<wire::Push> for Push {
     type Error = Invalid;
 
-    /// A push by itself, on no stream.
+    /// Decodes a standalone push, which cannot refer to the schemas of earlier pushes.
     fn try_from(wire: wire::Push) -> Result<Self, Invalid> {
         SchemasSeen::default().push(wire)
     }
 }
 
 impl Push {
-    /// Whether the push fits a message, before it is sent: a replica would close the stream over it.
+    /// Checks the encoded size. Call this before sending, because a replica closes the stream on an oversized message.
     pub fn check_size(&self) -> Result<(), Invalid> {
         if self.bytes_at_most() <= PUSH_BYTES_MAX {
             return Ok(());
@@ -228,11 +228,11 @@ impl Push {
     }
 }
 
-/// A tag, a length and a number are at most so many bytes each.
+/// An upper bound on the encoded size in bytes of a protobuf tag, length or number.
 const AROUND: usize = 16;
 
 impl Push {
-    /// More bytes than its message has, found out without making it.
+    /// Returns an upper bound on the encoded size in bytes, without encoding the push.
     fn bytes_at_most(&self) -> usize {
         let description = &self.node;
         let labels = description.labels.iter().map(|(name, value)| name.len() + value.len() + 2 * AROUND);
@@ -298,7 +298,7 @@ impl From<&TableRefusal> for wire::TableRefused {
 }
 
 impl wire::PushReply {
-    /// The reply to the push of that sequence.
+    /// Encodes the result of the push with this sequence number.
     pub fn new(sequence: u64, result: Result<PushOutcome, PushRetry>) -> Self {
         use wire::push_reply::Result as Reply;
         let result = match result {
@@ -320,7 +320,7 @@ impl wire::PushReply {
         Self { sequence, result: Some(result), feature_level: 0 }
     }
 
-    /// What the reply says.
+    /// Decodes the result of a push. The outer error means that the reply has no result.
     pub fn into_result(self) -> Result<Result<PushOutcome, PushRetry>, Invalid> {
         use wire::push_reply::Result as Reply;
         Ok(match required(self.result, "push result")? {
@@ -355,7 +355,7 @@ impl From<wire::PushUnavailableReason> for RetryReason {
         match wire {
             wire::PushUnavailableReason::NotWritten | wire::PushUnavailableReason::RowsNeeded => Self::NotWritten,
             wire::PushUnavailableReason::ResourceExhausted => Self::ResourceExhausted,
-            // What a sender does not say cannot be ruled out.
+            // Without a stated reason, assume that the push may have been written.
             wire::PushUnavailableReason::OutcomeUnknown | wire::PushUnavailableReason::Unspecified => {
                 Self::OutcomeUnknown
             }

@@ -3,12 +3,12 @@
 use crate::model::{Invalid, Row, Value};
 use crate::wire;
 
-/// A field that has to be set.
+/// Returns a required field, or an error that names it.
 pub(in crate::model) fn required<T>(field: Option<T>, name: &str) -> Result<T, Invalid> {
     field.ok_or_else(|| Invalid::new(format!("the message has no {name}"), "set it"))
 }
 
-/// A row; whether it fits its schema is not known yet.
+/// Decodes a row without checking it against a schema.
 pub(in crate::model) fn row_from_wire(wire: wire::Row) -> Row {
     wire.values.into_iter().map(Value::from).collect()
 }
@@ -17,5 +17,3 @@ pub(in crate::model) fn row_from_wire(wire: wire::Row) -> Row {
 pub(in crate::model) fn row_to_wire(row: &Row) -> wire::Row {
     wire::Row { values: row.iter().map(Into::into).collect() }
 }
-
-// Pushes.

@@ -13,20 +13,20 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::model::{Identity, Invalid};
 
-/// All certificates in a file.
+/// Reads all certificates from a PEM file.
 ///
 /// # Errors
-/// When it cannot be read, or has none.
+/// If the file cannot be read or contains no certificate.
 pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let told = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
     let all = CertificateDer::pem_file_iter(path).map_err(told)?.collect::<Result<Vec<_>, _>>().map_err(told)?;
     if all.is_empty() { Err(format!("{}: no certificate found", path.display())) } else { Ok(all) }
 }
 
-/// Whose a certificate is.
+/// Returns the identity in a certificate from the built-in CA.
 ///
 /// # Errors
-/// When it does not say so, or says more than one.
+/// If the certificate cannot be parsed or does not contain exactly one valid identity.
 pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid> {
     let remedy = "use a certificate from `unum cert issue`";
     let read = webpki::EndEntityCert::try_from(certificate);
@@ -39,10 +39,10 @@ pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid
     }
 }
 
-/// Which hosts a certificate names.
+/// Returns the DNS names and IP addresses among a certificate's subject alternative names.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the certificate cannot be parsed.
 pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid> {
     let told = |e: x509_cert::der::Error| {
         Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
@@ -61,10 +61,10 @@ pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid
     Ok(names.map_or_else(Vec::new, |(_, names)| names.0.into_iter().filter_map(host).collect()))
 }
 
-/// From when until when a certificate holds, since the epoch.
+/// Returns the start and end of a certificate's validity period, as time since the Unix epoch.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the certificate cannot be parsed.
 pub fn holds(certificate: &CertificateDer<'_>) -> Result<(Duration, Duration), Invalid> {
     let read = x509_cert::Certificate::from_der(certificate);
     let read =
@@ -73,7 +73,7 @@ pub fn holds(certificate: &CertificateDer<'_>) -> Result<(Duration, Duration), I
     Ok((validity.not_before.to_unix_duration(), validity.not_after.to_unix_duration()))
 }
 
-/// What tells an authority from any other.
+/// Returns the SHA-256 hash of a DER-encoded certificate.
 pub fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
     Sha256::digest(certificate).into()
 }

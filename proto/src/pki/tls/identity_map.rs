@@ -23,22 +23,22 @@ use super::certificate::{Validity, fingerprint, holds, identity_of};
 use crate::model::{AuthorityId, Identity, Invalid, ROOT, Who, quoted};
 use crate::pki::issuer::HOLDS_BEFORE;
 
-/// Who is who, where another authority than Unum's signs.
+/// The file that maps certificates from an external CA to identities.
 pub const IDENTITIES_FILE: &str = "identities.toml";
 
-/// Names of a certificate that an error shows.
+/// The maximum number of a certificate's names to list in an error.
 const SHOWN_MAX: usize = 8;
 
-/// By what a certificate is somebody's.
+/// How a certificate is mapped to an identity.
 #[derive(Debug, Clone)]
 pub enum IdentityMap {
-    /// By the one URI that Unum's own have.
+    /// The built-in CA: the identity is the certificate's single URI name.
     Own,
-    /// By rules.
+    /// An external CA: rules map the certificate's names to an identity.
     Rules(Vec<Rule>, AuthorityId),
 }
 
-/// One of them.
+/// A rule that maps matching certificate names to an identity.
 #[derive(Debug, Clone)]
 pub struct Rule {
     who: Template,
@@ -46,7 +46,7 @@ pub struct Rule {
     name: Template,
 }
 
-/// Kinds of names that a certificate has.
+/// The type of certificate name that a rule matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Uri,
@@ -58,20 +58,20 @@ enum Kind {
 const KINDS: [(&str, Kind); 4] =
     [("uri", Kind::Uri), ("dns", Kind::Dns), ("email", Kind::Email), ("cn", Kind::CommonName)];
 
-/// Who shows a certificate, or signed for one; and when that was made, in microseconds since the epoch.
+/// The identity and issue time of one certificate in a peer's chain, used for revocation checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown {
-    /// Who.
+    /// The certificate's owner.
     pub who: Who,
-    /// By the clock of whoever made it.
+    /// The issue time by the issuer's clock, in microseconds since the Unix epoch.
     pub made_at_us: i64,
 }
 
 impl IdentityMap {
-    /// That of a directory of certificates with this authority.
+    /// Loads the mapping from a certificate directory. Without an identities file, the built-in CA is assumed.
     ///
     /// # Errors
-    /// Names the rule that is none.
+    /// If the file cannot be read or has an invalid rule.
     pub(super) fn in_dir(dir: &Path, authority: &CertificateDer<'_>) -> Result<Self, Invalid> {
         let path = dir.join(IDENTITIES_FILE);
         let text = match std::fs::read_to_string(&path) {
@@ -85,10 +85,10 @@ impl IdentityMap {
         Ok(Self::Rules(rules, AuthorityId::from(u64::from_be_bytes([a, b, c, d, e, f, g, h]))))
     }
 
-    /// Whose a certificate is.
+    /// Returns the identity that a certificate maps to.
     ///
     /// # Errors
-    /// When it does not say so, or says more than one.
+    /// If the certificate cannot be parsed or does not map to exactly one identity.
     pub fn identity_of(&self, certificate: &CertificateDer<'_>) -> Result<Identity, Invalid> {
         if matches!(self, Self::Own) {
             return identity_of(certificate);
@@ -100,7 +100,7 @@ impl IdentityMap {
         let Self::Rules(rules, authority) = self else {
             return Err(Invalid::new("no identity mapping rules are defined", format!("create {IDENTITIES_FILE}")));
         };
-        // Who is named in full is no one of many.
+        // Exact rules take precedence over rules with placeholders.
         let mut found = found(rules.iter().filter(|rule| !rule.is_of_many()), names)?;
         if found.is_empty() {
             found = self::found(rules.iter().filter(|rule| rule.is_of_many()), names)?;
@@ -123,10 +123,11 @@ impl IdentityMap {
         }
     }
 
-    /// Who shows a certificate, and after him the replicas that signed for him: what they have signed counts as long as theirs do.
+    /// Returns the identities in a chain: the owner, then any signing replicas. Revoking any of them invalidates the
+    /// chain.
     ///
     /// # Errors
-    /// As of [`IdentityMap::identity_of`].
+    /// See [`IdentityMap::identity_of`].
     pub fn shown(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Shown>, Invalid> {
         self.with_identity(chain).iter().map(|certificate| self.one(certificate)).collect()
     }
@@ -145,20 +146,21 @@ impl IdentityMap {
         if matches!(self, Self::Own) { chain } else { chain.get(..1).unwrap_or_default() }
     }
 
-    /// The same of whoever answers, who shows also the authority itself: it is nobody.
+    /// Returns the identities in a server's chain, skipping certificates that have none, such as the CA's.
     pub(super) fn named(&self, chain: &[CertificateDer<'_>]) -> Vec<Shown> {
         chain.iter().filter_map(|certificate| self.one(certificate).ok()).collect()
     }
 
     fn one(&self, certificate: &CertificateDer<'_>) -> Result<Shown, Invalid> {
         let (from, _) = holds(certificate)?;
-        // Others may make theirs for a moment that comes: who revokes them now has revoked those, too.
+        // An external CA may not backdate. Adding the offset could then yield a future issue time, which would escape a
+        // revocation made now.
         let made_at = if matches!(self, Self::Own) { from + HOLDS_BEFORE } else { from };
         let made_at_us = i64::try_from(made_at.as_micros()).unwrap_or(i64::MAX);
         Ok(Shown { who: self.identity_of(certificate)?.who, made_at_us })
     }
 
-    /// Whether these are the same one. An authority of one's own may be replaced by another one.
+    /// Whether two identities match. The ID of an external CA is ignored, so that the CA can be replaced.
     pub(super) fn are_same(&self, one: Option<&Identity>, other: Option<&Identity>) -> bool {
         match self {
             Self::Own => one == other,
@@ -166,14 +168,14 @@ impl IdentityMap {
         }
     }
 
-    /// Whether authorities may stand between the one that is known and this one's certificate.
+    /// Whether an intermediate CA may sign the certificate of `who`.
     pub(super) fn may_be_signed_for(&self, who: &Who) -> bool {
-        // Replicas sign for nodes and replicas, each by another key, and for no user.
+        // With the built-in CA, the intermediates are replicas, which may certify nodes and replicas but not users.
         matches!(self, Self::Rules(..)) || !matches!(who, Who::User(_))
     }
 }
 
-/// Everybody whom these rules find by one of the names.
+/// Returns the distinct identities to which `rules` map any of `names`.
 fn found<'a>(rules: impl Iterator<Item = &'a Rule>, names: &[(Kind, String)]) -> Result<Vec<Who>, Invalid> {
     let mut found = Vec::new();
     for rule in rules {
@@ -203,31 +205,31 @@ impl Rule {
         let rule = Self {
             who: Template::parse(who).map_err(&wrong)?,
             kind,
-            // Names of hosts are the same in any case.
+            // DNS names are case-insensitive.
             name: Template::parse(&if kind == Kind::Dns { name.to_ascii_lowercase() } else { name.to_owned() })
                 .map_err(&wrong)?,
         };
         if let Some(unknown) = rule.who.places().find(|place| !rule.name.places().any(|known| known == *place)) {
             return Err(wrong(format!("placeholder {{{unknown}}} does not appear in the name")));
         }
-        // With anything in its places it has to be somebody.
+        // Check that the template yields a valid identity when filled with sample values.
         let example = rule.who.filled(&rule.who.places().map(|place| (place, "1")).collect());
         example.parse::<Who>().map_err(|invalid| wrong(invalid.what))?;
         Ok(rule)
     }
 
-    /// Whether it has places.
+    /// Whether the rule has placeholders.
     fn is_of_many(&self) -> bool {
         self.name.places().next().is_some()
     }
 
-    /// Who is known by that name by this rule, if anybody.
+    /// Maps a certificate name to an identity. Returns `None` if the rule does not match.
     fn who(&self, name: &str) -> Option<Result<Who, Invalid>> {
         let name = if self.kind == Kind::Dns { name.to_ascii_lowercase() } else { name.to_owned() };
         let places = self.name.matched(&name)?;
         let who = self.who.filled(&places).parse::<Who>();
         Some(who.and_then(|who| match &who {
-            // He may do everything, and is nobody by accident.
+            // Root has all privileges, so it must not be matched by accident.
             Who::User(user) if user.as_str() == ROOT && !places.is_empty() => Err(Invalid::new(
                 "a rule with placeholders cannot map to user root",
                 "add a separate rule for user/root",
@@ -259,7 +261,7 @@ fn rules(text: &str) -> Result<Vec<Rule>, Invalid> {
     rules.collect()
 }
 
-/// Text with places, as `unum-{id}.corp.example`.
+/// A pattern with placeholders, such as `unum-{id}.corp.example`.
 #[derive(Debug, Clone)]
 struct Template(Vec<Piece>);
 
@@ -295,7 +297,8 @@ impl Template {
         })
     }
 
-    /// What stands in each place, if the text is one of these. A place ends where the character comes that follows it, and at a slash.
+    /// Returns each placeholder's value if `text` matches. A value ends at a slash or at the pattern's next literal
+    /// character.
     fn matched<'a>(&'a self, text: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
         let (mut places, mut rest) = (BTreeMap::new(), text);
         for (position, piece) in self.0.iter().enumerate() {
@@ -308,7 +311,7 @@ impl Template {
                     };
                     let end = rest.find(|c| c == '/' || Some(c) == next).unwrap_or(rest.len());
                     let (found, after) = rest.split_at(end);
-                    // The same place twice is the same text.
+                    // A repeated placeholder must match the same text each time.
                     if found.is_empty() || places.insert(name.as_str(), found).is_some_and(|before| before != found) {
                         return None;
                     }
@@ -328,7 +331,7 @@ impl Template {
     }
 }
 
-/// All names in a certificate that rules are about.
+/// Returns the certificate's URI, DNS, email and common names.
 fn names_of(certificate: &CertificateDer<'_>) -> Result<Vec<(Kind, String)>, Invalid> {
     let told = |e: x509_cert::der::Error| {
         Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
@@ -359,7 +362,7 @@ fn names_of(certificate: &CertificateDer<'_>) -> Result<Vec<(Kind, String)>, Inv
 mod tests {
     use super::*;
 
-    /// Whose a certificate with these names is, or why nobody's.
+    /// Maps a certificate with these names to an identity or an error message.
     fn whose(rules_of: &str, names: &[(Kind, &str)]) -> Result<String, String> {
         let naming = IdentityMap::Rules(rules(rules_of).unwrap(), 7.into());
         let names: Vec<_> = names.iter().map(|(kind, name)| (*kind, (*name).to_owned())).collect();
@@ -391,7 +394,7 @@ mod tests {
             assert_eq!(found.as_deref().ok(), expected, "{name}: {found:?}");
         }
         assert!(whose(rules, &[(Kind::Dns, "unum-*.corp.example")]).is_err());
-        // Nobody is root because that is his name, but who is named in full is, whatever else he has.
+        // A placeholder cannot yield root. An exact rule can, even if another name matches a placeholder rule.
         let called_so = whose(rules, &[(Kind::Email, "root@corp.example")]);
         assert!(called_so.unwrap_err().contains("cannot map to user root"));
         let operator = [(Kind::CommonName, "Unum's operators"), (Kind::Email, "ann@corp.example")];

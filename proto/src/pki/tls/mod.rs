@@ -37,39 +37,39 @@ pub use crate::pki::issuer::HOLDS_BEFORE;
 use crate::pki::issuer::{Signer, SignsFor};
 use crate::pki::sealed_secret::OpeningKey;
 
-/// What a directory of certificates has: the owner's own, and its key …
+/// The file with the owner's certificate chain, in a certificate directory.
 pub const CERTIFICATE_FILE: &str = "certificate.pem";
-/// … which nobody else may read.
+/// The file with the private key, which only its owner may read.
 pub const KEY_FILE: &str = "key.pem";
-/// Whoever signs for replicas.
+/// The file with the CA certificate for verifying replicas.
 pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
-/// Whoever signs for nodes and users. Replicas have it.
+/// The file with the CA certificate for verifying nodes and users. Only replicas need it.
 pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
 
-/// What is spoken on these connections.
+/// The ALPN protocol ID of HTTP/2.
 const HTTP2: &[u8] = b"h2";
 
-/// Between two looks whether the files have changed.
+/// How often the certificate files are polled for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Between two looks whether whoever answers was revoked.
+/// How often an outbound connection rechecks the server's certificates for revocation.
 const REVOKED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What encrypts and signs, everywhere in Unum.
+/// Returns the cryptography provider for all of Unum's TLS connections.
 pub fn provider() -> Arc<CryptoProvider> {
     #[expect(deprecated, reason = "ring is the one provider here: a second one would be a second stack")]
     let mut provider = rustls::crypto::ring::default_provider();
-    // Nobody can try the keys of either AES; the shorter one costs a fifth less.
+    // Prefer AES-128: brute force is infeasible for either key size, and it costs a fifth less than AES-256.
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
     Arc::new(provider)
 }
 
-/// Who may connect.
+/// The peers that a TLS listener admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Callers {
     /// Other replicas.
     Replicas,
-    /// Whoever has a certificate.
+    /// Replicas, nodes and users. The client certificate is optional, to allow password authentication.
     All,
 }
 
@@ -77,14 +77,14 @@ pub enum Callers {
 #[derive(Debug, Clone)]
 pub struct Certificates {
     dir: PathBuf,
-    /// Whether the owner shows his own.
+    /// Whether the owner's certificate is loaded and presented to peers.
     are_shown: bool,
     held: Arc<Mutex<Held>>,
-    /// Set once, by whoever knows it.
+    /// The revocation check, installed once by [`Certificates::refuse`].
     revoked: Arc<OnceLock<Revoked>>,
 }
 
-/// Says whether a certificate counts no more.
+/// A callback that reports whether a certificate is revoked.
 struct Revoked(Box<dyn Fn(&Shown) -> bool + Send + Sync>);
 
 impl std::fmt::Debug for Revoked {
@@ -93,39 +93,39 @@ impl std::fmt::Debug for Revoked {
     }
 }
 
-/// A certificate, and those that it stands on.
+/// A certificate followed by its intermediate CA certificates.
 type Chain = Arc<[CertificateDer<'static>]>;
 
 #[derive(Debug, Clone)]
 struct Held {
-    /// None of somebody who only believes, and shows who he is by a password.
+    /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
     own: Option<Arc<Identity>>,
     calls: Arc<ClientConfig>,
-    /// Of a replica: for other replicas, and for all.
+    /// Replicas only: the server configurations for [`Callers::Replicas`] and [`Callers::All`].
     answers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
-    /// Of a replica: its certificate with those that it stands on, and the key that it signs with.
+    /// Replicas only: the certificate chain and private key for signing tokens.
     signs: Option<(Chain, Arc<dyn SigningKey>)>,
-    /// Of a replica: what it signs for others with, if it has that.
+    /// Replicas only: the credentials for issuing certificates, if any.
     issuers: Arc<[Issuer]>,
-    /// Who signs for replicas, as its file has it: whoever gets a certificate here gets that, too.
+    /// The replica CA's certificate (PEM), which is returned with every issued certificate.
     replicas_authority: Arc<str>,
-    /// The same of nodes and users, which replicas have.
+    /// Replicas only: the client CA's certificate (PEM).
     clients_authority: Option<Arc<str>>,
     verifier: Arc<Answerer>,
-    /// When each of its files was last changed.
+    /// The modification times of the files when they were loaded.
     as_of: [Option<SystemTime>; 4],
-    /// From when until when that of the owner's holds which ends first, since the epoch.
+    /// The validity period of the owner's earliest-expiring certificate, as time since the Unix epoch.
     holds: Option<(Duration, Duration)>,
     /// The validity period of the owner's certificate chain.
     validity: Option<Validity>,
 }
 
-/// A replica's certificate for signing for others, and the key to it, as they are in their files.
+/// A replica's signing certificate and its private key, both PEM-encoded.
 struct Issuer {
     signs_for: SignsFor,
     certificate: String,
     key: String,
-    /// From when and until when it holds, since the epoch.
+    /// The validity period, as time since the Unix epoch.
     from: Duration,
     until: Duration,
 }
@@ -138,7 +138,7 @@ impl std::fmt::Debug for Issuer {
 }
 
 impl Issuer {
-    /// The one in a directory; none unless both of its files are there.
+    /// Loads the certificate and key from `dir`. Returns `None` unless both files are readable.
     fn read(dir: &Path, signs_for: SignsFor) -> Result<Option<Self>, String> {
         let [file, key_file] = signs_for.issuer_files();
         let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
@@ -272,17 +272,17 @@ impl Certificates {
         })
     }
 
-    /// Signs for a replica: its certificate with those that it stands on, and the signature.
+    /// Signs `message` with the replica's key, and returns the certificate chain and the signature.
     pub(crate) fn sign(&self, message: &[u8]) -> Option<(Chain, Vec<u8>)> {
         let (chain, key) = self.held().signs?;
         let signer = key.choose_scheme(&provider().signature_verification_algorithms.supported_schemes())?;
         Some((chain, signer.sign(message).ok()?))
     }
 
-    /// Whether a replica of this cluster has signed that, whose certificate stands on those.
+    /// Verifies that a replica of this cluster signed `message`. `signers` are the intermediate CAs of `certificate`.
     ///
     /// # Errors
-    /// Why not.
+    /// If the certificate chain or the signature is invalid.
     pub(crate) fn check(
         &self,
         certificate: &CertificateDer<'_>,
@@ -332,7 +332,7 @@ impl Certificates {
         let mut seen = self.held().as_of;
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
-            // Whatever holds the file up holds up a thread of its own.
+            // File system calls can hang, so keep them off the async runtime's threads.
             let dir = self.dir.clone();
             let now = tokio::task::spawn_blocking(move || changed_at(&dir)).await.unwrap_or(seen);
             if now != std::mem::replace(&mut seen, now) {
@@ -358,7 +358,7 @@ impl Certificates {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        // It names nobody: who answers is found by what it shows.
+        // The server name is a placeholder: the verifier identifies the server by its certificate.
         let name = ServerName::try_from("unum").map_err(io::Error::other)?;
         let calls = self.held().calls;
         let stream = TlsConnector::from(calls).connect(name, socket).await.map_err(|error| {
@@ -403,7 +403,7 @@ impl Certificates {
         }
     }
 
-    /// Whoever answers on such a connection.
+    /// Captures the server's identities for later revocation checks.
     pub(crate) fn answerer<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
         let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
         PeerTrust { certificates: self.clone(), shown, looked: Instant::now() }
@@ -437,12 +437,12 @@ impl Certificates {
     }
 
     fn held(&self) -> Held {
-        // Nothing panics while it is held.
+        // Poisoning can be ignored, because no code panics while holding the lock.
         self.held.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-/// Whoever answers on a connection that goes on: what he has shown may be revoked meanwhile.
+/// The server's identities on an open connection, kept because they may be revoked after the handshake.
 #[derive(Debug)]
 pub(crate) struct PeerTrust {
     certificates: Certificates,
@@ -451,7 +451,7 @@ pub(crate) struct PeerTrust {
 }
 
 impl PeerTrust {
-    /// Looks again once in a while.
+    /// Fails if a certificate of the server is revoked. Checks at most once per [`REVOKED_INTERVAL`].
     pub(crate) fn check(&mut self) -> io::Result<()> {
         if self.looked.elapsed() < REVOKED_INTERVAL {
             return Ok(());
@@ -461,7 +461,7 @@ impl PeerTrust {
     }
 }
 
-/// When each of the files was last changed.
+/// Returns the modification times of the files whose changes trigger a reload.
 fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
     let files = [CERTIFICATE_FILE, IDENTITIES_FILE, REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE];
     files.map(|file| std::fs::metadata(dir.join(file)).and_then(|file| file.modified()).ok())
@@ -471,9 +471,9 @@ impl Held {
     fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
         let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let path = dir.join(CERTIFICATE_FILE);
-        // Before it is read: a change meanwhile is seen at the next look.
+        // Record the times before reading, so that the next poll detects a concurrent change.
         let as_of = changed_at(dir);
-        // Somebody who lacks only one of the two has lost it.
+        // If either the certificate or the key exists, require both, so that a lost file is reported.
         let is_shown = are_shown && (path.exists() || dir.join(KEY_FILE).exists());
         let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
         let key = || {
@@ -501,7 +501,7 @@ impl Held {
         if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
             let clients = authority(CLIENTS_AUTHORITY_FILE)?;
             clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
-            // Who has a token knows the authority by its fingerprint, and is shown the whole.
+            // Send the CA certificate too, because an enrolling client knows only its fingerprint.
             let mut shown = chain.clone();
             shown.extend(replicas_authority.into_iter().take(1));
             let of = |others| (Arc::clone(&naming), *id, &replicas, others);
@@ -537,7 +537,7 @@ impl Held {
     }
 }
 
-/// How somebody calls a replica who shows that, if anything.
+/// Builds the TLS client configuration, with `shown` as the optional client certificate chain and key.
 fn calling(
     verifier: &Arc<Answerer>,
     shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
@@ -572,7 +572,7 @@ fn server_config(
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
     let mut config = config.with_client_cert_verifier(Arc::new(caller)).with_single_cert(chain, key)?;
     config.alpn_protocols = vec![HTTP2.to_vec()];
-    // Whoever comes again shows again who it is.
+    // Disable session resumption, so that every connection is fully authenticated.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }

@@ -17,7 +17,7 @@ use super::certificate::fingerprint;
 use super::identity_map::IdentityMap;
 use crate::model::{AuthorityId, Who};
 
-/// A certificate that says what these connections need.
+/// Returns a certificate's identity, checking that it belongs to `authority` if one is given.
 fn shown(naming: &IdentityMap, certificate: &CertificateDer<'_>, authority: Option<AuthorityId>) -> Result<Who, Error> {
     let identity = naming.identity_of(certificate).map_err(|invalid| refused(invalid.to_string()))?;
     match authority.filter(|authority| *authority != identity.authority) {
@@ -30,19 +30,19 @@ pub(super) fn refused(why: String) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(io::Error::other(why)))))
 }
 
-/// Looks at the certificate of whoever calls.
+/// Verifies client certificates on inbound connections.
 #[derive(Debug)]
 pub(super) struct Caller {
     pub(super) naming: Arc<IdentityMap>,
     pub(super) authority: AuthorityId,
-    /// Who signs for replicas.
+    /// The verifier for the replica CA.
     pub(super) replicas: Arc<dyn ClientCertVerifier>,
-    /// Who signs for nodes and users, where they may come.
+    /// The verifier for the client CA, or `None` if the listener admits only replicas.
     pub(super) others: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 impl ClientCertVerifier for Caller {
-    /// Where clients come, somebody may show who he is by a password.
+    /// A listener that admits clients does not require a certificate, because they may use a password.
     fn client_auth_mandatory(&self) -> bool {
         self.others.is_none()
     }
@@ -96,12 +96,12 @@ impl ClientCertVerifier for Caller {
     }
 }
 
-/// Who is believed to sign for replicas.
+/// The CAs trusted to certify replicas.
 #[derive(Debug)]
 pub(super) enum TrustStore {
-    /// These.
+    /// Locally stored CA certificates.
     Roots(Arc<RootCertStore>),
-    /// Whoever has this fingerprint, and is shown.
+    /// The certificate in the server's chain that has this fingerprint. Used during enrollment.
     Fingerprint([u8; 32]),
 }
 
@@ -119,11 +119,12 @@ impl TrustStore {
     }
 }
 
-/// Looks at the certificate of whoever answers: a replica's.
+/// Verifies that the server of an outbound connection is a replica of this cluster.
 #[derive(Debug)]
 pub(super) struct Answerer {
     pub(super) naming: Arc<IdentityMap>,
-    /// Of whoever has no certificate, the keys alone say which cluster it is.
+    /// The expected CA ID. `None` for a client without a certificate, which identifies the cluster by the CA's key
+    /// alone.
     pub(super) authority: Option<AuthorityId>,
     pub(super) believed: TrustStore,
     pub(super) provider: Arc<CryptoProvider>,
