@@ -8,13 +8,11 @@ use std::io::{self, ErrorKind, Read, Write};
 
 use serde::{Deserialize, Serialize};
 
-/// How a backup begins.
 const MAGIC: &[u8; 8] = b"unumbak1";
 
 /// The first bytes of the data of a backup that includes history files.
 pub const HISTORY_MAGIC: &[u8; 8] = b"unumhis1";
 
-/// The largest block.
 const BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The metadata of a backup.
@@ -39,7 +37,7 @@ pub struct Header {
     pub is_secured: bool,
 }
 
-/// The checksum of data that follows other data.
+/// Extends the running CRC-32 `before` with `data`.
 fn checksum(before: u32, data: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(before);
     hasher.update(data);
@@ -220,7 +218,7 @@ mod tests {
             let told = read(&damaged).unwrap_err().to_string();
             assert!(told.contains("invalid backup"), "{position}: {told}");
         }
-        // Without the block of "ab" the next one does not follow.
+        // Remove the "ab" block: the running checksum of the next block must then fail.
         let block = 8 + 2;
         let at = whole.len() - 8 - (8 + 4) - block;
         let fewer = [&whole[..at], &whole[at + block..]].concat();

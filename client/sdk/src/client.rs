@@ -18,7 +18,7 @@ use crate::session::Session;
 use crate::transport::{self, Dialer, Endpoint, Endpoints};
 use crate::{Error, Publisher, retry};
 
-/// How long a replica may take to write a whole catalog, before it sends the first of it.
+/// The timeout for each piece of a backup. The replica writes out the whole catalog before it sends the first one.
 const BACKUP_PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A cluster client that fails over between replicas. Clones share the connections and the SQL session (`USE` and
@@ -33,10 +33,11 @@ pub struct Client {
     sql_session: Arc<Mutex<SqlSession>>,
 }
 
-/// A founder has to hear the others, and to write down what it founds.
+/// The minimum time for a bootstrap attempt, which must contact the other members and persist the initial state.
 const INIT_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-/// Whether a statement can only read, by how it begins: whatever came of one that has no answer, nothing was changed.
+/// Whether the first keyword marks a statement as read-only, so that an unanswered attempt cannot have changed
+/// anything.
 fn only_reads(sql: &str) -> bool {
     let first = sql.trim_start().split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
     ["SELECT", "SHOW", "DESC", "DESCRIBE", "EXPLAIN", "WITH"].iter().any(|word| first.eq_ignore_ascii_case(word))
@@ -51,7 +52,7 @@ impl Client {
         &self.endpoints
     }
 
-    /// Makes an endpoint that somebody listens at the current one.
+    /// Advances to the first endpoint that accepts a TCP connection.
     pub(crate) async fn find_reachable(&self, dialer: &Dialer) -> Result<(), Error> {
         let mut last = String::new();
         for _ in 0..self.endpoints.len() {
@@ -130,7 +131,7 @@ impl Client {
     ) -> Result<QueryResult, QueryError> {
         let session = self.sql_session();
         let result = self.send_statement(sql, parameters.into_iter().collect(), session.clone()).await?;
-        // No replica remembers a session: what a statement changed of it goes with the next one.
+        // Replicas do not store sessions, so keep the changes and send them with the next statement.
         self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).apply(&session, &result.footer);
         Ok(result.into())
     }
@@ -153,8 +154,7 @@ impl Client {
         session: SqlSession,
     ) -> Result<Query, QueryError> {
         Ok(Query {
-            // Only a replica knows whether the statement changes something. If it does, it is done once for this key, however
-            // often it is sent.
+            // Always send an idempotency key, because only the replica knows whether the statement makes a change.
             change_key: format!("{:032x}", rand::random::<u128>()),
             consistency: self.consistency,
             min_revision: self.session.revision(),
@@ -243,7 +243,7 @@ impl Client {
     /// - [`Error::OutcomeUnknown`] if the bootstrap may have succeeded. Check with [`Client::status`].
     pub async fn init(&self) -> Result<String, Error> {
         let attempt = |endpoint: Endpoint, time: Time| async move {
-            // One that is cut off may have founded the group, and nobody would know.
+            // An attempt that times out could bootstrap the cluster without the caller learning of it.
             if time.rest < INIT_TIMEOUT_MIN {
                 return Err(Attempt::TooLate);
             }

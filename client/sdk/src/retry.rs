@@ -14,54 +14,53 @@ use unum_proto::pki::tls::Certificates;
 use crate::Error;
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
 
-/// The pause after the first lap over all endpoints that failed; it doubles with every further lap …
+/// The initial backoff after all endpoints have failed. It doubles after each round.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// … up to this: an election takes about as long.
+/// The maximum backoff: about the duration of a leader election.
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 
-/// With several endpoints, one that does not answer gets this part of the time that is left, so that others get
-/// their turn.
+/// With several endpoints, an attempt gets the remaining time divided by this, which leaves time for failover.
 const SHARE_OF_REST: u32 = 3;
 
-/// The least time for one attempt: two round trips over an ocean.
+/// The minimum time for one attempt: two intercontinental round trips.
 const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 
 /// A request that cannot be repeated is not retried with less time than this. The attempt would time out, and replace
 /// a known failure with an unknown outcome.
 const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
 
-/// What is to be told where nothing was tried.
+/// The error message if no attempt was made.
 const NO_TIME: &str = "the timeout was too short to send the request";
 
 /// Why one attempt at one endpoint failed.
 #[derive(Debug)]
 pub(crate) enum Attempt {
-    /// Another attempt would end the same way.
+    /// A non-retryable error. An earlier unanswered attempt may still have taken effect.
     Final(Error),
-    /// Nobody was asked, as too little time is left: what came of the attempts before is to be told.
+    /// Too little time remained to send the request. The result of the earlier attempts is reported.
     TooLate,
-    /// No connection: ask another endpoint.
+    /// No connection could be established; try another endpoint.
     NotReached(String),
-    /// The replica was reached and did nothing; another, or the same later, may do better.
+    /// A transient failure with no effect; retry later or on another replica.
     Retry(String),
     /// A replica of another cluster was reached, and did nothing.
     OtherCluster(String),
     /// The replica runs a version without this request, and did nothing.
     Unsupported(String),
-    /// The replica was reached and did nothing; it says when the same may be asked again.
+    /// The replica is busy and the request had no effect; retry after the given delay.
     Busy { why: String, retry_after: Duration },
-    /// Whatever came of earlier attempts, they have changed nothing either.
+    /// A non-retryable error which proves that earlier attempts had no effect either.
     Certain(Error),
-    /// It may have been done.
+    /// The request may have taken effect.
     Unknown(String),
-    /// It may have been done, and was ended on purpose: nobody wants it again.
+    /// The request may have taken effect, but was cancelled deliberately and must not be retried.
     Ended(String),
-    /// It may have been done, and its replica is not there any more: perhaps because of it.
+    /// The request may have taken effect, and may have caused the replica's process to exit.
     Died(String),
 }
 
 impl Attempt {
-    /// What is to be told of it.
+    /// Returns the error message.
     pub(crate) fn into_why(self) -> String {
         match self {
             Self::Final(error) | Self::Certain(error) => error.to_string(),
@@ -78,29 +77,29 @@ impl Attempt {
     }
 }
 
-/// What may be done again after an unknown outcome.
+/// Whether a request can be retried after an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// It changes nothing: always.
+    /// The request has no side effects and can always be retried.
     Read,
-    /// It is done once however often it is sent: always, but who gives up does not know whether it was.
+    /// The request is deduplicated and can be retried, but its outcome stays unknown if the retries fail.
     Idempotent,
-    /// Never.
+    /// The request must not be resent once it may have taken effect.
     Once,
 }
 
-/// The time of one attempt.
+/// The time budget of one attempt.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Time {
-    /// For a sign that the replica does it: then others have their turn.
+    /// How long to wait for the replica's first response before failing over.
     pub(crate) share: Duration,
-    /// For all of it, once there was that sign.
+    /// The time until the call's deadline, all of which is available once the replica has responded.
     pub(crate) rest: Duration,
-    /// A replica died under it before. The next one is not to give it all that it has.
+    /// Whether a replica died during an earlier attempt. If so, this attempt runs with a lower memory limit.
     pub(crate) after_death: bool,
 }
 
-/// Runs `attempt` at one endpoint after another until one succeeds, refuses, or the time is over.
+/// Runs `attempt` on each endpoint in turn until it succeeds, fails permanently or `timeout` expires.
 pub(crate) async fn over_endpoints<T, F>(
     endpoints: &Endpoints,
     timeout: Duration,
@@ -158,7 +157,7 @@ where
                     endpoint.channel.did();
                     return Ok(value);
                 }
-                // It says how this attempt ended: an earlier one may have been done, and may even be why.
+                // An earlier attempt may have taken effect, and may even have caused this error.
                 Err(Attempt::Final(error)) if so_far.unknown => {
                     let last = format!("an earlier attempt got no response, and the retry failed: {error}");
                     return Err(Error::OutcomeUnknown { timeout, last });
@@ -172,7 +171,7 @@ where
                     return Err(Error::OutcomeUnknown { timeout, last });
                 }
                 Err(Attempt::TooLate) => return Err(so_far.give_up(endpoints, timeout)),
-                // What a replica said is worth more.
+                // Keep the earlier error from a replica, which is more informative than a connection failure.
                 Err(Attempt::NotReached(_)) if so_far.reached > 0 => {}
                 Err(Attempt::NotReached(why)) => so_far.last = why,
                 Err(Attempt::Retry(why)) => {
@@ -213,9 +212,9 @@ where
     }
 }
 
-/// What all attempts together say.
+/// The accumulated results of a call's attempts.
 struct SoFar {
-    /// How often a replica of the client's cluster answered.
+    /// The number of attempts that reached a replica of the client's cluster.
     reached: usize,
     unknown: bool,
     died: bool,

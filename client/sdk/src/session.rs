@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The newest revision that a client and its publishers saw: no later answer is older, whichever replica gives it.
+/// The highest revision seen by a client and its publishers. Later reads on any replica are at least this recent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Session(Arc<AtomicU64>);
 

@@ -37,7 +37,7 @@ pub const STATUS: PublishedTable = PublishedTable {
     ],
 };
 
-/// Who copies from whom.
+/// Replication connections and their lag.
 pub const REPLICATION: PublishedTable = PublishedTable {
     name: "replication",
     comment: "Replication connections and their lag",
@@ -77,7 +77,7 @@ pub const TRANSACTIONS: PublishedTable = PublishedTable {
     ],
 };
 
-/// Who waits for whom.
+/// Sessions waiting for locks, and their blockers.
 pub const LOCK_WAITS: PublishedTable = PublishedTable {
     name: "lock_waits",
     comment: "Sessions waiting for locks, and the sessions blocking them",
@@ -108,7 +108,7 @@ pub const TABLE_SIZES: PublishedTable = PublishedTable {
     ],
 };
 
-/// TiDB's memory.
+/// TiDB memory usage.
 pub const MEMORY_USAGE: PublishedTable = PublishedTable {
     name: "memory_usage",
     comment: "TiDB memory usage and memory control activity",
@@ -178,7 +178,7 @@ pub const METRICS: PublishedTable = PublishedTable {
     ],
 };
 
-/// Which members of PD are well.
+/// The health of PD members.
 pub const PD_HEALTH: PublishedTable = PublishedTable {
     name: "pd_health",
     comment: "PD member health as seen by this member; available without a PD leader",
@@ -209,7 +209,7 @@ pub const PD_MEMBERS: PublishedTable = PublishedTable {
     ],
 };
 
-/// The stores of a cluster.
+/// TiKV and TiFlash stores.
 pub const PD_STORES: PublishedTable = PublishedTable {
     name: "pd_stores",
     comment: "TiKV and TiFlash stores, as reported by the PD leader",
@@ -248,7 +248,7 @@ pub const PD_SCHEDULERS: PublishedTable = PublishedTable {
     ],
 };
 
-/// Where the load is.
+/// Read and write load per store.
 pub const PD_HOT_STORES: PublishedTable = PublishedTable {
     name: "pd_hot_stores",
     comment: "Read and write load per store, as reported by the PD leader",
@@ -265,7 +265,7 @@ pub const PD_HOT_STORES: PublishedTable = PublishedTable {
     ],
 };
 
-/// How regions are spread.
+/// Region counts and sizes per store.
 pub const PD_REGION_STATS: PublishedTable = PublishedTable {
     name: "pd_region_stats",
     comment: "Region counts and sizes per store, as reported by the PD leader",
@@ -282,7 +282,7 @@ pub const PD_REGION_STATS: PublishedTable = PublishedTable {
     ],
 };
 
-/// How an agent's sources are.
+/// The status of an agent's sources.
 pub const SOURCES: PublishedTable = PublishedTable {
     name: "sources",
     comment: "Status of the sources that agents poll",

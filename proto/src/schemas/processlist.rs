@@ -5,7 +5,7 @@
 use crate::model::DataType;
 use crate::schemas::PublishedTable;
 
-/// Sessions, and what they do.
+/// Sessions and their current activity.
 pub const TABLE: PublishedTable = PublishedTable {
     name: "processlist",
     comment: "Sessions and their current activity",

@@ -5,7 +5,7 @@
 use crate::model::DataType;
 use crate::schemas::PublishedTable;
 
-/// Statements that took long.
+/// The slow query log.
 pub const TABLE: PublishedTable = PublishedTable {
     name: "slow_query",
     comment: "Slow query log",

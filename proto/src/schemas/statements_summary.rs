@@ -5,7 +5,7 @@
 use crate::model::DataType;
 use crate::schemas::PublishedTable;
 
-/// Statements by digest: how often, how long, how much.
+/// Execution statistics per statement digest.
 pub const TABLE: PublishedTable = PublishedTable {
     name: "statements_summary",
     comment: "Execution counts, latency and resource usage per statement digest",

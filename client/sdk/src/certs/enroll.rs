@@ -18,7 +18,7 @@ impl Client {
         let request = &transport::token_request(whom, ttl, uses);
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::token(&endpoint, request, time.share).await };
-        // One that nobody has seen is good for nobody.
+        // Retrying is safe: if a reply is lost, nobody knows the token that it contained.
         retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await
     }
 

@@ -17,16 +17,16 @@ use unum_proto::pki::tls::{
 use crate::certs::private_files::{make_dir, write};
 use crate::{Client, Error};
 
-/// The key of somebody who has no certificate for it yet.
+/// Holds the private key while enrollment is in progress.
 const NEW_KEY_FILE: &str = "new-key.pem";
 
-/// How long before its end a certificate is renewed.
+/// How long before expiry a certificate is renewed.
 const RENEWED_BEFORE: Duration = Duration::from_secs(10 * 86_400);
 
-/// Between two looks at how long they still hold.
+/// How often to check whether renewal is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// How long a replica may take to say whether certificates that are there still count.
+/// The timeout for checking that a replica still accepts the stored certificate.
 const COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An agent or replica that enrolls with a token.
@@ -73,7 +73,8 @@ impl Newcomer {
         Ok(())
     }
 
-    /// Whether the certificates there count no more: a replica says so, or they are too old. Who hears nothing goes on with them.
+    /// Whether the stored certificate is expired, unreadable or rejected by a replica. If no replica responds, it is
+    /// assumed to be valid.
     async fn is_refused(&self) -> bool {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let shown = certificates_in(&self.dir.join(CERTIFICATE_FILE)).unwrap_or_default();
@@ -86,8 +87,8 @@ impl Newcomer {
     }
 }
 
-/// The key that somebody enrolls with. It is there before it is told to anybody: whoever is ended meanwhile asks again with the same, and has
-/// not used the token twice.
+/// Loads or creates the key for enrollment. It is saved before the request is sent, so that a retry after a crash
+/// presents the same key and does not consume another use of the token.
 fn key_in(dir: &Path) -> Result<KeyPair, Error> {
     let kept = std::fs::read_to_string(dir.join(NEW_KEY_FILE)).ok().and_then(|pem| KeyPair::from_pem(&pem).ok());
     if let Some(kept) = kept {
@@ -106,22 +107,22 @@ fn new_key() -> Result<KeyPair, Error> {
 fn keep(dir: &Path, made: MadeCertificate, key: &KeyPair) -> Result<(), Error> {
     let MadeCertificate { certificates, replicas_authority, clients_authority } = made;
     if clients_authority.is_some() {
-        // What a replica signed with before stands on its old certificates: nobody would believe what it signs.
+        // Remove the replica's old signing credentials: peers would not trust certificates issued with them.
         for file in [SignsFor::Replicas, SignsFor::Clients].into_iter().flat_map(SignsFor::issuer_files) {
             let _ = std::fs::remove_file(dir.join(file));
         }
     }
     let mut files = vec![(REPLICAS_AUTHORITY_FILE, replicas_authority)];
     files.extend(clients_authority.map(|authority| (CLIENTS_AUTHORITY_FILE, authority)));
-    // Who looks whether something has changed looks at the last one.
+    // A change to the certificate file triggers a reload, so write it last.
     files.extend([(KEY_FILE, key.serialize_pem()), (CERTIFICATE_FILE, certificates)]);
     make_dir(dir).and_then(|()| write(dir, &files)).map_err(Error::Refused)?;
-    // It is the key now.
+    // The enrollment key is now stored in `KEY_FILE`.
     let _ = std::fs::remove_file(dir.join(NEW_KEY_FILE));
     Ok(())
 }
 
-/// Whether it is time for another one: ten days are left, or a third of a shorter time.
+/// Whether renewal is due: ten days or a third of the validity period remain, whichever is less.
 fn is_due((from, until): (Duration, Duration), now: Duration) -> bool {
     now > until.saturating_sub((until.saturating_sub(from) / 3).min(RENEWED_BEFORE))
 }
@@ -142,13 +143,13 @@ pub async fn keep_renewed(dir: &Path, client: &Client) {
     }
 }
 
-/// Whether there is a new one.
+/// Renews the certificate if it is due, and returns whether it did.
 async fn renew(dir: &Path, client: &Client) -> Result<bool, Error> {
     let shown = certificates_in(&dir.join(CERTIFICATE_FILE)).map_err(Error::Refused)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // It counts no longer than that of the replica that signed it.
+    // Check the whole chain, because the signing replica's certificate may expire first.
     let is_due = shown.iter().map(holds).any(|held| held.is_ok_and(|held| is_due(held, now)));
-    // That of somebody else's authority is renewed there.
+    // Certificates from an external CA must be renewed by that CA.
     let is_nodes = identity_of(&shown[0]).is_ok_and(|identity| matches!(identity.who, Who::Node(_)));
     if !is_nodes || !is_due {
         return Ok(false);
@@ -168,7 +169,7 @@ mod tests {
         assert!(!is_due((day(100), day(130)), day(120)));
         assert!(is_due((day(100), day(130)), day(121)));
         assert!(is_due((day(100), day(130)), day(131)));
-        // Renewed once, it was made as long ago as the first one.
+        // A renewed certificate keeps the original issue time.
         assert!(!is_due((day(100), day(151)), day(141)) && is_due((day(100), day(151)), day(142)));
     }
 }

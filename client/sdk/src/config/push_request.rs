@@ -4,7 +4,7 @@
 
 use tokio::sync::{mpsc, oneshot};
 
-/// Requests that wait: a subscription makes one at a time.
+/// The channel capacity. A subscription makes one request at a time.
 const WAITING_MAX: usize = 1;
 
 /// The configuration handler's end of the channel. Clones send to the same publisher.
@@ -31,7 +31,7 @@ impl PushRequester {
     pub async fn request_push(&self) {
         let (made, told) = oneshot::channel();
         if self.0.send(made).await.is_ok() {
-            // An error is a publisher that ends: nobody waits for it.
+            // An error means that the publisher dropped the request, so there is nothing to wait for.
             let _ = told.await;
         }
     }
@@ -50,7 +50,7 @@ impl PushRequests {
 impl PushRequest {
     /// Notifies the requester that the push is complete.
     pub fn done(self) {
-        // Who waited may have gone.
+        // The requester may have stopped waiting.
         let _ = self.0.send(());
     }
 }

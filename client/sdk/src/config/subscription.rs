@@ -18,13 +18,13 @@ use crate::retry::{Attempt, Repeat, Time};
 use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
 use crate::{Error, retry};
 
-/// How often a key that fails is tried, until the node starts again or another change wants it.
+/// Attempts to apply a failing setting. It is tried again only after a node restart or a new change.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// Between two attempts: the first such pause, and twice as long each time.
+/// The initial delay between attempts, which doubles after each one.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Before a stream that broke off is opened again, elsewhere.
+/// The delay before reopening a broken stream on another endpoint.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Reports per request. With values and messages of the maximum size, they still fit into one log entry.
@@ -94,11 +94,11 @@ struct Subscriber {
     node: NodeKey,
     timeout: Duration,
     apply: Apply,
-    /// What opens the secrets that are set on the node, where there are certificates.
+    /// The key that decrypts secret values. `None` without TLS.
     opening_key: Option<OpeningKey>,
-    /// Whether one came that it did not open.
+    /// Whether a secret could not be decrypted, in which case the stream is reopened to resend the public key.
     is_unreadable: bool,
-    /// What came of each change and key here.
+    /// The latest report for each change and setting.
     done: HashMap<(ChangeId, String), Report>,
     /// The pending values that remove an override.
     removals: HashSet<(ChangeId, String)>,
@@ -127,7 +127,7 @@ impl Subscriber {
         }
     }
 
-    /// Until the stream breaks off.
+    /// Applies values from one endpoint until its stream fails, and returns the failure.
     async fn watch(&mut self, endpoint: &Endpoint) -> Attempt {
         let mut watch = match ConfigWatch::open(
             endpoint,
@@ -148,7 +148,7 @@ impl Subscriber {
             self.removals = std::mem::take(&mut watch.removals);
             for values in by_change(values) {
                 if let Err(error) = self.set(values).await {
-                    // The reports are sent again when the replica tells what is wanted again.
+                    // The reports are resent when a replica redelivers the pending values.
                     return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
                 }
             }
@@ -161,7 +161,7 @@ impl Subscriber {
         }
     }
 
-    /// Sets the values of one change, all that are not set yet together; those that fail again, after a pause.
+    /// Applies one change's pending values as a batch, and retries failed ones with backoff.
     async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
         let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
         let known: Vec<_> =
@@ -189,7 +189,7 @@ impl Subscriber {
         report.is_some_and(|(report, _)| report.attempt > value.attempts)
     }
 
-    /// One attempt at all of them, and what came of each.
+    /// Makes one attempt to apply `values` and returns a report for each.
     async fn attempt(&mut self, values: &[DesiredValue], tried: u32) -> Vec<Report> {
         let (mut requests, mut reports) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
         for DesiredValue { change, key, value, attempts } in values {
@@ -211,7 +211,7 @@ impl Subscriber {
             removes_override: self.removals.contains(&(request.change, request.key.clone())),
         };
         let updates = requests.iter().map(update).collect();
-        // A task of its own: a panic in what is not ours is one more way to fail.
+        // Run the caller's handler in its own task, so that a panic becomes a failed outcome.
         let outcomes = AbortOnDropHandle::new(tokio::spawn((self.apply)(updates))).await;
         let mut outcomes = match outcomes {
             Ok(outcomes) => outcomes.into_iter(),
@@ -228,7 +228,7 @@ impl Subscriber {
         self.done(reports)
     }
 
-    /// What came of these is known from now on.
+    /// Logs and remembers the reports, so that redelivered values are not applied again.
     fn done(&mut self, reports: Vec<Report>) -> Vec<Report> {
         for report in &reports {
             let ConfigReport { change, key, outcome, attempt, .. } = &report.0;
@@ -238,7 +238,7 @@ impl Subscriber {
         reports
     }
 
-    /// A value as it is to be set; an error says why it cannot be read.
+    /// Returns the plaintext of a value, decrypting it if it is sealed.
     fn opened(&self, key: &str, value: &ConfigValue) -> Result<String, String> {
         match (value, &self.opening_key) {
             (ConfigValue::Plain(text), _) => Ok(text.clone()),
@@ -262,7 +262,7 @@ impl Subscriber {
     }
 }
 
-/// What is wanted, by the change that wants it, in the order in which the changes come.
+/// Groups values by change, in order of first appearance.
 fn by_change(values: Vec<DesiredValue>) -> Vec<Vec<DesiredValue>> {
     let mut changes: Vec<Vec<DesiredValue>> = Vec::new();
     for value in values {

@@ -19,7 +19,7 @@ use crate::Error;
 #[derive(Debug)]
 pub struct OwnInstance {
     pub(super) instance: Instance,
-    /// Locked as long as it is open.
+    /// Kept open to hold the file lock.
     _file: Option<File>,
 }
 
@@ -50,7 +50,7 @@ impl OwnInstance {
             if let Some(directory) = path.parent() {
                 owner_only::create_dir_all(directory)?;
             }
-            // Who has the id has the name.
+            // Keep the file private, because the ID lets its holder take over the lease.
             owner_only::open_options()?.read(true).write(true).create(true).truncate(false).open(path)
         };
         let mut file = open().map_err(|e| refused(e.to_string()))?;
@@ -67,7 +67,7 @@ impl OwnInstance {
             ErrorKind::InvalidData => refused("not valid UTF-8; remove the file".into()),
             _ => refused(e.to_string()),
         })?;
-        // One that was not written whole, before it was ever used, is as none.
+        // Without a final newline, the file is new or was partially written, and its ID was never used.
         let id = match text.strip_suffix('\n') {
             Some(id) => id.to_owned(),
             None => {
@@ -92,7 +92,7 @@ fn new_id() -> String {
     format!("{:032x}", rand::rng().random::<u128>())
 }
 
-/// Where this process runs, as far as the system says.
+/// Reads the host name, boot ID and machine ID. Unavailable values are left empty.
 fn evidence() -> Evidence {
     let line = |path: &str| {
         let text = std::fs::read_to_string(path).unwrap_or_default();
@@ -135,7 +135,7 @@ mod tests {
         let id = first.instance.id().to_owned();
         drop(first);
         assert_eq!(OwnInstance::kept_in(&path).unwrap().instance.id(), id);
-        // Cut short while it was written.
+        // Simulate a partial write.
         std::fs::write(&path, &id[..7]).unwrap();
         let other = OwnInstance::kept_in(&path).unwrap();
         assert_ne!(other.instance.id(), id);

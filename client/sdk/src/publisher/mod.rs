@@ -55,15 +55,15 @@ pub struct Publisher {
     node: NodeDescription,
     instance: OwnInstance,
     take_over: bool,
-    /// Tables that are in no push, and why.
+    /// Tables that the publisher cannot provide, with the reasons.
     left_out: Vec<TableRefusal>,
-    /// None before it is registered.
+    /// `None` until the publisher is registered.
     epoch: Option<u64>,
     sequence: u64,
     /// A push that may have been applied.
     unsettled: Option<Arc<Prepared>>,
     bases: Bases,
-    /// What the last answer noted.
+    /// The notes of the last acknowledgement.
     noted: Vec<String>,
     feature_level: FeatureLevel,
     timeout: Duration,
@@ -252,7 +252,7 @@ impl Publisher {
         let attempt = |endpoint: Endpoint, time: Time| async move {
             transport::release(&endpoint, node, epoch, time.share).await
         };
-        // Asked again, it changes nothing.
+        // Releasing an epoch again has no effect, so it is retried like a read.
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await
     }
 

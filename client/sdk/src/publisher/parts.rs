@@ -5,22 +5,21 @@ use std::collections::VecDeque;
 use unum_proto::model::limits::{PUSH_BYTES_MAX, SNAPSHOT_ROWS_MAX};
 use unum_proto::model::{CONFIG_TABLE, Part, Placement, Row, TableRefusal, TableSnapshot};
 
-/// Bytes that are left for what the node says of itself, and for what is left out.
+/// Bytes reserved in each push for the node description and the list of rejected tables.
 const AROUND_BYTES: usize = 64 * 1024;
 
-/// Tables as they are pushed.
+/// A set of tables, split into pushes.
 #[derive(Debug, Default)]
 pub(super) struct Pushes {
-    /// Each a push of its own; nobody sees their rows yet.
+    /// Sent first, one per push: the leading parts of large tables, and a large `config` table.
     pub(super) before: Vec<TableSnapshot>,
-    /// The push that makes all of them visible: what is small, and the last parts.
+    /// The final push, with small tables and the last part of each large one. It makes all the parts visible.
     pub(super) last: Vec<TableSnapshot>,
-    /// What cannot come in parts and is too large for one push.
+    /// Tables that exceed the push size limit and cannot be split.
     pub(super) refused: Vec<TableRefusal>,
 }
 
-/// The tables in as few pushes as their sizes allow; nearly always one. The last push has `reserved` bytes of
-/// other content.
+/// Splits tables into as few pushes as possible, usually one. The last push leaves `reserved` bytes for other content.
 pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
     const ROOM: usize = PUSH_BYTES_MAX - AROUND_BYTES;
     let fits_rows = |table: &TableSnapshot| table.rows.len() <= SNAPSHOT_ROWS_MAX;
@@ -28,7 +27,7 @@ pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
     if bytes + reserved <= ROOM && tables.iter().all(fits_rows) {
         return Pushes { last: tables, ..Pushes::default() };
     }
-    // Of the last push each table has its share.
+    // Each table gets an equal share of the final push.
     let share = (ROOM - reserved) / tables.len().max(1);
     let mut pushes = Pushes::default();
     for table in tables {
@@ -37,7 +36,7 @@ pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
             pushes.last.push(table);
         } else if table.schema.name.as_str() == CONFIG_TABLE {
             if bytes <= ROOM && fits_rows(&table) {
-                // It is what SET CONFIG goes by, and comes whole: beside others it has to wait for a push of its own.
+                // SET CONFIG validates against this table, so it cannot be split. Send it in a separate push.
                 pushes.before.push(table);
             } else {
                 let why = format!("the table has about {bytes} bytes and the limit is {ROOM}; publish fewer keys");
@@ -71,7 +70,7 @@ fn cut(table: TableSnapshot, share: usize, pushes: &mut Pushes) {
         }
         left = left.saturating_sub(bytes);
     }
-    // What is in the last one beside others is as little as can be, or nothing.
+    // The last part must fit in this table's share of the final push. If it does not, end with an empty part.
     let last = match cut.pop_back() {
         Some(rows) if room - left + head <= share => rows,
         Some(rows) => {

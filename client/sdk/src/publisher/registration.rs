@@ -13,13 +13,13 @@ use crate::retry::{Attempt, Repeat, Time};
 use crate::transport::{self, Endpoint, Endpoints};
 use crate::{Error, retry};
 
-/// How often one endpoint is asked in a row. The first answer of a name that was had before is its last epoch.
+/// Consecutive requests to one endpoint. For a previously registered name, the first only learns the latest epoch.
 const ASKED_AT_ONCE: usize = 2;
 
-/// The epoch that the name is given with.
+/// Acquires the lease on `node` and returns the new epoch.
 ///
 /// # Errors
-/// [`Error::NameHeld`] when another publisher has it.
+/// [`Error::NameHeld`] if another publisher holds the lease.
 pub(super) async fn register(
     endpoints: &Endpoints,
     node: NodeKey,
@@ -41,7 +41,7 @@ pub(super) async fn register(
         }
         Err(Attempt::Retry(format!("{}: another publisher is registering the same node", endpoint.addr)))
     };
-    // One that was done and not answered is the epoch that the next one asks after.
+    // Retrying is safe: if a successful reply is lost, the next attempt learns that epoch and registers after it.
     let time = deadline.saturating_duration_since(Instant::now());
     match retry::over_endpoints(endpoints, time, Repeat::Read, attempt).await? {
         Ok(epoch) => Ok(epoch),

@@ -19,7 +19,7 @@ pub struct QueryResult {
     /// The Arrow schema of the result.
     pub schema: SchemaRef,
     rows: Rows,
-    /// The rows as Arrow, where they came otherwise and somebody asks for it.
+    /// The Arrow form of a row-encoded result, built on first use.
     batches: OnceLock<Vec<RecordBatch>>,
     /// The revision (applied Raft index) of the consistent snapshot that was read.
     pub revision: u64,
@@ -96,7 +96,7 @@ pub struct Row<'a> {
     place: Place<'a>,
 }
 
-/// Where a row is.
+/// A row's backing data and its index in that data.
 #[derive(Debug, Clone, Copy)]
 enum Place<'a> {
     Batch(&'a RecordBatch, usize),
@@ -138,7 +138,6 @@ pub enum Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    /// A value of an array.
     fn of(array: &'a dyn Array, index: usize) -> Self {
         Self::Plain(match array.data_type() {
             _ if array.is_null(index) => ValueRef::Null,
@@ -155,8 +154,8 @@ impl<'a> Found<'a> {
         })
     }
 
-    /// As MySQL shows it: times with a space and the digits of a second that they have, doubles without a fraction that is none. None of
-    /// NULL.
+    /// Formats the value as MySQL does: timestamps with a space and their type's precision, and whole doubles without a
+    /// fraction. Returns `None` for NULL.
     fn shown(self) -> Option<String> {
         match self {
             Self::Plain(value) => Some(match value {
@@ -231,7 +230,7 @@ macro_rules! integers {
                     Found::Plain(_) => None,
                     Found::Other(array, index) => match array.data_type() {
                         ArrowType::Int32 => array.as_primitive::<types::Int32Type>().value(index).try_into().ok(),
-                        // A sum of whole numbers is a DECIMAL without a fraction.
+                        // A sum of integers is a DECIMAL with scale 0.
                         ArrowType::Decimal128(_, 0) => {
                             array.as_primitive::<types::Decimal128Type>().value(index).try_into().ok()
                         }
@@ -248,7 +247,7 @@ impl FromValue for f64 {
     fn from_value(value: Found<'_>) -> Option<Self> {
         match value {
             Found::Plain(ValueRef::Float64(value)) => Some(value),
-            // The nearest one.
+            // Round a decimal to the nearest `f64`.
             Found::Other(array, _)
                 if matches!(array.data_type(), ArrowType::Decimal128(..) | ArrowType::Decimal256(..)) =>
             {
@@ -263,7 +262,7 @@ impl FromValue for bool {
     fn from_value(value: Found<'_>) -> Option<Self> {
         match value {
             Found::Plain(ValueRef::Bool(value)) => Some(value),
-            // A condition is a number, as in MySQL.
+            // Boolean expressions yield integers, as in MySQL.
             Found::Plain(ValueRef::Int64(value)) => Some(value != 0),
             _ => None,
         }
@@ -275,7 +274,7 @@ pub fn shown(array: &dyn Array, index: usize) -> Option<String> {
     Found::of(array, index).shown()
 }
 
-/// A double: the fewest digits that are it, with an exponent from 10^15 on and below 10^-15.
+/// Formats a double with the fewest digits that round-trip, using an exponent from 10^15 upward and below 10^-15.
 fn double(value: f64) -> String {
     const POINT_MAX: i32 = 15;
     let scientific = format!("{value:e}");

@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::datatypes::{DataType as ArrowType, SchemaRef};
 use unum_proto::model::{Cells, DataType, ValueRef};
 
-/// All rows as one batch.
+/// Converts all rows to one record batch.
 pub(super) fn batch(schema: SchemaRef, cells: &Cells, types: &[DataType]) -> RecordBatch {
     let columns = schema.fields().iter().zip(types).enumerate();
     let columns = columns.map(|(position, (field, of))| column(cells, position, *of, field.data_type())).collect();
@@ -51,7 +51,7 @@ fn column(cells: &Cells, position: usize, of: DataType, as_arrow: &ArrowType) ->
         DataType::Bytes => array!(BinaryArray, Bytes),
         DataType::Timestamp => {
             let times = values.map(|value| if let ValueRef::Timestamp(value) = value { Some(value) } else { None });
-            // It says its zone.
+            // Use the schema's type, which includes the time zone.
             Arc::new(times.collect::<TimestampMicrosecondArray>().with_data_type(as_arrow.clone()))
         }
     }
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
     use crate::result::{Found, Place, Row};
 
-    /// Whoever reads a value sees the same, however it came.
+    /// Values must read the same from row-encoded cells and from Arrow.
     #[test]
     fn a_small_result_is_read_as_its_arrow_is() {
         let in_utc = ArrowType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()));

@@ -11,19 +11,17 @@ use super::Endpoint;
 use super::status::to_attempt;
 use crate::retry::Attempt;
 
-/// What a replica is asked.
+/// A request for a certificate.
 #[derive(Debug, Clone)]
 pub(crate) enum Asked {
-    /// A first certificate, by the secret of a token.
+    /// Exchanges an enrollment token's secret for a first certificate.
     Enroll {
-        /// The secret.
         secret: [u8; 32],
-        /// For whom.
         request: CertificateRequest,
     },
-    /// Another one.
+    /// Renews the caller's certificate.
     Renew {
-        /// The uncompressed point of a key on P-256.
+        /// An uncompressed P-256 point.
         public_key: Vec<u8>,
     },
 }
@@ -32,7 +30,7 @@ fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
     Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
 }
 
-/// A certificate, and whom to believe.
+/// Requests a certificate and the CA certificates to trust.
 pub(crate) async fn certificate(
     endpoint: &Endpoint,
     asked: &Asked,
@@ -58,13 +56,13 @@ fn enroll_request(secret: &[u8], request: &CertificateRequest) -> wire::EnrollRe
     match who {
         Who::Node(key) => node = Some((&key).into()),
         Who::Replica(id) => replica = id.into(),
-        // It names nobody then, and the replica says so.
+        // Users cannot enroll. The replica rejects the request because it has no identity.
         Who::User(_) => {}
     }
     wire::EnrollRequest { secret: secret.to_vec(), node, public_key, replica, hosts }
 }
 
-/// A token by which others get such.
+/// Creates an enrollment token.
 pub(crate) async fn token(
     endpoint: &Endpoint,
     request: &wire::CreateTokenRequest,
@@ -76,7 +74,7 @@ pub(crate) async fn token(
     Ok(reply.into_inner().token)
 }
 
-/// What such a token is to be good for.
+/// Encodes the scope, lifetime and use limit of an enrollment token.
 pub(crate) fn token_request(whom: &Newcomers, ttl: Duration, uses: u32) -> wire::CreateTokenRequest {
     let ttl_ms = ttl.as_millis().try_into().unwrap_or(u64::MAX);
     let (node_type, id, replica) = match whom {

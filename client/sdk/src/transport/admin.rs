@@ -26,7 +26,7 @@ pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
     Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
 }
 
-/// How the replica there sees the group.
+/// Returns the replica's view of its cluster.
 pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<ReplicaStatus, Attempt> {
     let mut client = AdminClient::new(endpoint.channel.of_any());
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
@@ -42,7 +42,7 @@ pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Res
     Ok(reply.into_inner().endpoints)
 }
 
-/// Asks the replica there for a change; returns what was done.
+/// Requests an administrative change and returns its summary.
 pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: Duration) -> Result<String, Attempt> {
     let mut client = client(endpoint);
     let reply = tokio::time::timeout(time, client.change(wire::ChangeRequest::from(request))).await;
@@ -50,7 +50,7 @@ pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: D
     Ok(reply.into_inner().done)
 }
 
-/// Has the replica there found its group; returns what was done.
+/// Asks the replica to bootstrap its cluster and returns a summary.
 pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, Attempt> {
     let mut client = FoundingClient::new(endpoint.channel.of_any());
     let reply = tokio::time::timeout(time, client.init(wire::InitRequest {})).await;
@@ -82,15 +82,14 @@ fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
     to_attempt_if_served(&endpoint.addr, status, "Upgrade", "the upgrade commands")
 }
 
-/// A backup that comes.
+/// A backup that is being downloaded.
 #[derive(Debug)]
 pub(crate) struct BackupStream {
-    /// What it is of.
     pub(crate) header: Header,
     pub(crate) pieces: Download<wire::BackupPiece>,
 }
 
-/// Asks the replica there for a backup; returns when it begins.
+/// Starts a backup and returns once its header has arrived.
 pub(crate) async fn backup(
     endpoint: &Endpoint,
     stale: bool,

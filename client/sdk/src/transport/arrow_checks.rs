@@ -7,14 +7,14 @@ use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
 use arrow::ipc::{self, DateUnit, Precision, TimeUnit, Type};
 
-/// Rows of one batch: a replica sends no more at once, and a column of NULL takes no bytes however many it has.
+/// The most rows that a replica sends in one batch. The message size is no bound, because a NULL column takes no bytes.
 const ROWS_MAX: i64 = 1 << 16;
 
 fn refused(what: &str) -> ArrowError {
     ArrowError::IpcError(format!("malformed result: {what}"))
 }
 
-/// Whether all columns are of types that results have.
+/// Checks that the schema is little-endian and has only supported column types.
 pub(super) fn check_schema(schema: ipc::Schema<'_>) -> Result<(), ArrowError> {
     let fields = schema.fields().ok_or_else(|| refused("no columns"))?;
     if schema.endianness() != ipc::Endianness::Little {
@@ -62,7 +62,7 @@ fn is_unit(unit: TimeUnit) -> bool {
     [TimeUnit::SECOND, TimeUnit::MILLISECOND, TimeUnit::MICROSECOND, TimeUnit::NANOSECOND].contains(&unit)
 }
 
-/// Whether the rows are those of the columns, and all in the body of so many bytes.
+/// Checks that a batch matches the schema and that its buffers lie within a message body of `body` bytes.
 pub(super) fn check_rows(rows: ipc::RecordBatch<'_>, schema: &Schema, body: usize) -> Result<(), ArrowError> {
     let (nodes, buffers) = (rows.nodes().unwrap_or_default(), rows.buffers().unwrap_or_default());
     if rows.compression().is_some() || !(0..=ROWS_MAX).contains(&rows.length()) {
@@ -76,7 +76,7 @@ pub(super) fn check_rows(rows: ipc::RecordBatch<'_>, schema: &Schema, body: usiz
         if node.length() != rows.length() || !(0..=node.length()).contains(&node.null_count()) {
             return Err(refused("inconsistent column lengths"));
         }
-        // How many buffers, and how wide the values of the second one are.
+        // The column's buffer count, and the element width of its second buffer (values or offsets).
         let (count, width) = match field.data_type() {
             DataType::Null => (0, 1),
             DataType::Utf8 | DataType::Binary => (3, 4),
@@ -94,7 +94,7 @@ pub(super) fn check_rows(rows: ipc::RecordBatch<'_>, schema: &Schema, body: usiz
             if position == 1 && length % width != 0 {
                 return Err(refused("buffer length is not a multiple of the value size"));
             }
-            // Bits that say which values there are.
+            // The first buffer is the validity bitmap.
             if position == 0 && node.null_count() > 0 && (length as u64) < node.length().unsigned_abs().div_ceil(8) {
                 return Err(refused("validity bitmap is too short"));
             }

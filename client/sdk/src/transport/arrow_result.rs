@@ -17,16 +17,16 @@ use bytes::Bytes;
 
 use super::arrow_checks;
 
-/// Schemas that are kept.
+/// The maximum number of cached schemas per endpoint.
 const SCHEMAS_MAX: usize = 32;
 
-/// Bytes of a schema that is kept.
+/// Schemas with a larger encoding are not cached.
 const SCHEMA_BYTES_MAX: usize = 64 * 1024;
 
-/// What stands before a message: a continuation mark, and the length of its metadata.
+/// The size of an IPC message's prefix: a continuation marker and the metadata length.
 const PREFIX_BYTES: usize = 8;
 
-/// The schemas of results that an endpoint sent lately. Clones share them.
+/// A cache of one endpoint's recent result schemas, shared by clones.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Schemas(Arc<Mutex<VecDeque<(Bytes, SchemaRef)>>>);
 
@@ -46,7 +46,7 @@ impl Schemas {
     }
 }
 
-/// The columns that a stream begins with.
+/// Decodes the schema at the start of an IPC stream, using the cache.
 pub(super) fn columns_of(stream: &[u8], schemas: &Schemas) -> Result<SchemaRef, ArrowError> {
     let head = first_message(stream).ok_or_else(|| cut_off("its schema"))?;
     if let Some(schema) = schemas.get(&stream[..head]) {
@@ -57,7 +57,7 @@ pub(super) fn columns_of(stream: &[u8], schemas: &Schemas) -> Result<SchemaRef, 
     Ok(schema)
 }
 
-/// Reads a whole stream: its columns, and its rows. What no replica writes is an error.
+/// Decodes a complete IPC stream, rejecting Arrow features that replicas do not use.
 pub(crate) fn decode(stream: Bytes, schemas: &Schemas) -> Result<(SchemaRef, Vec<RecordBatch>), ArrowError> {
     let head = first_message(&stream).ok_or_else(|| cut_off("its schema"))?;
     let schema = columns_of(&stream[..head], schemas)?;
@@ -74,19 +74,19 @@ pub(crate) fn decode(stream: Bytes, schemas: &Schemas) -> Result<(SchemaRef, Vec
     }
 }
 
-/// A stream that comes in pieces.
+/// An incremental decoder for an IPC stream that arrives in chunks.
 #[derive(Debug, Default)]
 pub(crate) struct Pieces {
-    /// What came and is no whole message yet.
+    /// Received bytes that do not yet form a complete message.
     open: Vec<u8>,
     schema: Option<SchemaRef>,
     batches: Vec<RecordBatch>,
-    /// The stream has said that it is over.
+    /// Whether the end-of-stream marker has been read.
     is_over: bool,
 }
 
 impl Pieces {
-    /// The next one.
+    /// Appends a chunk and decodes any messages that it completes.
     pub(crate) fn add(&mut self, piece: &[u8]) -> Result<(), ArrowError> {
         if self.is_over && !piece.is_empty() {
             return Err(ArrowError::IpcError("unexpected data after the end of the result".into()));
@@ -113,14 +113,14 @@ impl Pieces {
         }
     }
 
-    /// All that came; an error without columns.
+    /// Returns the schema and the decoded batches. Fails if no schema was received.
     pub(crate) fn end(&mut self) -> Result<(SchemaRef, Vec<RecordBatch>), ArrowError> {
         let schema = self.schema.take().ok_or_else(|| cut_off("its schema"))?;
         Ok((schema, std::mem::take(&mut self.batches)))
     }
 }
 
-/// Where the first message ends, which has no body: a schema.
+/// Returns the end offset of the leading schema message, which has no body, or `None` if it is incomplete.
 fn first_message(stream: &[u8]) -> Option<usize> {
     let end = PREFIX_BYTES + metadata_bytes(stream)?;
     (end <= stream.len()).then_some(end)
@@ -131,7 +131,7 @@ fn metadata_bytes(message: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(length.try_into().ok()?) as usize)
 }
 
-/// The columns that a first message says.
+/// Validates and decodes a schema message.
 fn columns(message: &[u8]) -> Result<SchemaRef, ArrowError> {
     let message = root_as_message(message).map_err(|e| ArrowError::IpcError(e.to_string()))?;
     let schema = message.header_as_schema().ok_or_else(|| cut_off("its schema"))?;
@@ -139,7 +139,7 @@ fn columns(message: &[u8]) -> Result<SchemaRef, ArrowError> {
     Ok(Arc::new(fb_to_schema(schema)))
 }
 
-/// How long the first message is, its body included, if all of it is there.
+/// Returns the length of the first message including its body, or `None` if it is incomplete.
 fn message_bytes(stream: &[u8]) -> Result<Option<usize>, ArrowError> {
     let Some(metadata) = metadata_bytes(stream) else { return Ok(None) };
     let Some(encoded) = stream.get(PREFIX_BYTES..PREFIX_BYTES + metadata) else { return Ok(None) };
@@ -152,9 +152,9 @@ fn message_bytes(stream: &[u8]) -> Result<Option<usize>, ArrowError> {
     Ok((stream.len() >= whole).then_some(whole))
 }
 
-/// What stands at the beginning of a stream, behind its columns.
+/// The result of decoding one message after the schema.
 enum Next {
-    /// Rows, in so many bytes.
+    /// A record batch and its encoded length in bytes.
     Rows(RecordBatch, usize),
     End,
     CutOff,
@@ -238,7 +238,7 @@ mod tests {
         }
     }
 
-    /// Whoever answers may write anything: it is an error, or rows, and never a panic.
+    /// A server's reply is untrusted input, so decoding it must never panic.
     #[test]
     fn no_byte_that_is_another_one_panics() {
         let whole = stream(&[batch("a", &[Some("yz"), None]), batch("a", &[Some("x")])]);

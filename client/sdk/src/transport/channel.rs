@@ -20,11 +20,11 @@ use unum_proto::net::connector::CLUSTER;
 
 use super::login::LogIn;
 
-/// How a replica says that it does not know who asks.
+/// The gRPC status header, and its value for an authentication failure.
 const STATUS: &str = "grpc-status";
 const UNAUTHENTICATED: &[u8] = b"16";
 
-/// Why an answer counts for nothing.
+/// The response came from a cluster other than the pinned one.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the replica belongs to cluster {of}, but this client is pinned to cluster {known}; to switch clusters, restart \
@@ -35,12 +35,13 @@ pub(super) struct OtherCluster {
     known: String,
 }
 
-/// Why an answer says nothing of what was asked: the token was not taken. It is forgotten by then, and the next request brings another one.
+/// The replica rejected the session token without running the request. The token has been discarded, so a retry logs in
+/// again.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct VoidToken(String);
 
-/// The cluster that a client speaks with, once it knows. Clones share it.
+/// The ID of the pinned cluster, once it is known. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Known(Arc<OnceLock<HeaderValue>>);
 
@@ -56,27 +57,27 @@ impl Known {
 #[derive(Debug, Clone)]
 pub(crate) struct Channel {
     channel: tonic::transport::Channel,
-    /// None: it is asked which it is.
+    /// The pinned cluster, or `None` if this channel accepts any cluster.
     known: Option<Known>,
-    /// Which cluster the last answer was from.
+    /// The cluster ID of the latest response before pinning.
     seen: Arc<Mutex<Option<HeaderValue>>>,
-    /// Who asks, if he has a password.
+    /// The credentials for password authentication, if it is used.
     log_in: Option<LogIn>,
 }
 
 impl Channel {
-    /// Over that connection.
     pub(super) fn new(channel: tonic::transport::Channel, known: Known, log_in: Option<LogIn>) -> Self {
         Self { channel, known: Some(known), seen: Arc::default(), log_in }
     }
 
-    /// A replica there did what it was asked: its cluster is the client's. One that is alone with its errors proves nothing.
+    /// Pins the client to this replica's cluster. Call it only after a successful request, because an error may come
+    /// from a stray replica of another cluster.
     pub(crate) fn did(&self) {
         if let Some(Known(known)) = &self.known
             && known.get().is_none()
             && let Some(seen) = lock(&self.seen).clone()
         {
-            // Another answer was quicker.
+            // A concurrent request may have pinned the cluster first.
             let _ = known.set(seen);
         }
     }
@@ -86,13 +87,13 @@ impl Channel {
         lock(&self.seen).is_some()
     }
 
-    /// Whether an answer is from another cluster than the one that this is used for.
+    /// Whether a response comes from a cluster other than the pinned one.
     fn is_of_other(&self, answer: &Response<Body>) -> bool {
         let known = self.known.as_ref().and_then(|known| known.0.get());
         known.is_some_and(|known| answer.headers().get(CLUSTER).is_some_and(|of| of != known))
     }
 
-    /// The same for any cluster: to look which it is.
+    /// Returns an unpinned copy of the channel, for finding out which cluster an endpoint serves.
     pub(super) fn of_any(&self) -> Self {
         Self { known: None, ..self.clone() }
     }
@@ -119,7 +120,7 @@ impl Service<Request<Body>> for Channel {
     }
 }
 
-/// Sends a request of somebody who has a password.
+/// Sends a request with a session token, logging in first if necessary.
 async fn logged_in(
     log_in: LogIn,
     mut channel: tonic::transport::Channel,
@@ -135,21 +136,21 @@ async fn logged_in(
     Ok(answer)
 }
 
-/// Whether a replica does not take what it was shown.
+/// Whether the replica rejected the request's credentials.
 fn is_void(answer: &Response<Body>) -> bool {
     answer.headers().get(STATUS).is_some_and(|status| status.as_bytes() == UNAUTHENTICATED)
 }
 
 type OfConnection = <tonic::transport::Channel as Service<Request<Body>>>::Future;
 
-/// An answer on its way.
+/// A pending response, whose cluster ID is checked on arrival.
 pub(crate) struct Answer {
     answer: Either<OfConnection, BoxFuture<'static, Result<Response<Body>, StdError>>>,
     of: Channel,
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it is held.
+    // Poisoning can be ignored, because no code panics while holding the lock.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -166,7 +167,7 @@ impl Future for Answer {
             let why = Status::from_header_map(answer.headers()).map_or_else(String::new, |s| s.message().to_owned());
             return Poll::Ready(Err(VoidToken(why).into()));
         }
-        // Before there is a group there is no cluster.
+        // A replica has no cluster ID before bootstrap.
         let Some(of) = answer.headers().get(CLUSTER) else { return Poll::Ready(Ok(answer)) };
         let Some(Known(known)) = &self.of.known else { return Poll::Ready(Ok(answer)) };
         match known.get() {

@@ -15,7 +15,7 @@ use super::status::to_attempt;
 use crate::Error;
 use crate::retry::Attempt;
 
-/// An open stream of what a node is to set.
+/// An open stream of a node's desired configuration values.
 #[derive(Debug)]
 pub(crate) struct ConfigWatch {
     addr: String,
@@ -25,7 +25,7 @@ pub(crate) struct ConfigWatch {
 }
 
 impl ConfigWatch {
-    /// Opens one: secrets come sealed to that key.
+    /// Opens the stream. Secrets are encrypted to `sealing_key`.
     pub(crate) async fn open(
         endpoint: &Endpoint,
         node: &NodeKey,
@@ -42,7 +42,7 @@ impl ConfigWatch {
         Ok(Self { addr: endpoint.addr.clone(), desired: opened.into_inner(), removals: HashSet::new() })
     }
 
-    /// The next message: all that is to be set now.
+    /// Waits for the next message, which lists all pending values.
     pub(crate) async fn next(&mut self) -> Result<Vec<DesiredValue>, Attempt> {
         let message = self.desired.message().await.map_err(|status| to_attempt(&self.addr, &status))?;
         let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.addr)))?;

@@ -13,24 +13,23 @@ use unum_proto::pki::tls::Certificates;
 use super::login::LogIn;
 use crate::Error;
 
-/// A dead address must not use up the caller's time.
+/// Keeps an unreachable address from consuming the whole timeout of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Bytes that a replica may send at a time: a piece of a result. By default it would be sixteen of them.
+/// The maximum HTTP/2 frame size. A result chunk fits in one frame, instead of sixteen at the default size.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;
 
-/// Makes connections.
+/// The settings with which a client opens connections.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
-    /// How long a connection may take to be made.
     pub(crate) connect_timeout: Duration,
-    /// Both sides show who they are, if there are any.
+    /// The TLS credentials, or `None` for plaintext connections.
     pub(crate) certificates: Option<Certificates>,
-    /// Who asks, if he has a password.
+    /// The credentials for password authentication, if it is used.
     pub(crate) log_in: Option<LogIn>,
     /// The only cluster to use, if the caller specified one.
     pub(crate) cluster_id: Option<ClusterId>,
@@ -43,7 +42,7 @@ impl Default for Dialer {
 }
 
 impl Dialer {
-    /// A connection that is made when it is first used, and made again when it breaks.
+    /// Creates a channel that connects on first use and reconnects after a failure.
     pub(crate) fn channel(&self, addr: &Address) -> Result<Channel, Error> {
         let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{addr}"))
             .map_err(|e| Error::Refused(format!("invalid endpoint {addr}: {e}")))?
@@ -55,7 +54,7 @@ impl Dialer {
         Ok(connector::connect_lazy(&endpoint, self.connect_timeout, secured))
     }
 
-    /// Whether somebody listens at `host:port`; an error says why not.
+    /// Checks that `addr` (`host:port`) accepts a TCP connection.
     pub(crate) async fn probe(&self, addr: &str) -> Result<(), String> {
         let connected = tokio::time::timeout(self.connect_timeout, tokio::net::TcpStream::connect(addr)).await;
         connected.map_err(|_| "the connection timed out".to_owned())?.map(drop).map_err(|e| e.to_string())

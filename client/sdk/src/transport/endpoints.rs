@@ -90,7 +90,7 @@ struct Cursor {
     _token: Option<Arc<()>>,
 }
 
-/// All endpoints of a client. Clones share which one is current: what one call learns serves the next.
+/// A client's endpoints. Clones share the current endpoint, so one call's failover benefits later calls.
 #[derive(Debug, Clone)]
 pub(crate) struct Endpoints {
     pool: Arc<Pool>,
@@ -99,7 +99,7 @@ pub(crate) struct Endpoints {
 }
 
 impl Endpoints {
-    /// Endpoints from `host:port` texts.
+    /// Creates endpoints from `host:port` strings.
     pub(crate) fn parse(addresses: Vec<String>, dialer: &Dialer) -> Result<Self, Error> {
         let configured = addresses.into_iter().map(|addr| Address::parse(&addr)).collect::<Result<Vec<_>, _>>()?;
         if configured.is_empty() {
@@ -134,7 +134,7 @@ impl Endpoints {
         lock(&self.pool.sets).iter().try_for_each(|(set, _)| self.pool.connect(set, &addresses))
     }
 
-    /// What their replicas are shown, if anything.
+    /// Returns the client's TLS credentials, if any.
     pub(crate) fn certificates(&self) -> Option<&Certificates> {
         self.pool.dialer.certificates.as_ref()
     }
@@ -143,7 +143,7 @@ impl Endpoints {
         lock(&self.set.endpoints).len()
     }
 
-    /// The endpoint to ask now.
+    /// Returns the endpoint for the next attempt.
     pub(crate) fn current(&self) -> Endpoint {
         let endpoints = lock(&self.set.endpoints);
         // Discovery can shorten the list.
@@ -151,15 +151,15 @@ impl Endpoints {
         endpoints[self.cursor.position.fetch_min(last, Ordering::Relaxed).min(last)].clone()
     }
 
-    /// All of them, in the order in which they were named.
+    /// Returns the configured endpoints in order, followed by the discovered ones.
     pub(crate) fn all(&self) -> Vec<Endpoint> {
         lock(&self.set.endpoints).clone()
     }
 
-    /// After `failed` did not answer: the next one, unless another call has moved on already.
+    /// Fails over to the endpoint after `failed`, unless another call has already done so.
     pub(crate) fn advance_from(&self, failed: &Endpoint) {
         let next = (failed.position + 1) % self.len();
-        // Losing the race means that another call has moved on: that is as good.
+        // A failed exchange means that another call has already advanced the cursor.
         let _ = self.cursor.position.compare_exchange(failed.position, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 

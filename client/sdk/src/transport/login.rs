@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use unum_proto::wire;
 use unum_proto::wire::access_client::AccessClient;
 
-/// A user and his password. Clones share the token.
+/// Password credentials and a cached session token, shared by clones.
 #[derive(Clone)]
 pub(crate) struct LogIn(Arc<Inner>);
 
@@ -20,7 +20,7 @@ struct Inner {
     user: String,
     password: String,
     token: Mutex<Option<Token>>,
-    /// One asks for all.
+    /// Held while logging in, so that concurrent requests share one login.
     asks: tokio::sync::Mutex<()>,
 }
 
@@ -30,7 +30,7 @@ struct Token {
     renewed_at: Instant,
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for LogIn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LogIn").field("user", &self.0.user).finish_non_exhaustive()
@@ -38,13 +38,12 @@ impl fmt::Debug for LogIn {
 }
 
 impl LogIn {
-    /// Of that user.
     pub(crate) fn new(user: String, password: String) -> Self {
         Self(Arc::new(Inner { user, password, token: Mutex::default(), asks: tokio::sync::Mutex::default() }))
     }
 
     fn token(&self) -> MutexGuard<'_, Option<Token>> {
-        // Nothing panics while it is held.
+        // Poisoning can be ignored, because no code panics while holding the lock.
         self.0.token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -52,7 +51,7 @@ impl LogIn {
         self.token().as_ref().filter(|token| Instant::now() < token.renewed_at).map(|token| token.header.clone())
     }
 
-    /// What to show a replica; asks the one at that connection for it if need be.
+    /// Returns the `authorization` header value, logging in over `channel` if no fresh token is cached.
     pub(super) async fn shown(&self, channel: Channel) -> Result<HeaderValue, Status> {
         if let Some(known) = self.known() {
             return Ok(known);
@@ -66,13 +65,13 @@ impl LogIn {
         let mut header = HeaderValue::try_from(format!("Bearer {token}"))
             .map_err(|_| Status::internal("the replica sent a malformed session token"))?;
         header.set_sensitive(true);
-        // Well before it ends.
+        // Renew after two thirds of the token's lifetime.
         let renewed_at = Instant::now() + Duration::from_millis(valid_ms / 3 * 2);
         *self.token() = Some(Token { header: header.clone(), renewed_at });
         Ok(header)
     }
 
-    /// A replica does not take that one any more. Somebody may have another one by now.
+    /// Discards a rejected token, unless a concurrent request has already replaced it.
     pub(super) fn forget(&self, void: &HeaderValue) {
         let mut token = self.token();
         if token.as_ref().is_some_and(|token| token.header == *void) {

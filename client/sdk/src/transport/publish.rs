@@ -25,7 +25,7 @@ fn client(endpoint: &Endpoint) -> IngestClient<Channel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// Asks the replica there for a name.
+/// Requests the lease on a node name.
 pub(crate) async fn register(
     endpoint: &Endpoint,
     registration: &Registration,
@@ -36,7 +36,7 @@ pub(crate) async fn register(
     reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))
 }
 
-/// Gives a name back; says whether it still was the epoch's.
+/// Releases the lease and returns whether `epoch` still held it.
 pub(crate) async fn release(endpoint: &Endpoint, node: &NodeKey, epoch: u64, time: Duration) -> Result<bool, Attempt> {
     let mut client = client(endpoint);
     let request = wire::ReleaseRequest { node: Some(node.into()), epoch };
@@ -53,7 +53,7 @@ async fn answered<T>(
     reply.map(Response::into_inner).map_err(|status| to_attempt(&endpoint.addr, &status))
 }
 
-/// An open stream. After any error it is of no use any more.
+/// An open push stream. It must be discarded after any error.
 #[derive(Debug)]
 pub(crate) struct PublishStream {
     pub(crate) addr: String,
@@ -65,7 +65,7 @@ pub(crate) struct PublishStream {
 }
 
 impl PublishStream {
-    /// Opens a stream. Nothing of any push is sent by it, so no failure of it leaves one in doubt.
+    /// Opens a stream. No push is sent yet, so a failure never leaves an outcome unknown.
     pub(crate) async fn open(endpoint: &Endpoint) -> Result<Self, Attempt> {
         let (pushes, outgoing) = mpsc::channel(1);
         let replies = client(endpoint)
@@ -85,8 +85,8 @@ impl PublishStream {
         })
     }
 
-    /// The stream, unless the replica has ended it or the connection is gone: every reply was read with its push, so
-    /// whatever is there before the next one is such an end.
+    /// Returns the stream unless it has closed. No replies are outstanding between pushes, so anything readable means
+    /// that the stream has ended.
     pub(crate) fn still_open(mut self) -> Option<Self> {
         let ended = self.pushes.is_closed() || self.replies.message().now_or_never().is_some();
         (!ended).then_some(self)

@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use unum_proto::model::{Cells, DataType, ResultFooter, ResultHeader};
 
-/// A whole result.
+/// A complete query result.
 #[derive(Debug)]
 pub(crate) struct RawResult {
     pub(crate) header: ResultHeader,
@@ -15,10 +15,10 @@ pub(crate) struct RawResult {
     pub(crate) rows: Rows,
 }
 
-/// The rows of a result, as they came.
+/// The rows of a result, in the encoding in which they arrived.
 #[derive(Debug, Clone)]
 pub(crate) enum Rows {
     Batches(Vec<RecordBatch>),
-    /// A few, and the types of their columns.
+    /// A small row-encoded result and its column types.
     Cells(Cells, Arc<[DataType]>),
 }

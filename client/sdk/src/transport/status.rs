@@ -7,7 +7,7 @@ use super::channel::{OtherCluster, VoidToken};
 use crate::Error;
 use crate::retry::Attempt;
 
-/// What a failed call at `addr` means for the next attempt.
+/// Classifies a failed call to `addr` for the retry loop.
 pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
     let message = status.message();
     if let Some(other) = sources(status).find_map(|error| error.downcast_ref::<OtherCluster>()) {
@@ -17,15 +17,15 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
         return Attempt::Retry(format!("{addr}: {void}"));
     }
     match status.code() {
-        // Nobody here ever says so: somebody else listens there, or only the other replicas are served.
+        // A client port never returns this without a message, so the address is a peer port or another service.
         Code::Unimplemented if message.is_empty() => Attempt::Final(Error::Refused(format!(
             "{addr} does not serve clients and may be a peer port; use the replica's --listen address (port 7400 \
              by default)"
         ))),
         Code::Unavailable if not_connected(status) => Attempt::NotReached(format!("{addr}: {}", innermost(status))),
-        // A status that was made here is a connection that broke, whatever its code.
+        // A status with a source error was generated locally by a broken connection, whatever its code.
         _ if std::error::Error::source(status).is_some() => Attempt::Unknown(format!("{addr}: {}", innermost(status))),
-        // ABORTED is a query that was killed: whoever did that does not want it again.
+        // ABORTED includes killed queries, which must not be retried.
         Code::InvalidArgument
         | Code::OutOfRange
         | Code::Unimplemented
@@ -34,7 +34,7 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
         | Code::Aborted => Attempt::Final(Error::Refused(message.to_owned())),
         Code::PermissionDenied | Code::Unauthenticated => Attempt::Final(Error::NotPermitted(message.to_owned())),
         Code::Internal | Code::DataLoss => Attempt::Final(Error::Protocol(format!("{addr}: {message}"))),
-        // A replica that says so has done nothing: of a change that may have been made it says UNKNOWN.
+        // These codes guarantee that the request had no effect. A replica returns UNKNOWN if it may have had one.
         Code::Unavailable | Code::FailedPrecondition | Code::DeadlineExceeded => {
             Attempt::Retry(format!("{addr}: {message}"))
         }
@@ -42,12 +42,13 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
     }
 }
 
-/// The same for a statement. A replica that finds it wrong, or too large, says so of its text: no other one has made a change
-/// of it. What is refused as things stand, it calls ABORTED.
+/// Like [`to_attempt`], for a SQL statement. Every replica rejects an invalid or oversized statement, so earlier
+/// attempts cannot have taken effect either. Rejections that depend on the current state use ABORTED instead.
 pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
     match (to_attempt(addr, status), status.code()) {
         (Attempt::Final(error), Code::InvalidArgument | Code::ResourceExhausted) => Attempt::Certain(error),
-        // A change that was killed, or whose session's time is over; a status that was made here is none of the replica's.
+        // The change was killed or reached its session's time limit. A status with a source error is local and does not
+        // mean this.
         (Attempt::Unknown(why), Code::Cancelled) if std::error::Error::source(status).is_none() => Attempt::Ended(why),
         (attempt, _) => attempt,
     }
@@ -68,7 +69,7 @@ pub(super) fn to_attempt_if_served(addr: &str, status: &Status, service: &str, f
     ))
 }
 
-/// Whether the status was made here because there is no connection, and not sent by a replica.
+/// Whether the status was generated locally by a failure to connect.
 fn not_connected(status: &Status) -> bool {
     sources(status).any(|error| error.downcast_ref::<ConnectError>().is_some())
 }
