@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_read_whole_or_not_at_all() {
+    fn truncated_or_corrupt_backups_are_rejected() {
         let mut writer = Writer::begin(Vec::new(), &header()).unwrap();
         writer.block(b"ab").unwrap();
         writer.block(b"cdef").unwrap();

@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_does_not_say_that_an_unanswered_attempt_was_not_done() {
+    async fn rejection_after_an_unanswered_attempt_reports_unknown_outcome() {
         let unknown = refused_after(|| Attempt::Unknown("no answer".into())).await;
         assert!(matches!(unknown, Error::OutcomeUnknown { .. }), "{unknown}");
         let not_permitted = || Attempt::Final(Error::NotPermitted("the token is too old".into()));
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_wrong_wherever_it_is_sent_is_refused_and_what_was_killed_is_not_sent_again() {
+    async fn retries_stop_on_an_invalid_statement_a_kill_or_a_second_crash() {
         let unanswered = || Attempt::Unknown("no answer".into());
         let refused = ended_after(unanswered, || Attempt::Certain(Error::Refused("no such table".into()))).await;
         assert!(matches!(refused, Error::Refused(_)), "{refused}");

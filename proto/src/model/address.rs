@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_read_as_it_is_shown() {
+    fn addresses_round_trip_in_canonical_form() {
         for (text, shown) in [
             ("127.0.0.1:7400", "127.0.0.1:7400"),
             ("DB-1.Example:1", "db-1.example:1"),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_the_value_and_the_reason() {
+    fn invalid_address_error_includes_the_input_and_cause() {
         for (text, why) in [
             ("", "port is missing"),
             ("db-1", "port is missing"),

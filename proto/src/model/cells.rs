@@ -265,7 +265,7 @@ mod tests {
 
     /// Clients and replicas of different versions exchange this encoding.
     #[test]
-    fn the_bytes_are_those_of_every_version() {
+    fn cell_encoding_is_stable_across_versions() {
         let bytes = written(&[&row()[..], &[ValueRef::Null, ValueRef::Text("")]].concat());
         let expected = [
             &[2, 1, 9, 0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 9, 3, 0, 0, 0, 0, 0, 0, 0][..],
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn rows_round_trip_and_wrong_row_counts_are_rejected() {
         let long = "x".repeat(300);
         let second =
             [ValueRef::Null; 4].into_iter().chain([ValueRef::Text(&long), ValueRef::Bytes(b""), ValueRef::Null]);
@@ -293,14 +293,14 @@ mod tests {
     proptest! {
         /// A server's reply is untrusted input, so parsing it must never panic.
         #[test]
-        fn any_bytes_are_rows_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..64), rows in 0..4_u64) {
+        fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..64), rows in 0..4_u64) {
             if let Ok(cells) = Cells::parse(bytes.into(), &TYPES, rows) {
                 (0..cells.rows()).for_each(|row| drop(read(&cells, row)));
             }
         }
 
         #[test]
-        fn no_byte_that_is_another_one_panics(at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+        fn single_byte_corruption_never_panics(at in any::<prop::sample::Index>(), byte in any::<u8>()) {
             let mut bytes = written(&row()).to_vec();
             *at.get_mut(&mut bytes) = byte;
             if let Ok(cells) = Cells::parse(bytes.into(), &TYPES, 1) {

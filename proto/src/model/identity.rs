@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_is_read_in_the_one_way_in_which_it_is_shown() {
+    fn only_canonical_identity_uris_are_accepted() {
         for text in [
             "unum://00000000000000ff/replica/1",
             "unum://f0e1d2c3b4a59687/node/tikv/tikv-1.eu",

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_id_names_its_replica() {
+    fn query_id_identifies_its_replica() {
         let replica = ReplicaId::from;
         let id = QueryId::new(replica(3), u64::MAX);
         assert!(id.is_of(replica(3)) && !id.is_of(replica(2)) && id.is_of(replica(3 | 1 << 40)), "{id}");

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_has_a_legal_id_and_short_evidence() {
+    fn invalid_instance_ids_and_host_names_are_rejected() {
         let with_host = |host: &str| Evidence { host: host.into(), ..Evidence::default() };
         assert!(Instance::new("a-1:2.3", with_host("db 1")).is_ok());
         for (id, host, part) in [
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_is_the_same_and_a_clone_is_not() {
+    fn instance_matches_its_restart_but_not_a_cloned_machine() {
         let instance = |id: &str, boot: &str, host: &str| {
             let evidence =
                 Evidence { host: host.into(), boot_id: boot.into(), machine_id: "m".into(), ip: String::new() };

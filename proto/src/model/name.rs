@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_held_to_their_patterns() {
+    fn names_are_validated_against_their_patterns() {
         let (long, too_long) = ("a".repeat(64), "a".repeat(65));
         check::<NodeName>(&[("tikv-1.eu", true), (&long, true), (&too_long, false), ("", false), ("A", false)]);
         check::<ColumnName>(&[("cpu", true), ("_x9", true), ("9x", false), ("a-b", false), (&too_long, false)]);

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_has_each_schema_once_and_ends_with_the_same_pushes() {
+    fn pushes_round_trip_with_each_schema_sent_once() {
         let (mut sent, mut seen) = (SchemasSent::default(), SchemasSeen::default());
         let mut in_full = Vec::new();
         for tables in
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_schema_has_its_number_and_an_unknown_number_is_told() {
+    fn invalid_schemas_keep_their_number_and_unknown_numbers_are_rejected() {
         let (mut sent, mut seen) = (SchemasSent::default(), SchemasSeen::default());
         let mut wrong = sent.push(&push(1, &[("a", "x")]));
         wrong.tables[0].schema.as_mut().unwrap().columns.clear();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_numbers_schemas_are_sent_in_full() {
+    fn schemas_beyond_the_cache_limit_are_sent_in_full() {
         let (mut sent, mut seen) = (SchemasSent::default(), SchemasSeen::default());
         for turn in 0..2 {
             for number in 0..NUMBERED_MAX + 3 {

@@ -357,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_known_by_their_names() {
+    fn secrets_are_detected_by_setting_name() {
         for key in [
             "security.password",
             "s3.access-key",
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_known_by_what_they_look_like() {
+    fn secrets_are_detected_by_value_pattern() {
         for value in [
             "mysql://root:hush@127.0.0.1:3306/db",
             "root:hush@tcp(10.0.0.1:3306)/db",
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_has_no_secret_in_it() {
+    fn redaction_masks_known_and_detected_secrets() {
         let told = redacted("cannot set \"hu\\\"sh\" at mysql://a:b@c: no", ["hu\"sh"]);
         assert_eq!(told, "cannot set \"******\" at ****** no");
         assert_eq!(redacted("all is well", ["hush", ""]), "all is well");

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_becomes_the_narrowest_that_loses_nothing() {
+    fn column_widens_to_the_narrowest_lossless_type() {
         use DataType::{Bool, Bytes, Float64, Int64, Text, Timestamp, UInt64};
         const BEYOND: i64 = (1 << 53) + 1;
         for (known, of, pushed, becomes) in [
@@ -139,7 +139,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_comes_all_of_it_fits_and_the_type_never_narrows(values in proptest::collection::vec(value(), 1..9)) {
+        fn widened_type_fits_all_values_and_never_narrows(values in proptest::collection::vec(value(), 1..9)) {
             let Some(mut of) = values.iter().find_map(Value::data_type) else { return Ok(()) };
             for (at, pushed) in values.iter().enumerate() {
                 let becomes = widened(&values[..at], of, std::slice::from_ref(pushed));

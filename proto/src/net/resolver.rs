@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_host_that_is_not_found_any_more_is_where_it_was() {
+    async fn failed_dns_lookup_returns_the_last_known_addresses() {
         const GONE: &str = "gone.unum.invalid";
         let host = Host::named(GONE);
         Arc::clone(&host).look_up(GONE.to_owned()).await.unwrap_err();

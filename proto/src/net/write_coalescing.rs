@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_written_in_company_goes_with_the_next_read() {
+    async fn burst_of_writes_is_flushed_by_the_next_read() {
         let (near, mut far) = duplex(1024 * 1024);
         let mut socket = CoalescingStream::new(near);
         socket.write_all(b"first").await.unwrap();
@@ -204,7 +204,7 @@ mod tests {
 
     /// `BufWriter` stands in for the buffering of a TLS stream.
     #[tokio::test]
-    async fn what_the_socket_holds_back_is_flushed() {
+    async fn inner_stream_buffer_is_flushed() {
         let (near, mut far) = duplex(1024 * 1024);
         let mut socket = CoalescingStream::new(BufWriter::with_capacity(1024 * 1024, near));
         for size in [LARGE_BYTES, 5] {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_lost_or_swapped_whatever_its_size() {
+    async fn writes_of_any_size_arrive_complete_and_in_order() {
         let (near, mut far) = duplex(1000);
         let reader = tokio::spawn(async move {
             let mut all = Vec::new();

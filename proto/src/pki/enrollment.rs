@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_read_as_it_is_shown_and_told_to_nobody() {
+    fn token_round_trips_and_is_hidden_from_errors_and_debug_output() {
         let token = EnrolmentToken { authority: [7; 32], secret: [9; 32] };
         assert_eq!(token.to_string().parse::<EnrolmentToken>().unwrap(), token);
         for text in ["", "unum_enroll_", "unum_enroll_AAAA", &token.to_string()[1..]] {

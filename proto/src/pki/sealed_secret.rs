@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_opens_for_its_node_and_setting_alone() {
+    fn secret_decrypts_only_with_its_key_node_and_setting() {
         let (own, other) = (OpeningKey::generate(), OpeningKey::generate());
         for value in ["", "hush", &"ß".repeat(2_000)] {
             let sealed = own.sealing().seal(&node("1"), "db.password", value).unwrap();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_none_is_none() {
+    fn malformed_sealed_values_and_low_order_keys_are_rejected() {
         for text in ["", "hush", PREFIX, "unum_sealed_AAAA", "unum_sealed_ä"] {
             assert_eq!(Sealed::of_text(text), None);
         }
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_has_one_key_whoever_comes_first() {
+    fn concurrent_key_creation_yields_a_single_key() {
         let dir = tempfile::tempdir().unwrap();
         let made: Vec<_> = std::thread::scope(|scope| {
             let all: Vec<_> =

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_that_is_kept_is_the_same_after_a_restart_and_is_nobody_elses_meanwhile() {
+    fn instance_file_is_locked_and_its_id_survives_restarts() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state/agent-tikv-one.instance");
         let first = OwnInstance::kept_in(&path).unwrap();

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn every_push_is_within_its_limits_and_together_they_have_all_rows_in_order() {
+    fn split_pushes_respect_limits_and_preserve_all_rows_in_order() {
         for tables in [
             vec![table("a", 3, 10)],
             vec![table("a", 100_001, 1)],
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_never_cut() {
+    fn oversized_config_table_is_rejected_instead_of_split() {
         let pushes = of(vec![table(CONFIG_TABLE, 9, 60_000), table("b", 1, 1)], 0);
         assert!(pushes.refused[0].why.contains("publish fewer keys"), "{pushes:?}");
         assert_eq!((pushes.before.len(), pushes.last.len()), (0, 1));

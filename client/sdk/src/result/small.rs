@@ -67,7 +67,7 @@ mod tests {
 
     /// Values must read the same from row-encoded cells and from Arrow.
     #[test]
-    fn a_small_result_is_read_as_its_arrow_is() {
+    fn row_encoded_and_arrow_results_yield_the_same_values() {
         let in_utc = ArrowType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()));
         let columns = [
             (ArrowType::Boolean, DataType::Bool, ValueRef::Bool(true)),

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_reads_the_same_whether_its_schema_is_known_or_not() {
+    fn cached_and_uncached_schemas_decode_identically() {
         let schemas = Schemas::default();
         for batches in [
             vec![batch("a", &[Some("x"), None])],
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_that_is_cut_off_is_an_error() {
+    fn truncated_result_is_rejected() {
         let schemas = Schemas::default();
         let whole = stream(&[batch("a", &[Some("x"), None])]);
         decode(whole.clone(), &schemas).unwrap();
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_in_pieces_is_the_same() {
+    fn result_decodes_identically_at_any_chunk_size() {
         let batches = vec![batch("a", &[Some("yz"), None]), batch("a", &[]), batch("a", &[Some("x")])];
         let whole = stream(&batches);
         for size in [1, 7, 64, whole.len()] {
@@ -240,7 +240,7 @@ mod tests {
 
     /// A server's reply is untrusted input, so decoding it must never panic.
     #[test]
-    fn no_byte_that_is_another_one_panics() {
+    fn single_byte_corruption_never_panics() {
         let whole = stream(&[batch("a", &[Some("yz"), None]), batch("a", &[Some("x")])]);
         for at in 0..whole.len() {
             for change in [1, 0x7f, 0x80, 0xff] {
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_are_bounded() {
+    fn schema_cache_size_is_bounded() {
         let schemas = Schemas::default();
         for number in 0..2 * SCHEMAS_MAX {
             decode(stream(&[batch(&format!("c{number}"), &[None])]), &schemas).unwrap();

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_not_an_address_is_refused_with_the_value() {
+    async fn invalid_address_error_includes_the_input() {
         let parse = |addresses: &[&str]| {
             Endpoints::parse(addresses.iter().map(|addr| (*addr).to_owned()).collect(), &Dialer::default())
         };

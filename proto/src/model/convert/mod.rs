@@ -407,7 +407,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_push_survives_the_wire(push in push()) {
+        fn push_round_trips_through_the_wire_format(push in push()) {
             let wire = wire::Push::from(&push);
             prop_assert!(prost::Message::encoded_len(&wire) <= push.bytes_at_most());
             prop_assert_eq!(Push::try_from(wire).unwrap(), push);
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_push_is_refused_with_the_value_and_the_remedy() {
+    fn invalid_push_error_includes_the_value_and_remedy() {
         let table = |columns: &[(&str, DataType, &str)], row: Row| {
             TableSnapshot::new(TableSchema::of("node_info", columns).unwrap().into(), vec![row], 0)
         };

@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_somebodys_by_the_whole_of_it() {
+    fn rules_map_whole_certificate_names_to_one_identity() {
         let rules = r#"
             "replica/{id}" = "dns:unum-{id}.corp.example"
             "node/{type}/{id}" = "uri:spiffe://corp.example/{type}/{id}"
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_is_none_is_told_with_its_text() {
+    fn invalid_rule_error_gives_the_cause() {
         for (text, why) in [
             (r#""replica/1" = "unum-1""#, "has no type prefix"),
             (r#""replica/1" = "ip:10.0.0.1""#, "unknown name type"),
