@@ -16,6 +16,7 @@ use crate::retry::Attempt;
 pub(crate) enum Asked {
     /// Exchanges an enrollment token's secret for a first certificate.
     Enroll {
+        /// The secret part of the token.
         secret: [u8; 32],
         request: CertificateRequest,
     },
