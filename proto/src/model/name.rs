@@ -144,7 +144,8 @@ pub const RESERVED_TABLES: [&str; 13] = [
 pub const CLUSTER_PREFIX: &str = "cluster_";
 
 impl TableName {
-    /// Parses a name in a push. The error is part of the push's content hash at feature level 1, so its wording is fixed.
+    /// Parses a name in a push. The error is part of the push's content hash at feature level 1, so its wording is
+    /// fixed.
     pub(super) fn of_push(text: &str) -> Result<Self, Invalid> {
         Self::unreserved(text, "the catalog's own", "push under another name, not")
     }

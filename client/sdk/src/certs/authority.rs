@@ -37,7 +37,8 @@ fn authority_id(dir: &Path) -> Result<AuthorityId, String> {
 
 /// Creates a successor of the CA in `old`, and makes both trust each other. Returns a message for the operator.
 ///
-/// The CA id identifies the cluster, so it stays. Each CA lists its own certificate first, because tokens refer to that one.
+/// The CA id identifies the cluster, so it stays. Each CA lists its own certificate first, because tokens refer to that
+/// one.
 ///
 /// # Errors
 /// If `old` is not a CA, `new` already is one, or a file cannot be read or written.

@@ -102,8 +102,8 @@ impl Plan {
 }
 
 impl Bases {
-    /// Compares tables with their bases. Returns the plan and all tables; those that are [`Fallback::Full`] must be sent
-    /// in full. The push counts as unanswered until [`Bases::acknowledged`].
+    /// Compares tables with their bases. Returns the plan and all tables; those that are [`Fallback::Full`] must be
+    /// sent in full. The push counts as unanswered until [`Bases::acknowledged`].
     pub(super) fn plan(&mut self, tables: Vec<TableSnapshot>, level: FeatureLevel) -> (Plan, Vec<Fallback>) {
         let follows_unanswered = std::mem::replace(&mut self.has_unanswered, true);
         let sends_deltas = level >= FeatureLevel::V2 && self.pause == 0;

@@ -1,4 +1,5 @@
-//! Sending a set of tables: as references and deltas where possible, in parts if large, and in full if the catalog asks.
+//! Sending a set of tables: as references and deltas where possible, in parts if large, and in full if the catalog
+//! asks.
 
 use std::sync::Arc;
 use std::time::Duration;

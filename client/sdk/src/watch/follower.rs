@@ -1,7 +1,7 @@
 //! The background half of a watch: applies a replica's batches to a copy of the result, and fails over.
 //!
-//! It reads continuously. An unread stream would queue outdated batches, and would use up the flow-control window that it
-//! shares with the client's other requests.
+//! It reads continuously. An unread stream would queue outdated batches, and would use up the flow-control window that
+//! it shares with the client's other requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -79,7 +79,8 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// Opens a stream and applies its first batch. `failure` ended the previous stream, and counts as the first attempt.
+    /// Opens a stream and applies its first batch. `failure` ended the previous stream, and counts as the first
+    /// attempt.
     pub(super) async fn connect(
         &self,
         previous: Option<&Position>,

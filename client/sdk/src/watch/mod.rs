@@ -101,8 +101,8 @@ impl Watch {
     ///
     /// # Errors
     /// Those of [`Client::watch`], for example if no replica has a quorum within the client's timeout, access was
-    /// revoked or the watch was killed. The code is [`ErrorCode::SchemaChanged`](crate::ErrorCode::SchemaChanged) if the
-    /// result's columns changed. Calling this method again tries to resume after the last batch.
+    /// revoked or the watch was killed. The code is [`ErrorCode::SchemaChanged`](crate::ErrorCode::SchemaChanged) if
+    /// the result's columns changed. Calling this method again tries to resume after the last batch.
     pub async fn next(&mut self) -> Result<WatchBatch, QueryError> {
         let task = self.task.get_or_insert_with(|| {
             let position = self.latest.borrow().clone();

@@ -1,6 +1,7 @@
 //! Computing a delta.
 //!
-//! Schemas have no keys, so rows are paired by content. Any pairing gives a correct delta; a good one gives a small one.
+//! Schemas have no keys, so rows are paired by content. Any pairing gives a correct delta; a good one gives a small
+//! one.
 
 use std::collections::HashMap;
 use std::hash::Hash;
