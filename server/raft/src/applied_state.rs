@@ -10,7 +10,7 @@ use crate::health::progress::ProgressTable;
 use crate::pending_samples::PendingSamples;
 use crate::types::StoredMembership;
 
-/// The newest applied state, and word of every newer one.
+/// The latest applied state, with change notifications.
 #[derive(Debug)]
 pub(crate) struct AppliedState {
     state: ArcSwap<State>,
@@ -37,17 +37,17 @@ impl AppliedState {
         }
     }
 
-    /// The newest applied state of this replica; nothing is said about other replicas.
+    /// The latest state applied on this replica. Other replicas may be ahead.
     pub(crate) fn state(&self) -> Arc<State> {
         self.state.load_full()
     }
 
-    /// The newest membership that is decided here: no later leader takes it back.
+    /// The latest applied membership. It is committed, so no later leader can revert it.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         self.membership.load_full()
     }
 
-    /// How far all replicas are.
+    /// The replication progress of all replicas.
     pub(crate) fn progress(&self) -> &ProgressTable {
         &self.progress
     }
@@ -64,17 +64,17 @@ impl AppliedState {
         self.state()
     }
 
-    /// Changes whenever something else is wanted of the configuration of some node.
+    /// Signals changes to any node's desired configuration.
     pub(crate) fn config_updates(&self) -> watch::Receiver<()> {
         self.config.subscribe()
     }
 
-    /// A membership is decided. Said before the state of that entry is published.
+    /// Records a committed membership. Called before the state of its entry is published.
     pub(super) fn decided(&self, membership: StoredMembership) {
         self.membership.store(Arc::new(membership));
     }
 
-    /// Makes a state the newest. `wanted_changed` says that something else is wanted of the configuration of some node.
+    /// Makes `state` visible to readers. `wanted_changed` tells whether any node's desired configuration changed.
     pub(super) fn publish(&self, state: State, wanted_changed: bool) {
         let revision = state.revision;
         self.progress.remember(revision, state.hash());

@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 
 use crate::state_machine::Raft;
 
-/// Makes a call that ends, also when nobody waits for it any more.
+/// Runs a call to completion, even if the returned future is dropped.
 pub(super) async fn call<T, F>(raft: &Raft, call: impl FnOnce(Raft) -> F) -> T
 where
     T: 'static,
@@ -21,7 +21,7 @@ where
     ToItsEnd(Some(Box::pin(call(raft.clone())))).await
 }
 
-/// A future that goes on by itself when it is dropped before its end.
+/// A future that continues as a background task if it is dropped before completing.
 struct ToItsEnd<T: 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
 
 impl<T> Future for ToItsEnd<T> {
@@ -39,7 +39,7 @@ impl<T> Future for ToItsEnd<T> {
 
 impl<T> Drop for ToItsEnd<T> {
     fn drop(&mut self) {
-        // Without a runtime nothing of Raft runs any more either.
+        // Without a runtime, Raft's tasks have stopped too.
         if let (Some(call), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
             runtime.spawn(async move { drop(call.await) });
         }
@@ -74,7 +74,7 @@ mod tests {
         let mut stopping = Box::pin(call(&raft, |raft| async move { raft.shutdown().await }));
         assert!(futures::poll!(&mut stopping).is_pending(), "Raft's task had no turn to end in");
         drop(stopping);
-        // Calls that came before its end may still be answered; the one after must be an error, and no panic.
+        // Calls may succeed until Raft stops. After that they must fail without panicking.
         let ends = async { while raft.with_raft_state(|_| ()).await.is_ok() {} };
         tokio::time::timeout(Duration::from_secs(10), ends).await.unwrap();
     }

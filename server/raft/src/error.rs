@@ -10,24 +10,24 @@ use crate::membership::eviction::Stop;
 /// Why a replica did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The directory.
+    /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] unum_storage::Error),
-    /// The options.
+    /// The Raft options are invalid.
     #[error("invalid Raft options: {0}")]
     Options(String),
-    /// Raft itself.
+    /// openraft failed to start.
     #[error("cannot start raft: {0}")]
     Raft(String),
 }
 
-/// Why a replica that runs must not go on.
+/// Why a running replica must exit.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// Raft ended, with its reason: mostly the disk.
+    /// Raft stopped with this error, usually a disk failure.
     #[error("raft has stopped: {0}")]
     Raft(String),
-    /// The group says so.
+    /// The replica was evicted or fenced.
     #[error(transparent)]
     Stopped(Stop),
 }
@@ -35,24 +35,24 @@ pub enum Failure {
 /// Why a command is not known to be applied.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
-    /// Nothing was written: ask the leader.
+    /// Nothing was written. Retry on the leader.
     #[error("replica {replica} is not the leader; the leader is {}", leader.map_or("not known".to_owned(), |id| format!("replica {id}")))]
     NotLeader {
-        /// Who was asked.
+        /// The replica that received the request.
         replica: ReplicaId,
-        /// Who leads, as far as that replica knows.
+        /// The leader, if that replica knows one.
         leader: Option<ReplicaId>,
     },
     /// It may or may not be applied: retry only what is idempotent.
     #[error("the outcome is unknown: {0}")]
     OutcomeUnknown(String),
-    /// The request is wrong: nothing was written, and nothing will be.
+    /// The request is invalid. Nothing was written; do not retry.
     #[error("{0}")]
     Refused(String),
-    /// Whoever asks may not have it: nothing was written.
+    /// The caller is not authorized. Nothing was written.
     #[error(transparent)]
     Denied(#[from] Denied),
-    /// Nothing was written, and later may be better.
+    /// Nothing was written. A later retry may succeed.
     #[error("the cluster cannot accept writes now: {0}")]
     Unavailable(String),
 }
@@ -60,41 +60,41 @@ pub enum ProposeError {
 /// Why no linearizable read can be answered.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BarrierError {
-    /// Not within the time the caller has.
+    /// No quorum confirmed the read before the deadline.
     #[error(
         "replica {replica} could not confirm the read with a quorum within {} ms ({last}); try another replica, or \
          wait until quorum is restored",
         waited.as_millis()
     )]
     NoQuorum {
-        /// Who was asked.
+        /// The replica that received the read.
         replica: ReplicaId,
-        /// How long it tried.
+        /// How long the read waited.
         waited: Duration,
-        /// What the last round said.
+        /// The error of the last ReadIndex round.
         last: String,
     },
-    /// Too many readers wait already.
+    /// Too many reads are already waiting.
     #[error("more than {limit} reads are waiting at replica {replica}; retry later or try another replica")]
     Overloaded {
-        /// Who was asked.
+        /// The replica that received the read.
         replica: ReplicaId,
-        /// The bound.
+        /// The maximum number of waiting reads.
         limit: usize,
     },
-    /// It has what the group never had.
+    /// The replica has committed entries that the cluster's log lacks.
     #[error(
         "the cluster continued without entries that replica {replica} committed, so it no longer serves reads; try \
          another replica, or export its data with `unum backup save --stale`"
     )]
     LeftBehind {
-        /// Who was asked.
+        /// The replica that received the read.
         replica: ReplicaId,
     },
     /// The replica is going down.
     #[error("replica {replica} is stopping; try another replica")]
     Stopping {
-        /// Who was asked.
+        /// The replica that received the read.
         replica: ReplicaId,
     },
 }

@@ -16,7 +16,7 @@ openraft::declare_raft_types!(
         LeaderId = leader_id_std::LeaderId<u64, ReplicaId>,
 );
 
-/// A catalog command as the log keeps it.
+/// An encoded catalog command.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CommandBytes(pub bytes::Bytes);
 
@@ -56,7 +56,7 @@ impl<'de> Deserialize<'de> for CommandBytes {
     }
 }
 
-/// What applying an entry answers its proposer; none for entries without a command.
+/// The outcome returned to an entry's proposer; `None` for entries without a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply(pub Option<Outcome>);
 
@@ -72,9 +72,9 @@ pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>
 /// The entry that a read must have applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadIndex {
-    /// Its index.
+    /// The entry's log index.
     pub index: u64,
-    /// Its term: no other entry is committed there.
+    /// The entry's term, which lets a follower detect a forked log.
     pub term: u64,
 }
 

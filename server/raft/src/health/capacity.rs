@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A voter that says that it can hold less than this part of what the leader can is not believed: nobody runs such a group, and one that
-/// lies would keep everybody from pushing.
+/// Capacities up to the leader's divided by this are ignored as implausible. Otherwise one false report could block all
+/// pushes.
 const LEAST_PART: u64 = 16;
 
-/// Where so many others say it, one of them may lie, and the lowest word does not count.
+/// With at least this many reports, the lowest is ignored to tolerate one faulty voter.
 const WITNESSES: usize = 4;
 
-/// What this replica can hold, and what the smallest voter can. Clones share it.
+/// The catalog capacity of this replica and of the smallest voter. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Capacity {
     own: Arc<AtomicU64>,
@@ -23,7 +23,7 @@ impl Capacity {
         self.own.load(Ordering::Relaxed)
     }
 
-    /// Bytes that every voter can hold, where this one can hold so many.
+    /// The smallest voter's capacity in bytes, capped at `own`.
     pub(crate) fn least(&self, own: u64) -> u64 {
         match self.least.load(Ordering::Relaxed) {
             0 => own,
@@ -31,7 +31,7 @@ impl Capacity {
         }
     }
 
-    /// This replica can hold so many bytes, and the other voters those.
+    /// Updates the capacities of this replica and the other voters, in bytes.
     pub(crate) fn set(&self, own: u64, mut others: Vec<u64>) {
         others.sort_unstable();
         let lies = usize::from(others.len() >= WITNESSES);

@@ -13,18 +13,18 @@ use super::alarm::AlarmKind;
 use crate::group::Group;
 use crate::types::Metrics;
 
-/// Between two looks.
+/// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Group {
-    /// Runs as long as the replica.
+    /// Logs leader and reachability changes and updates their alarms. Never returns.
     pub(crate) async fn observe(self) {
         let mut told = Told { silent_after: self.silent_after(), ..Told::default() };
         let mut leaders = self.raft.server_metrics();
         loop {
             tokio::select! {
                 changed = leaders.changed() => if changed.is_err() {
-                    // Raft has ended, and whoever waits for that says why.
+                    // Raft has stopped; `Group::failed` reports the cause.
                     std::future::pending().await
                 },
                 () = ticker::next(LOOK_INTERVAL) => {
@@ -39,20 +39,20 @@ impl Group {
     }
 }
 
-/// What was told last.
+/// The last observed state, so that only changes are logged.
 #[derive(Default)]
 struct Told {
     leader: Option<ReplicaId>,
     silent_after: Duration,
-    /// Since when nobody is heard that leads.
+    /// When contact with a leader was lost.
     led_by_nobody_since: Option<Instant>,
-    /// Since when this replica leads.
+    /// When this replica became leader.
     leads_since: Option<Instant>,
     silent: BTreeSet<ReplicaId>,
 }
 
 impl Told {
-    /// An election without a winner is no news.
+    /// Logs a new leader. Elections without a winner are not logged.
     fn of_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
         let before = self.leader.replace(leader).map_or("unknown".to_owned(), |id| format!("replica {id}"));
@@ -60,7 +60,7 @@ impl Told {
         tracing::info!(leader = u64::from(leader), term, before, "leader changed");
     }
 
-    /// For how many seconds nobody has led, if that is no election.
+    /// The seconds without a leader, once that has lasted longer than a normal election.
     fn of_nobody(&mut self, has_leader: bool) -> Option<u64> {
         if has_leader {
             self.led_by_nobody_since = None;
@@ -70,7 +70,7 @@ impl Told {
         (for_so_long >= self.silent_after).then_some(for_so_long.as_secs())
     }
 
-    /// Who answers a leader, and who does not. Only the leader hears them.
+    /// Tracks unreachable members. Only the leader has the heartbeat replies needed for this.
     fn of_silence(&mut self, metrics: &Metrics) {
         let Some(answered) = &metrics.heartbeat else {
             self.silent.clear();
@@ -79,7 +79,7 @@ impl Told {
         };
         let leads_for = self.leads_since.get_or_insert_with(Instant::now).elapsed();
         for (id, at) in answered {
-            // Whoever has not answered this leader at all may have been silent before it led.
+            // For a member that has never replied to this leader, count from the start of its leadership.
             let silent_for = at.as_ref().map_or(leads_for, |at| at.elapsed());
             let is_silent = *id != metrics.id && silent_for >= self.silent_after;
             if is_silent && self.silent.insert(*id) {

@@ -21,37 +21,37 @@ use crate::recovery::durable_state::DurableState;
 use crate::transport::roster::Member;
 use crate::transport::{Report, ReportAnswer, wiped};
 
-/// Between two reports of a follower to the leader.
+/// How often a follower reports its progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A replica exits after this many consecutive rounds in which every reachable peer reports its removal.
 const REMOVAL_ROUNDS: u32 = 5;
 
-/// Why a progress report has no answer.
+/// Why a progress report was rejected.
 #[derive(Debug)]
 pub enum ReportError {
-    /// Ask the leader.
+    /// This replica could not confirm its leadership. Retry on the leader.
     NotLeader(ProposeError),
-    /// The reporter has another state than the leader at the same revision, or was removed.
+    /// The reporter was removed or wiped, or its state or log has diverged.
     MustStop(Stop),
 }
 
-/// What a member answered to a report.
+/// A member's reply to a progress report.
 pub(crate) struct Answered {
-    /// What it remembers that this replica had.
+    /// This replica's durable state, as the member remembers it.
     pub had: DurableState,
-    /// The term and the index of its own last entry.
+    /// The term and index of the member's last entry.
     pub last: (u64, u64),
-    /// Whether it leads.
+    /// Whether the member is the leader.
     pub leads: bool,
 }
 
 impl Group {
-    /// What this replica tells of itself.
+    /// Builds this replica's progress report.
     pub(crate) fn own_progress(&self) -> Progress {
         let state = self.newest.state();
-        // After the state: who hears that an entry of the log is applied remembers that it was there. Not while the metrics are held, for which Raft
-        // waits: the disk may take its time. A mark that does not decode ends the replica at its next start.
+        // Read this after the state, so that it covers the reported revision, and before borrowing the metrics, which
+        // would block Raft on the disk. An undecodable mark is reported at the next startup.
         let had = DurableState::committed_in(&self.store, self.inbound().committed_in_log()).unwrap_or_default();
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -72,20 +72,20 @@ impl Group {
         }
     }
 
-    /// Takes in how far another replica is; returns what this one knows of all, or why that one must not go on.
+    /// Handles a peer's progress report. Returns this replica's view of the cluster, or why the peer must stop.
     pub async fn report(&self, report: Report) -> Result<ReportAnswer, ReportError> {
         let progress = report.progress;
         if let Some(why) = self.removed(progress.replica, progress.member_at) {
             return Err(ReportError::MustStop(why));
         }
-        // A replica that was never a member in its own eyes may be on its way in; only a leader of now knows.
+        // A replica that has never seen itself in a membership may be joining. Only a confirmed leader can tell.
         if self.leads() && progress.member_at.is_none() && !self.is_member(progress.replica) {
             self.confirm_read_index().await.map_err(ReportError::NotLeader)?;
             if !self.is_member(progress.replica) {
                 return Err(ReportError::MustStop(removed(progress.replica)));
             }
         }
-        // By its directory a member is known to the others: only to one that says its own they are named.
+        // Store ids identify members, so disclose them only to a reporter that presents its own.
         let own = report.stores.iter().find(|(replica, _)| *replica == progress.replica).map(|(_, store)| *store);
         let known_by = self.peers.store_of(progress.replica);
         if own.is_some() && known_by.is_some() && own != known_by {
@@ -95,7 +95,7 @@ impl Group {
         let stores = if is_itself { self.peers.all() } else { Vec::new() };
         let had = if is_itself { self.peers.had(progress.replica) } else { DurableState::default() };
         let known = |all| ReportAnswer { all, stores, members: self.roster.members(), had, has: self.inbound().has() };
-        // What somebody says who is no member, or not the one that it says, is not kept.
+        // Discard reports from non-members and from senders with an unverified store id.
         if !is_itself || !self.is_member(progress.replica) {
             return Ok(ReportAnswer { stores: Vec::new(), ..known(Vec::new()) });
         }
@@ -107,7 +107,7 @@ impl Group {
                 ..known(Vec::new())
             });
         }
-        // Where the group went on without what it has, its state has to be another one. All shall see that it says so.
+        // A replica that was left behind is expected to differ. Keep its report so that its alarm propagates.
         let says_so = progress.alarms.iter().any(|alarm| alarm.kind == AlarmKind::LeftBehind);
         let disputed =
             report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported, progress.had));
@@ -121,7 +121,7 @@ impl Group {
             return Err(ReportError::MustStop(Stop { replica, reason: StopReason::LeftBehind }));
         }
         if let Some(difference) = self.newest.progress().difference(&progress) {
-            // One of the two is wrong. Most of the others know which.
+            // Either replica could be wrong. Ask the other members; their majority decides.
             self.peers.doubt();
             return Err(ReportError::MustStop(diverged(progress.replica, &difference)));
         }
@@ -138,8 +138,8 @@ impl Group {
         Ok(known(self.newest.progress().all()))
     }
 
-    /// Takes over which data directories members have: two followers may never have spoken to each other. Of others nothing is
-    /// kept, for their ids would be used for good.
+    /// Learns members' store ids from a report, because two followers may never have exchanged messages. Ignores
+    /// non-members: recording one would use up its replica id permanently.
     async fn learn(&self, stores: Vec<(ReplicaId, StoreId)>) {
         for (replica, store) in stores {
             let is_new = replica != self.replica() && self.is_member(replica) && !self.peers.knows(replica);
@@ -149,13 +149,12 @@ impl Group {
         }
     }
 
-    /// Whether the log has it as a member.
+    /// Whether `replica` is in the log's latest membership.
     pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {
         self.raft.metrics().borrow_watched().membership_config.membership().get_node(&replica).is_some()
     }
 
-    /// Why a replica that was a member at log index `member_at` is none any more, if that is certain here: the
-    /// membership has to be committed, and newer than that.
+    /// Returns an eviction notice if a committed membership newer than log index `member_at` excludes `replica`.
     fn removed(&self, replica: ReplicaId, member_at: Option<u64>) -> Option<Stop> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -167,7 +166,7 @@ impl Group {
         (committed && newer && !member).then(|| removed(replica))
     }
 
-    /// Tells the leader now and then how far this replica is, and hears who is in the group, and whether it is itself.
+    /// Periodically reports this replica's progress, and learns the membership and any eviction from the replies.
     pub(crate) async fn report_progress(self) {
         let mut ticks = tokio::time::interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -186,7 +185,7 @@ impl Group {
             }
             let others = self.roster.fellows();
             let leader = self.leader().map(|leader| leader.replica);
-            // What one says of this replica the others have to confirm, and a stranger may be known to any.
+            // Ask all peers: an eviction notice needs confirmation, and any of them may know an unknown sender.
             if met_stranger || self.peers.is_doubted() {
                 let answers =
                     futures::future::join_all(others.iter().map(|other| self.report_to(other, REPORT_INTERVAL))).await;
@@ -198,7 +197,7 @@ impl Group {
                 if rounds_removed >= REMOVAL_ROUNDS {
                     self.peers.stop(removed(self.replica()));
                 }
-                // Whoever makes this replica ask cannot make it ask all the time.
+                // Rate-limit these rounds, because any sender can trigger them.
                 tokio::time::sleep(REPORT_INTERVAL / 4).await;
                 continue;
             }
@@ -217,7 +216,7 @@ impl Group {
         }
     }
 
-    /// Where this replica is, until the group has had it: what somebody says by hand later goes before it.
+    /// The address to announce. Cleared once the membership has it, so that a later manual update is not undone.
     fn advertised(&self) -> Option<Address> {
         let mut advertise = self.advertise.lock();
         let known = self.roster.members().into_iter().find(|member| member.replica == self.replica());
@@ -227,7 +226,7 @@ impl Group {
         advertise.clone()
     }
 
-    /// Tells a member how this replica is, and takes in what it answers; none if it does not.
+    /// Sends a progress report to `member` and processes the reply. Returns `None` if the RPC fails.
     pub(crate) async fn report_to(&self, member: &Member, timeout: Duration) -> Option<Answered> {
         let addr = self.advertised();
         let progress = self.own_progress();
@@ -248,7 +247,7 @@ impl Group {
                 self.roster.vouch(members);
                 let leads = !all.is_empty();
                 if leads {
-                    // Only who leads has heard it from themselves.
+                    // Only the leader has these reports first-hand.
                     if self.leader().is_some_and(|leader| leader.replica == member.replica) {
                         self.peers.remember(&all).await;
                     }
@@ -268,14 +267,15 @@ impl Group {
         }
     }
 
-    /// Ends this replica when enough of the others say so.
+    /// Stops or excludes this replica once enough peers send the same eviction notice.
     pub(crate) async fn heed(self) {
         let others = |reason: &StopReason| {
             // Learners on an abandoned fork must not outvote the working quorum.
             let counts = |member: &Member| member.votes || *reason != StopReason::LeftBehind;
             self.roster.fellows().into_iter().filter(counts).map(|member| member.replica).collect()
         };
-        // One whose log names nobody yet has nothing to lose, and others that lost their directories may be among the members.
+        // One notice suffices if the log has no membership yet: this replica has nothing to lose, and other members may
+        // have been wiped too.
         let needed = |others: usize| if self.roster.members().is_empty() { 1 } else { others / 2 + 1 };
         let keep_out = || {
             self.standing.keep_out();

@@ -12,31 +12,31 @@ use unum_proto::model::ReplicaId;
 use super::alarm::Alarm;
 use crate::recovery::durable_state::DurableState;
 
-/// The own revisions that reports are held against: some seconds of the fastest log.
+/// The number of recent state hashes kept for comparison: a few seconds' worth at peak throughput.
 const REMEMBERED_MAX: usize = 16 * 1024;
 
-/// How far one replica is.
+/// A replica's report of its replication progress and health.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// The replica.
+    /// The reporting replica.
     pub replica: ReplicaId,
     /// The last entry of its log.
     pub last_log: u64,
     /// The last entry it applied.
     pub revision: u64,
-    /// The hash of its state there.
+    /// The hash of its state at `revision`.
     pub state_hash: u64,
-    /// The newest membership that it saw itself in, by its log index; none if it never did.
+    /// The log index of the latest membership in which it saw itself, if any.
     pub member_at: Option<u64>,
-    /// What it has on its disk.
+    /// Its synced term and last committed entry.
     pub had: DurableState,
-    /// What is wrong with it, and, where it leads, with others.
+    /// Its alarms. The leader's include those about other members.
     pub alarms: Vec<Alarm>,
-    /// Bytes of a catalog that it can hold; 0 if it has not said so.
+    /// Its catalog capacity in bytes, or 0 if unknown.
     pub catalog_bytes_max: u64,
 }
 
-/// What one replica knows of all. Reports are as old as the interval between them.
+/// Each replica's latest report, which lags by the report interval, and this replica's recent state hashes.
 #[derive(Debug, Default)]
 pub(crate) struct ProgressTable {
     reports: Mutex<BTreeMap<ReplicaId, Progress>>,
@@ -44,24 +44,24 @@ pub(crate) struct ProgressTable {
 }
 
 impl ProgressTable {
-    /// This replica's state has that hash at that revision.
+    /// Records this replica's state hash at `revision`.
     pub(crate) fn remember(&self, revision: u64, state_hash: u64) {
         let mut hashes = self.hashes.lock();
         if hashes.len() == REMEMBERED_MAX {
             hashes.pop_front();
         }
-        // A raft snapshot may lead to a revision that was there before the restart of this list: order is kept.
+        // Keep the list sorted: installing a Raft snapshot may not advance the revision.
         if hashes.back().is_none_or(|(last, _)| *last < revision) {
             hashes.push_back((revision, state_hash));
         }
     }
 
-    /// Takes a report in.
+    /// Replaces the sender's previous report.
     pub(crate) fn report(&self, progress: Progress) {
         self.reports.lock().insert(progress.replica, progress);
     }
 
-    /// How a replica's state differs from this one's own at the same revision, if that is remembered.
+    /// Describes a mismatch between the reported state hash and ours, if ours for that revision is still kept.
     pub(crate) fn difference(&self, progress: &Progress) -> Option<String> {
         let hashes = self.hashes.lock();
         let position = hashes.binary_search_by_key(&progress.revision, |(revision, _)| *revision).ok()?;
@@ -74,7 +74,7 @@ impl ProgressTable {
         })
     }
 
-    /// Takes over what the leader knows of all.
+    /// Replaces all reports with those received from the leader.
     pub(crate) fn replace(&self, all: Vec<Progress>) {
         *self.reports.lock() = all.into_iter().map(|progress| (progress.replica, progress)).collect();
     }

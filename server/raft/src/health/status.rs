@@ -10,7 +10,7 @@ use crate::group::Group;
 use crate::membership::Role;
 
 impl Group {
-    /// Something is wrong with this replica, so much of it; or is not, any more.
+    /// Raises an alarm with `value`, or clears it if `value` is `None`.
     pub fn raise(&self, kind: AlarmKind, value: Option<u64>) {
         self.alarms.set(kind, value);
     }
@@ -46,10 +46,10 @@ impl Group {
         self.store.write_as(Tree::Meta, batch, Durability::Synced).await
     }
 
-    /// What is wrong with this replica.
+    /// The alarms raised by this replica.
     pub fn own_alarms(&self) -> Vec<Alarm> {
         let mut alarms = self.alarms.all();
-        // Its log may have more than it knows to be committed: the last that it acknowledged is there, too.
+        // Count to the end of the log: acknowledged entries may lie beyond the known commit index.
         let only_here = |from: u64| (self.logged_after(from).1 + 1).saturating_sub(from);
         let left_behind = self.peers.contradicted_from().map(only_here);
         alarms.extend(left_behind.map(|value| Alarm { kind: AlarmKind::LeftBehind, value }));
@@ -60,7 +60,8 @@ impl Group {
         alarms
     }
 
-    /// What is wrong in the group, with which member: as each last said of itself, and the leader of those that it does not hear.
+    /// All alarms in the latest reports, each with the member that it concerns. Alarms about the cluster or about
+    /// unreachable members are taken only from the current leader.
     pub fn all_alarms(&self) -> Vec<(ReplicaId, Alarm)> {
         let (members, leader) = (self.members(), self.leader().map(|leader| leader.replica));
         let is_member = |id: ReplicaId| members.members.iter().any(|member| member.id == id);
@@ -80,7 +81,7 @@ impl Group {
         all
     }
 
-    /// The same for people, a line each.
+    /// All alarms in the cluster, as one human-readable line each.
     pub fn alarm_lines(&self) -> Vec<String> {
         let line = |(id, alarm): (ReplicaId, Alarm)| {
             format!("{}: replica {id}: {}", alarm.kind.as_str(), self.alarm_message(alarm))
@@ -88,7 +89,7 @@ impl Group {
         self.all_alarms().into_iter().map(line).collect()
     }
 
-    /// This replica can hold a catalog of so many bytes. What the others can is looked up with that.
+    /// Sets this replica's catalog capacity, and recomputes the cluster's from the voters' reports.
     pub fn can_hold(&self, bytes: u64) {
         let members = self.members();
         let votes =
@@ -97,27 +98,28 @@ impl Group {
         self.room.set(bytes, others.filter(|one| votes(one.replica)).map(|one| one.catalog_bytes_max).collect());
     }
 
-    /// Bytes of a catalog that every voter can hold, where this one can hold so many.
+    /// The smallest voter's catalog capacity in bytes, capped at `own`.
     pub fn voters_hold(&self, own: u64) -> u64 {
         self.room.least(own)
     }
 
-    /// The longest that the store has taken for a round of writes since this was asked last; none if it wrote nothing.
+    /// The duration of the store's longest group commit since the previous call, if there was one.
     pub fn longest_write(&self) -> Option<Duration> {
         self.store.longest_round()
     }
 
-    /// What the store takes of the disk; none when the replica ends.
+    /// The store's disk usage, or `None` during shutdown.
     pub async fn store_bytes(&self) -> Option<u64> {
         let store = self.store.clone();
-        // It looks at files.
+        // Reading file sizes can block.
         tokio::task::spawn_blocking(move || store.disk_bytes()).await.ok()
     }
 
-    /// Writes the store anew, beside other writes: the old one gives its disk back. False when that was given up.
+    /// Defragments the store while writes continue. Returns false if the attempt was abandoned.
     ///
     /// # Errors
-    /// When the store has failed: the replica ends over it.
+    ///
+    /// If the store has failed, which is fatal for the replica.
     pub async fn write_store_anew(&self) -> Result<bool, Error> {
         self.store.write_anew().await
     }

@@ -24,7 +24,6 @@ const MEMBERSHIP: u8 = 2;
 /// version, kind, term (8, big endian), index (8), body.
 const HEADER_BYTES: usize = 18;
 
-/// The bytes of a log entry.
 pub(crate) fn encode(entry: &Entry) -> Vec<u8> {
     let (kind, body) = match &entry.payload {
         EntryPayload::Blank => (BLANK, Vec::new()),
@@ -62,17 +61,15 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, Error> {
     Ok(Entry::new(log_id, payload))
 }
 
-/// Term and index.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: openraft::alias::CommittedLeaderIdOf::<TypeConfig>::new(term), index }
 }
 
-/// The term of a log id.
 pub(crate) fn term(log_id: &LogId) -> u64 {
     log_id.leader_id.term
 }
 
-/// The bytes of a record with a version in front.
+/// Encodes a record as a version byte followed by postcard.
 fn to_bytes<T: Serialize>(record: &T) -> Vec<u8> {
     let body = postcard::to_stdvec(record).expect("records always encode");
     [&[VERSION][..], &body].concat()
@@ -126,7 +123,7 @@ impl MembershipRecord {
     }
 }
 
-/// The bytes of the last purged log id and of the chain up to it.
+/// Encodes the last purged log id and its chain hash.
 pub(crate) fn encode_purged(log_id: &LogId, chain: u64) -> Vec<u8> {
     to_bytes(&(term(log_id), log_id.index, chain))
 }
@@ -137,7 +134,6 @@ pub(crate) fn decode_purged(bytes: &[u8]) -> Result<(LogId, u64), Error> {
     Ok((log_id(term, index), chain))
 }
 
-/// The bytes of a vote.
 pub(crate) fn encode_vote(vote: &Vote) -> Vec<u8> {
     to_bytes(&(vote.leader_id.term, vote.leader_id.voted_for, vote.committed))
 }
@@ -149,14 +145,14 @@ pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, Error> {
     Ok(Vote { leader_id, committed })
 }
 
-/// The raft snapshot that a store keeps.
+/// The record that points to the stored Raft snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Saved {
-    /// Of which entry, and the membership as of then.
+    /// The last included entry and the membership at that entry.
     pub meta: SnapshotMeta,
-    /// Where its pieces are.
+    /// The slot (0 or 1) that holds the chunks.
     pub slot: u8,
-    /// Bytes of all of them.
+    /// The total size of the chunks.
     pub bytes: u64,
 }
 
@@ -171,7 +167,6 @@ pub(crate) fn ids(log_id: Option<LogId>) -> Ids {
     log_id.map(|log_id| (term(&log_id), log_id.index))
 }
 
-/// The bytes of what is said of it.
 pub(crate) fn encode_saved(saved: &Saved) -> Vec<u8> {
     let SnapshotMeta { last_log_id, last_membership } = &saved.meta;
     let membership = MembershipRecord::from(last_membership.membership());
@@ -190,16 +185,16 @@ pub(crate) fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
     Ok(Saved { meta: SnapshotMeta { last_log_id: from_ids(last), last_membership }, slot, bytes })
 }
 
-/// What was wanted of a replica's own settings at a revision.
+/// A replica's desired settings at a revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wanted {
     pub revision: u64,
-    /// Each with its value.
+    /// Pairs of name and value.
     pub settings: Vec<(String, String)>,
 }
 
 impl Wanted {
-    /// What a state wants of a replica, by its node.
+    /// Extracts the desired settings of `own_node` from `state`.
     pub(crate) fn of(state: &State, own_node: &NodeKey) -> Self {
         let wanted = state.config.plain_desired(own_node);
         let settings = wanted.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
@@ -207,7 +202,6 @@ impl Wanted {
     }
 }
 
-/// The bytes of it.
 pub(crate) fn encode_wanted(wanted: &Wanted) -> Vec<u8> {
     to_bytes(wanted)
 }
@@ -217,20 +211,18 @@ pub(crate) fn decode_wanted(bytes: &[u8]) -> Result<Wanted, Error> {
     from_bytes("list of setting overrides", bytes)
 }
 
-/// How far the log and the vote were synced: kept outside the store, which may lose its end without a word.
+/// The synced log position and vote. Kept outside sled, which can silently lose its latest writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct HighWater {
-    /// The last log entry, and the chain up to it.
+    /// The last log id and its chain hash.
     pub last: Option<(LogId, u64)>,
-    /// The vote.
     pub vote: Option<Vote>,
-    /// An entry up to which all were committed. Later ones may have been, too.
+    /// A lower bound on the last committed entry.
     pub committed: Option<LogId>,
 }
 
 type VoteParts = (u64, ReplicaId, bool);
 
-/// The bytes of a high-water mark.
 pub(crate) fn encode_high_water(mark: &HighWater) -> Vec<u8> {
     let last = mark.last.map(|(log_id, chain)| (term(&log_id), log_id.index, chain));
     let vote: Option<VoteParts> = mark.vote.map(|vote| (vote.leader_id.term, vote.leader_id.voted_for, vote.committed));

@@ -18,22 +18,23 @@ use crate::group::Group;
 use crate::health::alarm::Alarm;
 use crate::types::{Metrics, ServerMetrics, TypeConfig};
 
-/// A learner that lacks more entries than this would hold up the group as a voter.
+/// The maximum lag, in entries, for promotion. A voter further behind would delay commits.
 const PROMOTE_LAG_MAX: u64 = 1_000;
 
-/// A member that is there answers within this time. The SDK gives one replica two seconds at the least, and a change asks twice.
+/// How long a member has to answer a heartbeat. A change checks twice, and the SDK allows each replica at least two
+/// seconds.
 const HEARD_WITHIN: Duration = Duration::from_millis(1_500);
 
-/// How long a transfer of the lead may take before it is called off: a few elections.
+/// How long to wait for a leadership transfer: a few election timeouts.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whoever began to exchange voters has so long for the second step.
+/// How long a committed joint configuration may last before the leader treats the change as interrupted.
 const SECOND_STEP_WITHIN: Duration = Duration::from_secs(1);
 
 type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 impl Group {
-    /// Adds a replica that follows without a vote.
+    /// Adds a learner, which receives the log but does not vote.
     pub async fn add_learner(&self, id: ReplicaId, addr: String) -> Result<(), ProposeError> {
         self.must_lead()?;
         let members = self.members_to_be();
@@ -65,13 +66,13 @@ impl Group {
         self.written(added.map(drop))
     }
 
-    /// Gives a learner a vote.
+    /// Promotes a caught-up learner to voter. `force` skips the reachability checks.
     pub async fn promote(&self, id: ReplicaId, force: bool) -> Result<(), ProposeError> {
         self.must_lead()?;
         let members = self.members_to_be();
         let member = members.members.iter().find(|member| member.id == id);
         let member = member.ok_or_else(|| not_a_member(id))?;
-        // A change that was interrupted between its two steps is finished by asking again.
+        // A retry completes a change that was interrupted in joint consensus.
         if member.role != Role::Learner && !self.membership_is_joint() {
             return self.until_decided().await;
         }
@@ -84,7 +85,7 @@ impl Group {
         self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await
     }
 
-    /// A member is reached at another address from now on.
+    /// Changes a member's address.
     pub async fn update_member(&self, id: ReplicaId, address: &Address) -> Result<(), ProposeError> {
         self.must_lead()?;
         let (members, addr) = (self.members_to_be(), address.to_string());
@@ -107,18 +108,18 @@ impl Group {
         self.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(id, BasicNode { addr })]))).await
     }
 
-    /// A member says where it is. Where the group has another address, the leader changes it in its own time.
+    /// On the leader: updates a member's address in the background if it announces a new one.
     pub(crate) fn follow_member(&self, id: ReplicaId, addr: &Address) {
         let is_known =
             self.members_to_be().members.iter().any(|member| member.id == id && member.addr == addr.to_string());
-        // The next report says it again.
+        // Skip this if an update is running; the next report repeats the address.
         let Some(one_at_a_time) = (!is_known).then(|| Arc::clone(&self.moves).try_acquire_owned().ok()).flatten()
         else {
             return;
         };
         let (group, addr) = (self.clone(), addr.clone());
         tokio::spawn(async move {
-            // Where two have changed places, the other one says so, too.
+            // Allow a duplicate address: if two members swapped addresses, the other will announce its own too.
             match group.set_address(id, &addr).await {
                 Ok(()) => tracing::info!(replica = u64::from(id), %addr, "replica address updated"),
                 Err(error) => {
@@ -129,13 +130,13 @@ impl Group {
         });
     }
 
-    /// Gives a learner the vote of another member, which leaves the group.
+    /// Promotes `new` and removes the voter `old` in one membership change.
     pub async fn replace(&self, old: ReplicaId, new: ReplicaId, force: bool) -> Result<(), ProposeError> {
         self.must_lead()?;
         let members = self.members_to_be();
         let role = |id: ReplicaId| members.members.iter().find(|member| member.id == id).map(|member| member.role);
         match (role(old), role(new)) {
-            // It was done, and the answer was lost.
+            // A retry after a lost reply.
             (None, Some(Role::Leader | Role::Follower)) if self.peers.knows(old) => return self.until_decided().await,
             (None, _) => return Err(not_a_member(old)),
             (Some(Role::Learner), _) => {
@@ -146,12 +147,12 @@ impl Group {
             (Some(_), _) => {}
         }
         let member = members.members.iter().find(|member| member.id == new).ok_or_else(|| not_a_member(new))?;
-        // Whoever replaces waits for it.
+        // Return a retryable error, so that the caller waits for the learner to catch up.
         lacks_little(member).map_err(ProposeError::Unavailable)?;
         self.supports_level(member).map_err(ProposeError::Unavailable)?;
         let change = |voters: &mut BTreeSet<ReplicaId>| voters.remove(&old) | voters.insert(new);
         if !force {
-            // Whoever is not heard now may be in a moment.
+            // An unreachable member may still be starting, so make these errors retryable too.
             let later = |error: ProposeError| ProposeError::Unavailable(error.to_string());
             self.must_hear(&BTreeSet::from([new])).await.map_err(later)?;
             self.must_carry(change).await.map_err(later)?;
@@ -161,12 +162,12 @@ impl Group {
         self.change_membership(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
-    /// Takes a replica out of the group. The leader takes itself out, too, and another one is elected.
+    /// Removes a member. A leader can remove itself, which causes an election.
     pub async fn remove(&self, id: ReplicaId, force: bool) -> Result<(), ProposeError> {
         self.must_lead()?;
         let members = self.members_to_be();
         let Some(member) = members.members.iter().find(|member| member.id == id) else {
-            // It was asked before, and the answer was lost.
+            // For a former member, this is a retry after a lost reply.
             return if self.peers.knows(id) { self.until_decided().await } else { Err(not_a_member(id)) };
         };
         let change = match member.role {
@@ -206,13 +207,13 @@ impl Group {
         healthy.iter().rev().map(|member| member.id).collect()
     }
 
-    /// Whether another replica says nothing that keeps it from leading.
+    /// Whether a peer has reported, and has no alarm that makes it unsuitable as leader.
     fn is_fit(&self, id: ReplicaId) -> bool {
         let said = self.newest.progress().all().into_iter().find(|one| one.replica == id);
         said.is_some_and(|one| !one.alarms.iter().any(Alarm::keeps_from_leading))
     }
 
-    /// Lets another voter lead; returns which one does.
+    /// Transfers leadership to `to`, or by default to the healthy voter with the longest log. Returns the new leader.
     pub async fn transfer_leader(&self, to: Option<ReplicaId>) -> Result<ReplicaId, ProposeError> {
         self.must_lead()?;
         let me = self.replica();
@@ -246,8 +247,8 @@ impl Group {
             })
     }
 
-    /// Hands the lead to another voter, and waits until what was proposed here is decided: the new leader's first entry
-    /// comes after all of it.
+    /// Transfers leadership and waits until the new leader's first entry is applied here. That entry follows all of
+    /// this replica's proposals, so their outcomes are then known.
     pub async fn hand_over(&self) -> Result<ReplicaId, ProposeError> {
         let leader = self.transfer_leader(None).await?;
         let applied_in_term =
@@ -258,8 +259,7 @@ impl Group {
         Ok(leader)
     }
 
-    /// Both steps of the change run on a task of their own: a caller that goes away does not leave the group between
-    /// them.
+    /// Runs both joint consensus steps in a separate task, so that cancelling the caller cannot interrupt them.
     async fn change_membership(&self, change: ChangeMembers<ReplicaId, BasicNode>) -> Result<(), ProposeError> {
         let raft = self.raft.clone();
         let changing = tokio::spawn(async move { raft.change_membership(change, false).await.map(drop) });
@@ -267,8 +267,8 @@ impl Group {
         self.written(changed)
     }
 
-    /// Runs as long as the replica. While it leads it finishes what another leader left between the two steps of a change: until then the old and
-    /// the new voters have to agree, and one that is gone can be too many.
+    /// Completes membership changes that an earlier leader left in joint consensus. Until then, commits need a quorum
+    /// of both the old and the new voters, so a single failure can stall the cluster. Never returns.
     pub(crate) async fn finish_changes(self) {
         let mut metrics = self.raft.server_metrics();
         let left_at = |now: &ServerMetrics| {
@@ -279,7 +279,7 @@ impl Group {
         loop {
             let Some(at) = left_at(&metrics.borrow_and_update()) else {
                 if metrics.changed().await.is_err() {
-                    // Raft has ended, and whoever waits for that says why.
+                    // Raft has stopped; `Group::failed` reports the cause.
                     return std::future::pending().await;
                 }
                 continue;
@@ -288,7 +288,7 @@ impl Group {
             if left_at(&metrics.borrow_and_update()) != Some(at) {
                 continue;
             }
-            // Nobody more: what was begun is the aim.
+            // An empty change moves from the joint configuration to its target.
             match self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new())).await {
                 Ok(()) => tracing::info!("completed an interrupted membership change"),
                 Err(error) => tracing::warn!(%error, "cannot complete an interrupted membership change"),
@@ -296,8 +296,8 @@ impl Group {
         }
     }
 
-    /// What somebody asks for again is in the log already. It is done when no other leader would take it back: a group that counts on it before may
-    /// lose the majority with one replica.
+    /// Waits until the log's latest membership is committed. A retried change must not succeed earlier: a new leader
+    /// could revert it, and an operator who relied on it could lose quorum by stopping one replica.
     async fn until_decided(&self) -> Result<(), ProposeError> {
         let decided = |metrics: &Metrics| {
             (metrics.committed_membership_config.log_id() >= metrics.membership_config.log_id()).then_some(())
@@ -332,13 +332,13 @@ impl Group {
         self.raft.metrics().borrow_watched().membership_config.membership().get_joint_config().len() > 1
     }
 
-    /// Refuses a change after which those that answer now would be no majority of the voters: nothing could be decided any more, and so
-    /// not be undone.
+    /// Rejects a change unless the reachable voters form a quorum before and after it. Without a quorum, the change
+    /// could not even be undone.
     async fn must_carry(&self, change: impl FnOnce(&mut BTreeSet<ReplicaId>) -> bool) -> Result<(), ProposeError> {
         let now = self.voters();
         let mut then = now.clone();
         change(&mut then);
-        // Both have to agree to the change.
+        // Joint consensus needs a quorum of both configurations.
         for (voters, are) in [(now, "are"), (then, "would be")] {
             let majority = voters.len() / 2 + 1;
             let silent = self.silent(&voters, majority).await?;
@@ -361,10 +361,10 @@ impl Group {
         }
     }
 
-    /// Those of the members that answer nothing from now on; none as soon as so many of them do.
+    /// Sends a heartbeat. Returns an empty set once `needed` of `members` reply, or else those that timed out.
     async fn silent(&self, members: &BTreeSet<ReplicaId>, needed: usize) -> Result<BTreeSet<ReplicaId>, ProposeError> {
         let (me, asked) = (self.replica(), Instant::now());
-        // The next heartbeat of its own may be seconds away.
+        // The next scheduled heartbeat may be seconds away.
         let unavailable = |why: String| ProposeError::Unavailable(why);
         self.raft.trigger().heartbeat().await.map_err(|e| unavailable(e.to_string()))?;
         let is_heard = |metrics: &Metrics, id: &ReplicaId| {
@@ -384,7 +384,7 @@ impl Group {
         Ok(members - &heard)
     }
 
-    /// The voters of the newest membership, where a change has begun those that it ends with.
+    /// The voters of the latest membership; during joint consensus, those of the target configuration.
     fn voters(&self) -> BTreeSet<ReplicaId> {
         let metrics = self.raft.metrics();
         let configs = metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
@@ -404,9 +404,9 @@ impl Group {
     }
 }
 
-/// Whether a member would not hold up the group as a voter; or why it would.
+/// Checks that a member has caught up enough to become a voter.
 fn lacks_little(member: &Member) -> Result<(), String> {
-    // Without a word from it, it lacks everything.
+    // Treat unknown progress as unlimited lag.
     let lag = member.lag.filter(|_| member.last_log.is_some()).unwrap_or(u64::MAX);
     if lag <= PROMOTE_LAG_MAX {
         return Ok(());

@@ -2,36 +2,36 @@
 
 use unum_proto::model::ReplicaId;
 
-/// A replica that must not go on.
+/// An eviction notice.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct Stop {
-    /// Which one.
+    /// The replica that must stop.
     pub replica: ReplicaId,
-    /// Why.
+    /// Why it must stop.
     pub reason: StopReason,
 }
 
-/// Why a replica must not go on.
+/// Why a replica must stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopReason {
-    /// The group knows its id with another data directory.
+    /// Its id is registered with a different data directory.
     Wiped,
-    /// It is no member any more.
+    /// It was removed from the cluster.
     Removed,
-    /// Its state is not the leader's at the same revision; with both hashes, for people.
+    /// Its state hash differs from a peer's at the same revision. The message includes both hashes.
     Diverged(String),
-    /// The group went on without what it has. It need not end, but takes no part any more.
+    /// The cluster continued without entries that it committed. It keeps running but no longer participates.
     LeftBehind,
     /// Another process runs as this replica, at this address.
     Duplicate(String),
     /// `unumd recover` replaced its cluster with the cluster of this id.
     Superseded(String),
-    /// One that only a newer version of Unum knows, in its words.
+    /// A reason from a newer version of Unum, with that version's message.
     Unknown(String),
 }
 
 impl StopReason {
-    /// Whether both are the same but for their words.
+    /// Whether both are the same variant, ignoring details.
     pub fn is_like(&self, other: &Self) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }

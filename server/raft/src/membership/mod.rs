@@ -13,19 +13,19 @@ use unum_proto::model::ReplicaId;
 use crate::health::progress::Progress;
 use crate::types::{Membership, Metrics};
 
-/// What a member does.
+/// A member's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Takes the writes.
+    /// Accepts writes and replicates them.
     Leader,
-    /// Votes and follows.
+    /// Receives the log and votes.
     Follower,
-    /// Follows without a vote.
+    /// Receives the log but does not vote.
     Learner,
 }
 
 impl Role {
-    /// As SQL shows it.
+    /// The name used in SQL.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -35,20 +35,20 @@ impl Role {
     }
 }
 
-/// A member. How far another one is, is known from its last report to the leader; none before the first.
+/// A cluster member. A peer's progress comes from its latest report, and is `None` before the first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     /// The replica's id.
     pub id: ReplicaId,
     /// Its gRPC address.
     pub addr: String,
-    /// What it does, as far as is known here.
+    /// Its role, as seen by this replica.
     pub role: Role,
     /// The last entry in its log.
     pub last_log: Option<u64>,
     /// The last entry it applied.
     pub applied: Option<u64>,
-    /// Entries that the leader has and it does not.
+    /// The number of entries by which it trails the leader.
     pub lag: Option<u64>,
     /// The hash of its state at `applied`.
     pub state_hash: Option<u64>,
@@ -59,18 +59,18 @@ pub struct Member {
 pub struct Members {
     /// The term that this replica is in.
     pub term: u64,
-    /// Who leads, as far as is known here.
+    /// The leader, if this replica knows one.
     pub leader: Option<ReplicaId>,
     /// All members by id.
     pub members: Vec<Member>,
 }
 
-/// Whose votes count while voters are exchanged, which takes two steps: between them both the old and the new ones have to agree.
+/// Which members to list as voters during joint consensus, when commits need both the old and the new quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Voters {
-    /// The old ones. Whoever hears that a replica votes may take another one away, and between the steps the group could not bear that.
+    /// The old voters. An operator who saw a new voter too early might stop an old one that is still needed.
     BeforeTheChange,
-    /// The old and the new ones.
+    /// Both the old and the new voters.
     All,
 }
 
@@ -122,7 +122,7 @@ impl Members {
     }
 }
 
-/// Replicas, as a sentence names them.
+/// Formats ids for a message, such as "replica 1" or "replicas 1, 2".
 pub fn listed<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> String {
     let ids: Vec<_> = replicas.into_iter().map(ReplicaId::to_string).collect();
     format!("replica{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))

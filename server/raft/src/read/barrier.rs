@@ -21,7 +21,7 @@ use unum_proto::model::ReplicaId;
 
 use crate::error::BarrierError;
 
-/// Queries that may wait for the next round. A round takes about a millisecond, so this many never wait in health.
+/// The maximum number of waiting queries. A round takes about a millisecond, so a healthy cluster stays below it.
 const WAITING_MAX: usize = 4096;
 
 /// How long one round may take before the next is tried: a leader that was cut off, or is paused, does not answer.
@@ -30,17 +30,17 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Pause after a failed round, so that a group without a leader is not asked in a busy loop.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// After a round that so many queries shared, the next one waits for company …
+/// After a round with at least this many queries, the next one waits briefly to batch more.
 const CROWD: usize = 8;
 
-/// … so many turns: in each, the other tasks of its thread that are ready run, and sockets are looked at. A round costs every replica some time
-/// of its CPUs, and on a busy one a query waits longer for these. With a sleep of a millisecond instead there were two thirds of the lookups.
+/// How often to yield while batching. Each yield runs ready tasks and polls sockets. Rounds cost CPU on every replica,
+/// so batching lowers latency under load. Sleeping for 1 ms instead cut lookup throughput by a third.
 const COMPANY_TURNS: usize = 3;
 
-/// What a failed round says.
+/// The error message of a failed round.
 pub type RoundError = String;
 
-/// Asks the leader, whoever that is now, for the index that a read must have applied.
+/// Obtains read indexes from the current leader.
 pub trait RoundSource: Send + 'static {
     /// One round under a fresh id. Dropping the future abandons the round.
     fn round(&mut self, id: u64) -> impl Future<Output = Result<u64, RoundError>> + Send;
@@ -51,7 +51,7 @@ pub trait RoundSource: Send + 'static {
 pub struct Round {
     /// When it was sent: everything acknowledged before is at or below the index.
     pub started: Instant,
-    /// What a read has to have applied.
+    /// The index that must be applied before reading.
     pub index: u64,
 }
 
@@ -120,7 +120,7 @@ async fn run(
     let mut crowded = false;
     while waiting.recv_many(&mut joined, WAITING_MAX).await > 0 {
         if crowded {
-            // Those whom the last round let go are about to be answered, and to ask again: they would make a round of their own.
+            // Let the previous round's clients send their next queries, which would otherwise need an extra round.
             for _ in 0..COMPANY_TURNS {
                 tokio::task::yield_now().await;
             }
@@ -162,8 +162,8 @@ mod tests {
 
     use super::*;
 
-    /// A leader whose commit index is `committed`, and who answers when the test lets it. As a real one it reads
-    /// the index when the round starts.
+    /// A fake leader that replies when the test allows. Like a real one, it reads its commit index at the round's
+    /// start.
     struct Leader {
         committed: Arc<AtomicU64>,
         replies: Arc<Semaphore>,

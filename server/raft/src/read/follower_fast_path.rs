@@ -22,30 +22,29 @@ use crate::log::store::StoredVote;
 use crate::state_machine::Raft;
 use crate::types::{LogId, Membership, ReadIndex, TypeConfig, Vote};
 
-/// The term that a replica vouches for when it asks: it has promised nothing later. None before its first vote.
+/// The term that a follower sends to confirm that it has not voted in a later one. `None` before its first vote.
 pub(crate) fn own_term(stored_vote: &StoredVote) -> Option<u64> {
     stored_vote.vote().map(|vote| vote.leader_id.term)
 }
 
-/// The index that a reader at `asker`, a replica whose stored vote was of that term when it asked, must have applied. None
-/// if replica `me` and the asker cannot tell between them.
+/// On leader `me`: the read index for `asker`, whose stored vote has `term`. `None` if the fast path does not apply.
 pub(crate) async fn read_index(raft: &Raft, me: ReplicaId, asker: ReplicaId, term: u64) -> Option<ReadIndex> {
     let look = move |state: &RaftState<TypeConfig>| {
         let leads = leads_in(state.vote_ref(), state.cluster_committed(), me, term);
         let index = state.cluster_committed().map(|committed| ReadIndex::from(*committed));
         index.filter(|_| leads && is_majority(state.membership_state.effective().membership(), me, asker))
     };
-    // A Raft that has stopped does not lead; the round with all says so.
+    // If Raft has stopped, the fallback round reports the error.
     cancel_safe::call(raft, |raft| async move { raft.with_raft_state(look).await }).await.ok().flatten()
 }
 
-/// Whether a replica with that vote leads in that term, and has committed an entry of it.
+/// Whether `me` is the leader of `term` and has committed an entry in it.
 fn leads_in(vote: &Vote, committed: Option<&LogId>, me: ReplicaId, term: u64) -> bool {
     let own = vote.committed && vote.leader_id.voted_for == me && vote.leader_id.term == term;
     own && committed.is_some_and(|committed| committed.committed_leader_id().term == term)
 }
 
-/// Whether the two are a majority of the voters; while the voters change, of those before and of those after.
+/// Whether the two replicas form a quorum; during joint consensus, in both configurations.
 fn is_majority(membership: &Membership, me: ReplicaId, asker: ReplicaId) -> bool {
     membership.get_joint_config().iter().all(|voters| {
         let two = voters.iter().filter(|voter| [me, asker].contains(voter)).count();

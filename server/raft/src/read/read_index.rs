@@ -19,34 +19,34 @@ use crate::state_machine::Raft;
 use crate::transport::{PeerClient, To};
 use crate::types::{Metrics, ReadIndex, TypeConfig};
 
-/// Who leads, and where.
+/// The leader's id and address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
-    /// The replica.
+    /// The leader's id.
     pub replica: ReplicaId,
-    /// Where the others reach it.
+    /// Its peer address.
     pub addr: String,
 }
 
 impl Leader {
-    /// For who asks it.
+    /// The leader as an RPC destination.
     pub fn to(&self) -> To<'_> {
         To { replica: self.replica, addr: &self.addr }
     }
 }
 
-/// Where the leader is, from one replica.
+/// Where to send a request that only the leader can handle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Route {
     /// This replica leads.
     Here,
-    /// Another one does.
+    /// Forward to this leader.
     To(Leader),
     /// No leader is known.
     Nowhere,
 }
 
-/// Who leads, as far as that replica knows.
+/// The last known leader, if the membership has its address.
 pub(crate) fn leader(metrics: &Metrics) -> Option<Leader> {
     let replica = metrics.current_leader?;
     let node = metrics.membership_config.membership().get_node(&replica)?;
@@ -66,17 +66,17 @@ pub(crate) fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<Ty
     }
 }
 
-/// Rounds of one replica.
+/// Runs ReadIndex rounds for the read barrier.
 pub(crate) struct Rounds {
-    /// For when this replica leads.
+    /// Confirms reads when this replica is the leader.
     pub raft: Raft,
-    /// For when another one does.
+    /// Requests the read index when another replica is the leader.
     pub peer_client: PeerClient,
-    /// What this replica vouches for when it asks.
+    /// Supplies the term for the fast path.
     pub stored_vote: StoredVote,
-    /// Its log, which has to go with the leader's.
+    /// Used to check the leader's reply against the local log.
     pub logged_terms: LoggedTerms,
-    /// Whether its word counts.
+    /// Disables the fast path while the stored vote may have been rolled back.
     pub standing: VoteGuard,
 }
 
@@ -120,8 +120,7 @@ impl Rounds {
                 let read = self.peer_client.read_index(leader.to(), id, term).await;
                 let (ReadIndex { index, term }, fingerprint) =
                     read.map_err(|error| format!("leader {replica}: {error}"))?;
-                // A leader that has another entry where this replica has applied one leads another history: the group went on without what this
-                // one had.
+                // A read index that conflicts with our committed entries means that the cluster continued without them.
                 let committed = self.raft.metrics().borrow_watched().local_committed;
                 let entry = std::iter::once(codec::log_id(term, index));
                 let is_forked =
@@ -140,7 +139,7 @@ impl Rounds {
     }
 }
 
-/// What a round depends on: when it changes, the round is over.
+/// The leadership state at the start of a round. Any change aborts the round.
 #[derive(Debug, PartialEq, Eq)]
 struct View {
     term: u64,

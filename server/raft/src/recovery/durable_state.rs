@@ -8,18 +8,18 @@ use unum_storage::{Error, Store};
 use crate::log::codec::{decode_high_water, term};
 use crate::types::LogId;
 
-/// What a replica has on its disk.
+/// A replica's persisted term and log position.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DurableState {
     /// The term of its vote.
     pub term: u64,
-    /// The term and the index of an entry up to which it has all.
+    /// The term and index up to which its log is complete.
     pub last: (u64, u64),
 }
 
 impl DurableState {
-    /// What a replica may say of its store: entries that are committed, and synced. Others may have to go again. `committed` is the last one of its
-    /// log of which it knows that, if it runs: the store hears of it only with the next entry.
+    /// The state to report to peers. It covers only committed, synced entries, because others may still be truncated or
+    /// lost. A running replica passes `committed`, since the stored commit index lags until the next append.
     pub fn committed_in(store: &Store, committed: Option<LogId>) -> Result<Self, Error> {
         let mark = store.high_water().map(|bytes| decode_high_water(&bytes)).transpose()?.unwrap_or_default();
         let synced = mark.last.map(|(last, _)| last);
@@ -29,7 +29,7 @@ impl DurableState {
         })
     }
 
-    /// As a record has it.
+    /// Encodes the state for storage.
     pub fn to_bytes(self) -> Vec<u8> {
         [self.term, self.last.0, self.last.1].map(u64::to_le_bytes).concat()
     }
@@ -41,13 +41,13 @@ impl DurableState {
         Some(Self { term: number(term), last: (number(last_term), number(index)) })
     }
 
-    /// What either says.
+    /// Merges two reports, keeping the higher term and the later entry.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { term: self.term.max(other.term), last: self.last.max(other.last) }
     }
 
-    /// Whether whoever has `other` has all of it.
+    /// Whether `other` is at least as recent in both term and log position.
     pub fn is_in(self, other: Self) -> bool {
         self.and(other) == other
     }

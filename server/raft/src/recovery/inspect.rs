@@ -12,7 +12,7 @@ use crate::error::StartError;
 use crate::group;
 use crate::types::LogId;
 
-/// Read with every check that a start makes.
+/// A store's contents, verified with the same checks as at startup.
 #[derive(Debug)]
 pub struct Contents {
     vote: Option<String>,
@@ -35,7 +35,7 @@ impl Contents {
         let mut replayed = State::clone(&state);
         let mut next = state_machine.applied().map_or(0, |applied| applied.index + 1);
         while next < log.usage().end() {
-            // Some at a time: the log may be longer than the memory.
+            // Read in batches, because the log may not fit in memory.
             for entry in log.limited_get_log_entries(next, u64::MAX).await.map_err(|e| unreadable(e.to_string()))? {
                 next = entry.log_id.index + 1;
                 match entry.payload {
@@ -61,12 +61,12 @@ impl Contents {
         })
     }
 
-    /// Its last entry: whoever has the greatest has all that was acknowledged, if any of them has.
+    /// The last entry's term and index. The replica with the greatest has all acknowledged writes, if any replica does.
     pub fn last(&self) -> Option<(u64, u64)> {
         crate::log::codec::ids(self.last)
     }
 
-    /// The state with the whole log.
+    /// The state with the whole log applied, including uncommitted entries.
     pub fn into_state(self) -> State {
         self.replayed
     }

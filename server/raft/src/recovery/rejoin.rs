@@ -16,25 +16,25 @@ use crate::group::Group;
 use crate::health::alarm::AlarmKind;
 use crate::transport::roster::Member;
 
-/// How long others are waited for: all may start at the same moment.
+/// How long startup waits for peers, which may be starting at the same time.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long one of them may take to answer.
+/// The timeout of one request to a peer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Between two questions to those that did not.
+/// The retry interval during the initial wait.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
-/// The same later, and between two looks whether all is there again.
+/// The interval of later retries and catch-up checks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Group {
-    /// Runs as long as the replica; when that takes its whole part, nothing is left to do. `copied_to` is where its directory is if it was copied
-    /// there.
+    /// Runs rollback detection and lifts the voting restrictions as it becomes safe. Never returns. `copied_to` is set
+    /// if the data directory is a copy.
     pub(crate) async fn come_back(self, mut copied_to: Option<Place>) {
         let mut silent = self.roster.fellows();
         if self.standing.part() == Part::Votes {
-            // It founded the group: there is nothing that it could have had.
+            // This replica just bootstrapped the cluster, so it has no earlier state to lose.
             silent.clear();
         }
         silent.retain(|member| member.votes);
@@ -51,7 +51,7 @@ impl Group {
         self.standing.take(if copied_to.is_some() { Part::Follows } else { Part::Votes });
         let (mut told_of_copy, mut told_of_past) = (false, false);
         loop {
-            // One that was removed meanwhile has nothing to say.
+            // Stop waiting for voters that have been removed.
             let fellows = self.roster.fellows();
             silent.retain(|member| fellows.iter().any(|fellow| fellow.replica == member.replica && fellow.votes));
             let waits = copied_to.is_some() && !silent.is_empty();
@@ -65,10 +65,10 @@ impl Group {
             self.raise(AlarmKind::FromThePast, lacks.map(|had| had.last.1.saturating_sub(own.last.1)));
             if lacks.is_none() && silent.is_empty() {
                 if let Some(place) = copied_to.take() {
-                    // Not before it has all: a restart has to find out again that it was copied.
+                    // Record this only after catching up, so that an earlier restart detects the copy again.
                     self.keep_place(place).await;
                 }
-                // What it has only grows: no message need be held against what they said any more.
+                // Durable state only advances from here, so the peers' reports are no longer needed.
                 self.standing.is_whole();
                 return std::future::pending().await;
             }
@@ -84,7 +84,7 @@ impl Group {
                 if !std::mem::replace(&mut told_of_past, true) {
                     tracing::warn!(%had, has = %own, "the data directory was rolled back: this replica cannot become leader until it has caught up");
                 }
-                // All that a leader has whom most of the others follow.
+                // Passing a read barrier proves that this replica has all committed entries.
                 if self.read_barrier(Instant::now() + LOOK_INTERVAL).await.is_ok() {
                     self.standing.is_whole();
                     tracing::info!("replica caught up to its last known log position");
@@ -96,7 +96,8 @@ impl Group {
         }
     }
 
-    /// Asks members what they remember, and takes out those that say it. True as soon as a leader has: nobody knows better.
+    /// Asks the `silent` members for this replica's last known state, and removes those that reply. Returns true as
+    /// soon as the leader replies, because its information is the most recent.
     async fn hear(&self, silent: &mut Vec<Member>, until: Instant) -> bool {
         let timeout = ANSWER_TIMEOUT.min(until.saturating_duration_since(Instant::now()));
         let asked = silent.iter().map(async |member| (member.replica, self.report_to(member, timeout).await));
@@ -118,7 +119,7 @@ impl Group {
         let mut batch = Batch::default();
         batch.put(keys::PLACE.to_vec(), place.to_bytes());
         if let Err(error) = self.store.write(Tree::Meta, batch).await {
-            // It asks again at the next start.
+            // Harmless: the next startup repeats the check.
             tracing::warn!(%error, "cannot record the location of the data directory");
         }
     }

@@ -20,14 +20,17 @@ use crate::snapshot::format::{Content, RaftSnapshot};
 use crate::snapshot::store::SavedSnapshot;
 use crate::types::{Membership, SnapshotMeta, StoredMembership, Vote};
 
-/// The term that the state is of. The first leader is elected in a later one.
+/// The term of the restored snapshot. The first leader is elected in a later one.
 const TERM: u64 = 1;
 
-/// Fills a new store of replica `me`, which is at `addr`, with a state. It goes on at `revision`, which is later than any that the group
-/// before can have reached: its clients wait for no older one, and no epoch that it gave comes again.
+/// Initializes a new store with `state` and the single member `me` at `addr`.
+///
+/// `revision` must exceed any that the old cluster could have reached, so that its clients never wait for a revision
+/// they have already seen and no epoch is reused.
 ///
 /// # Errors
-/// When it cannot be written.
+///
+/// If the store cannot be written.
 pub async fn seed(
     me: ReplicaId,
     addr: String,
@@ -55,7 +58,7 @@ pub async fn seed(
     let mut batch = Batch::default();
     batch.put(keys::WANTED.to_vec(), codec::encode_wanted(&wanted));
     store.write(Tree::Catalog, batch).await?;
-    // Its sync takes along all that was written before.
+    // Saving the vote also syncs all earlier writes.
     let vote = Vote { leader_id: leader_id_std::LeaderId { term: TERM, voted_for: me }, committed: false };
     log.save_vote(&vote).await.map_err(failed)
 }

@@ -19,21 +19,21 @@ use crate::transport::error::InboundError;
 use crate::transport::validate::TERM_STEP_MAX;
 use crate::types::{TypeConfig, Vote};
 
-/// Where so many say what it had, one of them may lie, and the highest word does not count.
+/// With at least this many reports, the highest is ignored to tolerate one faulty peer.
 const WITNESSES: usize = 3;
 
-/// The part that a replica takes.
+/// How far a replica may participate in Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
-    /// None: it does not know yet what the others remember.
+    /// Not at all: it is still asking its peers for its last known state.
     None,
-    /// It follows, and has no vote.
+    /// It accepts entries but does not vote.
     Follows,
-    /// All of it.
+    /// It accepts entries and votes.
     Votes,
 }
 
-/// The part that one replica takes. Clones share it.
+/// One replica's voting restrictions. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct VoteGuard {
     me: ReplicaId,
@@ -43,11 +43,11 @@ pub(crate) struct VoteGuard {
 #[derive(Debug)]
 struct State {
     part: Part,
-    /// It has no vote, whatever part it takes besides.
+    /// The replica was left behind and may not vote, regardless of `part`.
     is_out: bool,
-    /// Somebody put its directory there: it may be of any time.
+    /// The data directory is a copy of unknown age.
     is_copied: bool,
-    /// What each of the others remembers of this replica, and the last entry that it has itself.
+    /// For each peer: this replica's state as the peer remembers it, and the peer's own last entry.
     said: BTreeMap<ReplicaId, (DurableState, (u64, u64))>,
 }
 
@@ -57,12 +57,13 @@ impl State {
     }
 
     fn had(&self) -> DurableState {
-        // Not their terms: all may have been copied, and whoever has the most entries has to be able to lead.
+        // Ignore the peers' own terms: if all directories were copied, the longest log must still be electable.
         let last = self.most(|(had, last)| if self.is_copied { had.last.max(*last) } else { had.last });
         DurableState { term: self.most(|(had, _)| had.term), last }
     }
 
-    /// The highest of what they say, but for one that may lie. What this replica helped to commit as many others have as say so here.
+    /// The highest reported value, or the second highest given `WITNESSES` reports. In a cluster that large, every
+    /// entry that this replica helped to commit is on at least two peers.
     fn most<T: Ord + Default + Copy>(&self, of: impl Fn(&(DurableState, (u64, u64))) -> T) -> T {
         let mut all: Vec<T> = self.said.values().map(of).collect();
         all.sort_unstable_by(|a, b| b.cmp(a));
@@ -71,50 +72,49 @@ impl State {
 }
 
 impl VoteGuard {
-    /// Of replica `me`, which has just started.
     pub(crate) fn new(me: ReplicaId, part: Part) -> Self {
         let state = State { part, is_out: false, is_copied: false, said: BTreeMap::new() };
         Self { me, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The part that it takes.
     pub(crate) fn part(&self) -> Part {
         self.state().part()
     }
 
-    /// The group went on without what it has: it has no vote any more.
+    /// Permanently disables voting, because the cluster continued without entries committed here.
     pub(crate) fn keep_out(&self) {
         self.state().is_out = true;
     }
 
-    /// Its directory was copied to where it is.
+    /// Marks the data directory as a copy.
     pub(crate) fn is_copied(&self) {
         self.state().is_copied = true;
     }
 
-    /// It takes that part from now on.
+    /// Sets the level of participation.
     pub(crate) fn take(&self, part: Part) {
         self.state().part = part;
     }
 
-    /// A member, whose last entry is `last`, remembers that this replica, which has `own`, had that.
+    /// Records that peer `by`, whose log ends at `last`, remembers this replica at `had`. Ignores a term that is
+    /// implausibly far ahead of `own`.
     pub(crate) fn remembered(&self, by: ReplicaId, had: DurableState, last: (u64, u64), own: DurableState) {
         if had.term <= own.term.saturating_add(TERM_STEP_MAX) {
             self.state().said.insert(by, (had, last));
         }
     }
 
-    /// It has all that it had.
+    /// Discards the peers' reports once this replica has caught up.
     pub(crate) fn is_whole(&self) {
         self.state().said.clear();
     }
 
-    /// What a replica that has `own` lacks of what it had.
+    /// The state that peers remember, if `own` is behind it.
     pub(crate) fn lacks(&self, own: DurableState) -> Option<DurableState> {
         Some(self.state().had()).filter(|had| !had.is_in(own))
     }
 
-    /// Whether a replica that has `own` takes what a leader of that term says; else the vote that it gave to another one.
+    /// Checks whether to accept a leader of `term`. The inner error is the higher vote with which to reject it.
     pub(crate) fn follows(&self, term: u64, own: DurableState) -> Result<Result<(), Vote>, InboundError> {
         if self.part() == Part::None {
             return Err(InboundError::Returning("it is requesting its last known log position from its peers".into()));
@@ -125,7 +125,7 @@ impl VoteGuard {
         })
     }
 
-    /// Whether Raft decides about a candidate; else the vote that stands against it.
+    /// Checks whether to pass a vote request to Raft. The inner error is the vote with which to deny it.
     pub(crate) fn votes(
         &self,
         request: &VoteRequest<TypeConfig>,
@@ -139,7 +139,7 @@ impl VoteGuard {
         let Some(had) = self.lacks(own) else { return Ok(Ok(())) };
         let may_have_voted = own.term < had.term && request.vote.leader_id.term <= had.term;
         let last = request.last_log_id.map_or((0, 0), |last| (last.leader_id.term, last.index));
-        // Word of what it had is a moment old: what it acknowledged since then is with one of the others.
+        // Reports lag, so also require the peers' last entries, which this replica may have acknowledged since.
         let lacks_it_too = last < had.last.max(self.state().most(|(_, last)| *last));
         Ok(match may_have_voted || lacks_it_too {
             true => Err(Vote::new(had.term.max(own.term), self.me)),
@@ -147,12 +147,12 @@ impl VoteGuard {
         })
     }
 
-    /// Whether it may lead.
+    /// Whether this replica may campaign.
     pub(crate) fn may_stand(&self, own: DurableState) -> bool {
         self.part() == Part::Votes && self.lacks(own).is_none()
     }
 
-    /// The term of its stored vote, if its word counts.
+    /// Returns the stored term `own` if it can be trusted for the ReadIndex fast path.
     pub(crate) fn vouches(&self, own: Option<u64>) -> Option<u64> {
         let state = self.state();
         own.filter(|own| state.part() == Part::Votes && *own >= state.had().term)

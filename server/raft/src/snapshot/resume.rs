@@ -9,17 +9,17 @@ use tokio::time::Instant;
 use unum_common::scratch_file::ScratchFile;
 use unum_proto::model::ReplicaId;
 
-/// How long what came so far stays.
+/// How long a partial snapshot is kept without progress.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 
-/// Whose bytes they are: other ones with the same number are another member's.
+/// Identifies a snapshot file. It includes the sender, because content ids are not unique across members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Source {
     pub from: ReplicaId,
     pub content: u64,
 }
 
-/// What came of one raft snapshot. Clones share it.
+/// At most one partially received snapshot. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PartialSnapshot(Arc<Mutex<Option<Part>>>);
 
@@ -32,46 +32,46 @@ struct Part {
 }
 
 impl PartialSnapshot {
-    /// How much is here of it.
+    /// The number of bytes received from `source`.
     pub(crate) fn bytes_of(&self, source: Source) -> u64 {
         self.lock().as_ref().filter(|part| part.source == source).map_or(0, |part| part.bytes)
     }
 
-    /// The file that goes on after so many bytes; none if there is no such one.
+    /// Returns the partial file if it is from `source` and exactly `bytes` were received.
     pub(crate) fn resume(&self, source: Source, bytes: u64) -> io::Result<Option<ScratchFile>> {
         let part = self.lock();
         let Some(part) = part.as_ref().filter(|part| part.source == source && part.bytes == bytes) else {
             return Ok(None);
         };
-        // What was written after the last piece that counts.
+        // Discard data written after the last recorded chunk.
         part.file.set_len(bytes)?;
         Ok(Some(part.file.try_clone()?))
     }
 
-    /// Another one begins, in that file.
+    /// Starts a new transfer into `file`, discarding any previous one.
     pub(crate) fn begin(&self, source: Source, file: &ScratchFile) -> io::Result<()> {
         *self.lock() = Some(Part { source, bytes: 0, file: file.try_clone()?, at: Instant::now() });
         Ok(())
     }
 
-    /// So many bytes are in its file.
+    /// Records the total bytes received and resets the expiry time.
     pub(crate) fn has(&self, bytes: u64) {
         if let Some(part) = self.lock().as_mut() {
             (part.bytes, part.at) = (bytes, Instant::now());
         }
     }
 
-    /// It has arrived, or is of no use.
+    /// Discards the partial snapshot.
     pub(crate) fn clear(&self) {
         *self.lock() = None;
     }
 
-    /// Forgets it when nobody goes on with it.
+    /// Spawns a task that discards the partial snapshot when it expires.
     pub(crate) fn forget_later(&self) {
         let kept = self.clone();
         tokio::spawn(async move {
             loop {
-                // What comes meanwhile moves its time.
+                // Each new chunk extends the deadline.
                 let Some(until) = kept.lock().as_ref().map(|part| part.at + KEPT_FOR) else { return };
                 tokio::time::sleep_until(until).await;
                 drop(kept.lock().take_if(|part| part.at.elapsed() >= KEPT_FOR));

@@ -15,16 +15,16 @@ use super::channels::{Channels, Purpose, To};
 use super::peer_client::{PeerError, in_time};
 use super::roster::Member;
 
-/// A group that is being founded.
+/// A request to bootstrap a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Founding {
-    /// The id that was drawn for it.
+    /// The new cluster's random id.
     pub cluster_id: ClusterId,
-    /// Who founds it.
+    /// The replica that coordinates the bootstrap.
     pub by: ReplicaId,
-    /// The first voters, as that one knows them.
+    /// The initial voters, according to the coordinator.
     pub founders: BTreeMap<ReplicaId, String>,
-    /// The group is there.
+    /// Whether the bootstrap has completed.
     pub is_founded: bool,
 }
 
@@ -56,21 +56,21 @@ fn not_reached(addr: &str, error: &tonic::transport::Error) -> PeerError {
     PeerError::NotReached(format!("{addr}: {error}"))
 }
 
-/// What a founder asks the others.
+/// The client for RPCs between initial members.
 #[derive(Debug, Clone)]
 pub struct FounderClient {
     channels: Channels,
-    /// Those to whoever is at an address.
+    /// Cached channels that accept any replica id.
     by_address: Arc<Mutex<HashMap<String, Channel>>>,
 }
 
 impl FounderClient {
-    /// Over those connections.
+    /// Creates a client that uses `channels`.
     pub fn new(channels: Channels) -> Self {
         Self { channels, by_address: Arc::default() }
     }
 
-    /// How whichever replica is at that address sees its group, if it has one: a founder may have been replaced by another one there.
+    /// The status of whichever replica is at `addr`, which may have replaced the initial member there.
     pub async fn status(&self, addr: &str, timeout: Duration) -> Result<ReplicaStatus, PeerError> {
         let mut client = AdminClient::new(self.whoever_is_at(addr).map_err(|e| not_reached(addr, &e))?);
         let reply = in_time(addr, timeout, client.status(wire::StatusRequest {})).await?;
@@ -87,8 +87,7 @@ impl FounderClient {
         Ok(channel)
     }
 
-    /// Asks that replica to take part in a founding, or tells it that the group is there. Returns the highest feature
-    /// level that it supports.
+    /// Asks a replica to join a bootstrap, or announces its completion. Returns the replica's highest feature level.
     pub async fn found(&self, to: To<'_>, founding: &Founding, timeout: Duration) -> Result<FeatureLevel, PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader).map_err(|e| not_reached(to.addr, &e))?;
         let mut client = FoundingClient::new(channel.0);

@@ -31,12 +31,12 @@ pub enum Purpose {
     Log,
     /// Raft snapshots and history files.
     Snapshot,
-    /// What replicas ask each other besides: ReadIndex, relayed pushes and proposals, progress, KILL.
+    /// All other RPCs: ReadIndex, forwarded pushes and proposals, progress reports and `KILL`.
     Leader,
 }
 
 impl Purpose {
-    /// How long a connection may be silent to a ping, which waits behind all that is on its way.
+    /// How long to wait for a ping reply. Pings queue behind data, so bulk transfers need longer.
     fn keepalive_timeout(self) -> Duration {
         match self {
             Self::Heartbeat | Self::Log | Self::Leader => Duration::from_secs(2),
@@ -45,10 +45,10 @@ impl Purpose {
     }
 }
 
-/// A replica, and where it is as far as the caller knows.
+/// An RPC destination: a replica and its last known address.
 #[derive(Debug, Clone, Copy)]
 pub struct To<'a> {
-    /// Which.
+    /// The replica's id.
     pub replica: ReplicaId,
     /// `host:port`
     pub addr: &'a str,
@@ -59,8 +59,8 @@ pub struct To<'a> {
 pub struct Channels {
     shared: Arc<Mutex<Shared>>,
     dialer: Dialer,
-    /// Where all connections run, whoever asks first. A query does, on a runtime that has no sockets and that hostile
-    /// queries may hold up: a connection made there was dead for good.
+    /// The runtime for all connections. The first caller may be a query, whose runtime has no I/O driver and can be
+    /// stalled by expensive queries. A channel created there would never work.
     runtime: Handle,
 }
 
@@ -71,17 +71,17 @@ struct Shared {
     channels: HashMap<(ReplicaId, Purpose), (String, Channel)>,
 }
 
-/// Where a replica may be.
+/// A replica's candidate addresses.
 #[derive(Debug, Default)]
 struct Places {
-    /// What the group said last.
+    /// The latest address from the membership.
     told: Option<String>,
-    /// The one that is tried first stands last.
+    /// In ascending order of preference.
     all: Vec<String>,
 }
 
 impl Places {
-    /// The group has the replica there. It says so all the time: only what is new counts, and whether it was.
+    /// Prefers the membership's address if it has changed, and returns whether it has. Repeated calls keep the order.
     fn told(&mut self, addr: &str) -> bool {
         if self.told.as_deref() == Some(addr) {
             return false;
@@ -94,21 +94,21 @@ impl Places {
         true
     }
 
-    /// It may be there: what the group says goes before it.
+    /// Adds a fallback address with the lowest preference.
     fn hinted(&mut self, addr: &str) {
         if self.all.iter().all(|known| known != addr) && self.all.len() < ADDRESSES_MAX {
             self.all.insert(0, addr.to_owned());
         }
     }
 
-    /// Somebody else is there.
+    /// Demotes the preferred address after a different server answered there.
     fn is_not_at(&mut self, addr: &str) {
         if self.all.last().is_some_and(|first| first == addr) {
             self.all.rotate_right(1);
         }
     }
 
-    /// All but one, in the order in which they are tried.
+    /// All addresses except `than`, most preferred first.
     fn others(&self, than: &str) -> Vec<String> {
         self.all.iter().rev().filter(|known| *known != than).cloned().collect()
     }
@@ -125,12 +125,12 @@ impl Channels {
         &self.runtime
     }
 
-    /// No connections yet. They will run on that runtime, and both sides will show who they are if there are certificates.
+    /// Creates an empty pool whose connections run on `runtime`, with mutual TLS if `certificates` is set.
     pub fn on(runtime: Handle, certificates: Option<Certificates>) -> Self {
         Self { shared: Arc::default(), dialer: Dialer { certificates }, runtime }
     }
 
-    /// A client on the connection for that purpose, and where it goes. Does not wait for the connection.
+    /// Returns a client for `purpose` and its target address. Connects lazily.
     pub fn client(
         &self,
         to: To<'_>,
@@ -143,7 +143,7 @@ impl Channels {
         Ok((client, addr))
     }
 
-    /// The connection for that purpose, and where it goes. Does not wait for it.
+    /// Returns the channel for `purpose` and its target address. Connects lazily.
     pub fn channel(&self, to: To<'_>, purpose: Purpose) -> Result<(Channel, String), tonic::transport::Error> {
         let mut shared = self.shared();
         let Shared { places, channels } = &mut *shared;
@@ -175,26 +175,25 @@ impl Channels {
         self.dialer.channel((None, addr), (timeout, Purpose::Leader.keepalive_timeout()), |_| Vec::new())
     }
 
-    /// The group has a replica at that address.
+    /// Records a replica's address from the membership.
     pub fn told(&self, member: To<'_>) {
         if self.shared().places.entry(member.replica).or_default().told(member.addr) {
-            // Followers speak to each other when there is no leader: too late to find out where they are.
+            // Resolve it now. Followers first contact each other in an election, when a DNS lookup is too slow.
             self.runtime.spawn(resolver::learn(member.addr.to_owned()));
         }
     }
 
-    /// A replica may be at that address, as an operator says.
+    /// Adds an operator-supplied fallback address.
     pub fn hinted(&self, member: To<'_>) {
         self.shared().places.entry(member.replica).or_default().hinted(member.addr);
     }
 
-    /// Somebody else answered there for it.
+    /// Records that a different server answered at `addr`.
     pub fn is_not_at(&self, replica: ReplicaId, addr: &str) {
         self.shared().places.entry(replica).or_default().is_not_at(addr);
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        // Every critical section leaves the fields consistent, also when it panics.
         self.shared.lock()
     }
 }
@@ -211,7 +210,7 @@ mod tests {
         places.hinted("b:1");
         assert_eq!(places.all, ["b:1", "new:1", "a:1"]);
         assert_eq!(places.others("a:1"), ["new:1", "b:1"]);
-        // Another one has its address by now, and the group goes on saying the old one.
+        // Another server has taken the address, but the membership still lists it.
         places.is_not_at("a:1");
         places.told("a:1");
         assert_eq!(places.all, ["a:1", "b:1", "new:1"]);

@@ -16,10 +16,9 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Makes connections.
 #[derive(Debug, Clone)]
 pub(super) struct Dialer {
-    /// Both sides show who they are, if there are any.
+    /// Enables mutual TLS.
     pub certificates: Option<Certificates>,
 }
 

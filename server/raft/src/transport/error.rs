@@ -9,34 +9,34 @@ use crate::membership::eviction::Stop;
 /// Why a message is not handled.
 #[derive(Debug, thiserror::Error)]
 pub enum InboundError {
-    /// It is meant for somebody else.
+    /// The message is addressed to another replica or cluster.
     #[error("{0}")]
     Misdirected(String),
-    /// It comes from nobody whom this replica knows as a member.
+    /// The sender is not a known member.
     #[error(
         "replica {0} is not a known cluster member; if it was added while this replica was offline, it is accepted \
          once other members confirm it"
     )]
     Stranger(ReplicaId),
-    /// Its sender does not say that it is who it says.
+    /// The sender's identity could not be confirmed at its registered address.
     #[error("cannot verify that replica {0} sent the message: {1}")]
     Unconfirmed(ReplicaId, String),
-    /// It says what cannot be.
+    /// The message violates the protocol.
     #[error("invalid peer message: {0}")]
     Untrue(#[from] InvalidMessage),
-    /// The sender or this replica has another data directory than it once had.
+    /// The store id of the sender or of this replica has changed.
     #[error(transparent)]
     Wiped(Stop),
     /// The sender belongs to the cluster that this one was recovered from.
     #[error(transparent)]
     Superseded(Stop),
-    /// This replica came back, and does not take part in that yet.
+    /// Rollback protection does not yet allow this replica to handle the message.
     #[error("the replica is still rejoining: {0}")]
     Returning(String),
-    /// It cannot be read.
+    /// The message cannot be decoded.
     #[error(transparent)]
     Codec(#[from] CodecError),
-    /// A raft snapshot that is not whole.
+    /// A Raft snapshot could not be received or is invalid.
     #[error("raft snapshot: {0}")]
     Snapshot(String),
     /// Raft has stopped.

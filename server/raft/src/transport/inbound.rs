@@ -32,13 +32,13 @@ use crate::snapshot::resume::PartialSnapshot;
 use crate::state_machine::Raft;
 use crate::types::{LogId, ReadIndex, TypeConfig, Vote};
 
-/// How long a member may take to say that a data directory is its own: when a group starts, one speaks before it serves.
+/// How long a member has to confirm its store id. At startup, a member sends messages before it serves requests.
 const MEET_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a leader waits that sends what contradicts this replica.
+/// Delays the rejection of entries that conflict with committed ones, to throttle the leader's retries.
 const CONTRADICTED_PAUSE: Duration = Duration::from_millis(200);
 
-/// Hands messages to Raft, those that can be true and come from a member.
+/// Checks the sender and content of peer messages, then passes them to Raft.
 #[derive(Clone)]
 pub struct Inbound {
     pub(super) raft: Raft,
@@ -46,7 +46,7 @@ pub struct Inbound {
     /// One raft snapshot at a time: each takes a file, and the memory of a state.
     pub(super) receiving: Arc<Semaphore>,
     pub(super) partial: PartialSnapshot,
-    /// When the leader spoke last.
+    /// When the leader last sent entries or a heartbeat.
     heard: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -56,25 +56,20 @@ impl std::fmt::Debug for Inbound {
     }
 }
 
-/// What messages are held against, besides Raft itself.
+/// The local state against which messages are validated.
 #[derive(Clone)]
 pub(crate) struct Known {
     pub cluster_id: ClusterId,
-    /// This replica.
     pub me: ReplicaId,
-    /// Members.
     pub roster: Roster,
-    /// Data directories of members.
+    /// The members' store ids.
     pub peers: Peers,
-    /// Whom leaders let lead in their place.
+    /// The latest announced leadership transfer.
     pub transfers: Transfers,
-    /// The others.
     pub peer_client: PeerClient,
-    /// What this replica has promised.
     pub stored_vote: StoredVote,
-    /// Its log.
     pub logged_terms: LoggedTerms,
-    /// Whether this replica takes part.
+    /// Restricts participation after a possible rollback.
     pub standing: VoteGuard,
     /// Where raft snapshots are written while they are received.
     pub scratch: PathBuf,
@@ -86,13 +81,13 @@ impl Inbound {
         Self { raft, known, receiving, partial: PartialSnapshot::default(), heard: Arc::default() }
     }
 
-    /// Whether the leader has spoken within that time.
+    /// Whether the leader has sent entries or a heartbeat in the last `within`.
     pub(crate) fn hears_leader(&self, within: Duration) -> bool {
         let heard = *self.heard.lock();
         heard.is_some_and(|at| at.elapsed() < within)
     }
 
-    /// Refuses what comes from another cluster.
+    /// Rejects messages from another cluster, and fences the cluster that this one replaced.
     pub fn check_cluster(&self, cluster_id: u64) -> Result<(), InboundError> {
         if cluster_id == self.known.cluster_id.get() {
             return Ok(());
@@ -109,7 +104,7 @@ impl Inbound {
         )))
     }
 
-    /// Refuses what is meant for another replica.
+    /// Rejects messages addressed to another replica.
     pub fn check_me(&self, to: ReplicaId) -> Result<(), InboundError> {
         match self.known.me {
             me if me == to => Ok(()),
@@ -119,7 +114,7 @@ impl Inbound {
         }
     }
 
-    /// Reads a message of Raft, if its sender is a member and means this very replica.
+    /// Decodes a Raft message after checking its cluster, sender, recipient and store ids.
     pub(super) async fn open<T: Message>(&self, message: &RaftMessage) -> Result<(ReplicaId, T), InboundError> {
         self.check_cluster(message.cluster_id)?;
         self.check_me(message.to.into())?;
@@ -135,7 +130,7 @@ impl Inbound {
         Ok((from, codec::decode(&message.body)?))
     }
 
-    /// The term of its vote; none where it is on its way in and has no log that it could have been in.
+    /// The term of the stored vote, or `None` while this replica is joining and its log has no membership.
     pub(super) fn known_term(&self) -> Option<u64> {
         self.known
             .stored_vote
@@ -144,13 +139,13 @@ impl Inbound {
             .filter(|_| !self.known.roster.members().is_empty())
     }
 
-    /// Whether that replica leads, as this one has taken down.
+    /// Whether the stored vote recognizes `leader` as elected.
     fn follows(&self, leader: ReplicaId) -> bool {
         self.known.stored_vote.vote().is_some_and(|vote| vote.committed && vote.leader_id.voted_for == leader)
     }
 
-    /// Takes note of a member's data directory. One that is new here is asked for at the member's own address: the first who says
-    /// one is believed for good.
+    /// Checks a member's store id. The first id is recorded permanently, so it is confirmed at the member's own
+    /// address.
     pub async fn meet(&self, member: ReplicaId, store: StoreId) -> Result<(), InboundError> {
         let Known { peers, roster, peer_client, .. } = &self.known;
         if peers.store_of(member).is_none() {
@@ -175,16 +170,16 @@ impl Inbound {
         Ok(OwnsReply { owns, process })
     }
 
-    /// What this replica has on its disk.
+    /// This replica's current term and last log entry.
     pub(crate) fn has(&self) -> DurableState {
         DurableState { term: self.promised().0, last: self.known.logged_terms.last() }
     }
 
-    /// Whether a replica that has that has another entry where one is committed here.
+    /// Whether a peer's committed position `had` conflicts with the entries committed here.
     pub(crate) fn contradicts(&self, had: DurableState) -> bool {
         let Some(committed) = self.last_committed().filter(|_| had != DurableState::default()) else { return false };
         let last = log_id(had.last.0, had.last.1);
-        // What is committed later is of no older term.
+        // A later committed entry cannot have an earlier term.
         (last.index > committed.index && last < committed)
             || self.known.logged_terms.contradicted_by(std::iter::once(last), committed).is_some()
     }
@@ -210,14 +205,14 @@ impl Inbound {
         self.known.logged_terms.fingerprint(log_id(read.term, read.index))
     }
 
-    /// Whom it voted for last, or follows, and in which term.
+    /// The current term, and the replica that this one voted for or follows in it.
     pub fn promised(&self) -> (u64, ReplicaId) {
         self.known.stored_vote.vote().map_or((0, 0.into()), |vote| (vote.leader_id.term, vote.leader_id.voted_for))
     }
 
-    /// Holds the claim to lead against what this replica knows, and others do.
+    /// Verifies a claim to lead a new term against the membership and the other voters.
     pub(super) async fn check_leader(&self, from: ReplicaId, vote: &Vote) -> Result<(), InboundError> {
-        // This replica follows it, or has voted for it. What is older Raft refuses itself.
+        // Only a new term needs confirmation. Raft itself checks the others against the stored vote.
         if vote.leader_id.term <= self.promised().0 {
             return Ok(());
         }
@@ -274,14 +269,14 @@ impl Inbound {
         })
     }
 
-    /// Log entries or a heartbeat.
+    /// Handles AppendEntries, including heartbeats. Never lets a leader overwrite committed entries.
     pub async fn append_entries(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
         let (from, request) = self.open::<AppendEntriesRequest<TypeConfig>>(&message).await?;
         if let Err(higher) = self.known.standing.follows(request.vote.leader_id.term, self.has())? {
             return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::HigherVote(higher)));
         }
         validate::append(&request, from, self.known_term())?;
-        // A leader of before, whose entries may have been replaced, hears of the new one from Raft.
+        // A deposed leader may legitimately have conflicting entries. Raft replies to it with the newer vote.
         let is_old = request.vote.leader_id.term < self.promised().0;
         if let Some(committed) = self.last_committed().filter(|_| !is_old) {
             let ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
@@ -291,17 +286,17 @@ impl Inbound {
             let fingerprints = message.fingerprints.iter().map(|sent| Fingerprint::from(*sent)).chain(resent);
             let forked = fingerprints.filter(|sent| log.is_forked_at(*sent)).map(|sent| sent.id).min();
             if let Some(wrong) = log.contradicted_by(ids, committed).into_iter().chain(forked).min() {
-                // What only this replica has stays, whatever else such a leader sends. Whether the group went on without it, most of the others
-                // have to say.
+                // Keep our committed entries, which may be the only copy. A majority of peers must confirm that the
+                // cluster continued without them.
                 let is_elected = self.check_leader(from, &request.vote).await.is_ok();
                 let term = request.vote.leader_id.term;
                 if is_elected && (forked.is_some() || term > self.promised().0 || self.follows(from)) {
                     self.known.peers.differs_from(wrong.index, term).await;
-                    // So the leader looks further back, until it is known from where on the two differ.
+                    // Make the leader backtrack, which reveals the first index at which the logs differ.
                     if request.prev_log_id == Some(wrong) {
                         return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::Conflict));
                     }
-                    // It tries again at once.
+                    // The leader retries immediately, so slow it down.
                     tokio::time::sleep(CONTRADICTED_PAUSE).await;
                 }
                 return Err(InvalidMessage(format!("log entry {wrong} conflicts with a committed entry")).into());
@@ -314,19 +309,19 @@ impl Inbound {
         self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.append_entries(request).await }).await)
     }
 
-    /// A candidate's request.
+    /// Handles RequestVote.
     pub async fn vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
         let mut request = self.open_candidacy(&message).await?;
         if let Err(given) = self.known.standing.votes(&request, self.has())? {
             return self.reply(Ok::<_, String>(self.denied(given)));
         }
-        // It goes before the lease, so that the leader has to have said so.
+        // A transfer overrides the leader's lease, so honor the flag only if the leader announced it.
         request.leadership_transfer =
             request.leadership_transfer && self.known.transfers.has_sent(request.vote.leader_id.voted_for).await;
         self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.vote(request).await }).await)
     }
 
-    /// A candidate that asks before it stands.
+    /// Handles a pre-vote, with which a candidate checks that it could win before it increments its term.
     pub async fn pre_vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
         let request = self.open_candidacy(&message).await?;
         if let Err(given) = self.known.standing.votes(&request, self.has())? {
@@ -346,11 +341,11 @@ impl Inbound {
         Ok(request)
     }
 
-    /// The leader asks this replica to take over, or to let another do so.
+    /// Handles the leader's announcement of a transfer to this or another replica.
     pub async fn transfer_leader(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
         let (from, request) = self.open::<TransferLeaderRequest<TypeConfig>>(&message).await?;
         validate::transfer(&request, from, self.known_term())?;
-        // Whoever is asked to lead stands whatever its clock says.
+        // The target would campaign immediately, even with its election timer disabled.
         if *request.to_node_id() == self.known.me && !self.known.standing.may_stand(self.has()) {
             return Err(InboundError::Returning("it cannot become leader until it has caught up".into()));
         }

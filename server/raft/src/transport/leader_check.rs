@@ -21,26 +21,26 @@ use super::peer_client::PeerClient;
 use super::roster::Member;
 use crate::types::Vote;
 
-/// How long word of a transfer counts: an election, and more.
+/// How long a transfer announcement stays valid: longer than an election.
 const TRANSFER_COUNTS: Duration = Duration::from_secs(2);
 
-/// How long a candidate that says the leader sent it may be ahead of the leader's own word.
+/// How long to wait for the announcement if the candidate's vote request arrives first.
 const TRANSFER_WAIT: Duration = Duration::from_millis(100);
 
-/// How long the others have to say whom they voted for.
+/// The timeout for asking a peer how it voted.
 const WITNESS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Whom a leader wants to lead in its place. Clones share it.
+/// The target of the latest leadership transfer. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Transfers(Arc<watch::Sender<Option<(ReplicaId, Instant)>>>);
 
 impl Transfers {
-    /// The leader lets another replica lead.
+    /// Records the leader's announcement of a transfer.
     pub fn transferred(&self, to: ReplicaId) {
         self.0.send_replace(Some((to, Instant::now())));
     }
 
-    /// Whether the leader sent this candidate. Its own word may come a moment later.
+    /// Whether the leader announced a transfer to `candidate`. Waits briefly for the announcement.
     pub async fn has_sent(&self, candidate: ReplicaId) -> bool {
         let mut transfer = self.0.subscribe();
         let is_it = |transfer: &Option<(ReplicaId, Instant)>| {
@@ -50,8 +50,8 @@ impl Transfers {
     }
 }
 
-/// Asks a leader whether it was elected, and the other voters: false where too many say that they did not vote for it. `votes_here` is
-/// whether this replica, which did not, has a vote.
+/// Whether the claimant confirms its claim and could have won a quorum, given the other voters' replies. `votes_here`
+/// tells whether this replica, which did not vote for it, is a voter.
 pub(crate) async fn is_elected(
     claimed: &Vote,
     at: To<'_>,
@@ -69,13 +69,13 @@ pub(crate) async fn is_elected(
     let can_be = async {
         let asked = voters.iter().map(|other| peer_client.promised(other.to(), WITNESS_TIMEOUT));
         let mut answers: FuturesUnordered<_> = asked.collect();
-        // Its own vote, with those that it has, and with those that it may have.
+        // Confirmed and possible votes, both including the claimant's own.
         let (mut has, mut may_have) = (1, 1 + voters.len());
         while has < majority && may_have >= majority {
             match answers.next().await {
                 Some(Ok(promised)) if promised == claimed => has += 1,
                 Some(Ok(_)) => may_have -= 1,
-                // Who does not answer may have voted for it.
+                // An unreachable voter remains a possible vote.
                 Some(Err(error)) => tracing::debug!(%error, "cannot confirm the election with a peer"),
                 None => break,
             }

@@ -37,5 +37,5 @@ pub use network::Network;
 pub use peer_client::{Kill, PeerClient, PeerError, Report, ReportAnswer, stores_from_wire, stores_to_wire};
 pub use store_ids::{Peers, wiped};
 
-/// Bytes of one message between replicas: one read of the log (1 MiB), or one entry beyond it, with room for both.
+/// The size limit of a peer message. It has room for one replication read (1 MiB) plus the largest entry.
 pub const REPLICA_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -35,13 +35,13 @@ type RpcError = RPCError<TypeConfig>;
 /// How long a follower may take to write one message's entries: some disk stalls of 100 ms in a row.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long the receiver of a raft snapshot may take nothing of it, or take to install it. All of it has no time of its own.
+/// How long a snapshot transfer or its installation may go without progress. There is no overall timeout.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long it may take to say how much it has.
+/// The timeout for asking the receiver where to resume a transfer.
 const RECEIVED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Data of one piece of a raft snapshot: what a narrow link loses when it breaks.
+/// The chunk size of a snapshot transfer, which bounds the data resent after an interruption.
 const SNAPSHOT_PIECE_BYTES: usize = 64 * 1024;
 
 /// Makes the clients to other replicas.
@@ -57,7 +57,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Clients of replica `me` of that cluster.
+    /// Creates the client factory for replica `me`.
     pub fn new(
         cluster_id: ClusterId,
         me: ReplicaId,
@@ -96,7 +96,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub struct Peer {
     network: Network,
     target: ReplicaId,
-    /// Where it was when this was made.
+    /// The target's address when this client was created.
     addr: String,
     purpose: Purpose,
 }
@@ -114,7 +114,7 @@ impl Peer {
         }
     }
 
-    /// A client, and where it goes.
+    /// Returns a client and its target address.
     fn client(&self) -> Result<(ReplicaClient<Channel>, String), RpcError> {
         // It may have been elected before it learned this. Its heartbeats would keep the others from electing a leader.
         if self.network.peers.contradicted_from().is_some() {
@@ -145,19 +145,19 @@ impl Peer {
     }
 
     async fn decode<A: Message>(&self, reply: RaftMessage) -> Result<A, RpcError> {
-        // An answer of a wiped replica counts for nothing.
+        // Reject replies from a wiped replica.
         if let Some(from_store) = StoreId::from_u64(reply.from_store) {
             self.network.peers.admit(self.target, from_store).await.map_err(Unreachable::from_string)?;
         }
         codec::decode(&reply.body).map_err(|e| NetworkError::from_string(e).into())
     }
 
-    /// Whether a vote that answers one can be there: Raft keeps the highest that it hears of.
+    /// Rejects an implausible term in a reply, because Raft would adopt it permanently.
     fn check_vote(&self, sent: &Vote, answered: &Vote) -> Result<(), RpcError> {
         validate::vote(answered, Some(sent.leader_id.term)).map_err(|untrue| self.untrue(untrue.to_string()))
     }
 
-    /// How much the target has of a raft snapshot that broke off.
+    /// The number of bytes that the target kept from an interrupted snapshot transfer.
     async fn received(&self, client: &mut ReplicaClient<Channel>, content: u64, at: &str) -> Result<u64, RpcError> {
         let (cluster_id, from) = (self.network.cluster_id.get(), self.network.me.into());
         let asked = client.received(ReceivedRequest { cluster_id, content, from });
@@ -183,7 +183,7 @@ impl Peer {
         if status.code() == tonic::Code::NotFound {
             self.network.channels.is_not_at(self.target, at);
         }
-        // The receiver says so of this replica, or of itself.
+        // The notice may concern this replica or the receiver; `told` ignores the latter.
         if let Some(stop) = stop::from_status(&status) {
             self.network.peers.told(self.target, stop);
         }
@@ -263,7 +263,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let (mut client, at) = self.client()?;
         let content = snapshot.snapshot.content;
         let from = self.received(&mut client, content.id(), &at).await?.min(content.bytes());
-        // The log after it stays until the receiver has it.
+        // Pin the log that the receiver will need after the snapshot.
         let transfer = self.network.sending.begin(snapshot.meta.last_log_id.map_or(0, |last| last.index));
         let taken = Arc::new(AtomicU64::new(0));
         let pieces = pieces(self.message(&(vote, snapshot.meta)), content, from, Arc::clone(&taken));
@@ -290,7 +290,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<openraft::raft::TransferLeaderResponse<TypeConfig>, RpcError> {
-        // What it lets another one do, it has to bear itself.
+        // Record the transfer here too, so that this replica honors the target's vote request.
         self.network.transfers.transferred(*request.to_node_id());
         self.call(RPCTypes::TransferLeader, option.hard_ttl(), &request, |mut client, message| async move {
             client.transfer_leader(message).await
@@ -299,7 +299,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 }
 
-/// Returns when nothing was taken for a while: the link may be as narrow as it is.
+/// Returns once the chunk counter has not advanced for `STALL_TIMEOUT`. A slow link alone does not trigger this.
 async fn stalls(taken: &AtomicU64) {
     let mut before = None;
     loop {
@@ -311,8 +311,8 @@ async fn stalls(taken: &AtomicU64) {
     }
 }
 
-/// The message, then the data from there on in pieces with their checksums. One that cannot be read ends the stream, and the receiver finds
-/// that something is missing.
+/// Streams the header, then checksummed chunks from offset `from`. A read error ends the stream early, which the
+/// receiver detects.
 fn pieces(
     message: RaftMessage,
     content: Arc<Content>,

@@ -24,44 +24,44 @@ use crate::membership::eviction::Stop;
 use crate::recovery::durable_state::DurableState;
 use crate::types::ReadIndex;
 
-/// What a replica tells the leader of itself.
+/// A replica's periodic report to a peer, usually the leader.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// How far it is.
+    /// The sender's replication progress and health.
     pub progress: Progress,
-    /// The data directory of each replica, as far as it knows.
+    /// The store ids that the sender knows.
     pub stores: Vec<(ReplicaId, StoreId)>,
-    /// Where the others reach it, if its operator said so.
+    /// The sender's advertised address, if the membership may need updating.
     pub addr: Option<Address>,
     /// An entry of its log, for comparison with the receiver's.
     pub fingerprint: Option<Fingerprint>,
 }
 
-/// What a member answers.
+/// The reply to a progress report.
 #[derive(Debug, Clone)]
 pub struct ReportAnswer {
-    /// How far all are. Only the leader knows: empty from any other.
+    /// The progress of all replicas. Empty unless the responder is the leader.
     pub all: Vec<Progress>,
-    /// The data directory of each replica, as far as it knows.
+    /// The store ids that the responder knows.
     pub stores: Vec<(ReplicaId, StoreId)>,
-    /// Who is in the group, as far as it knows.
+    /// The membership in the responder's log.
     pub members: Vec<Member>,
-    /// What the reporter once had, as far as it remembers.
+    /// The reporter's durable state, as the responder remembers it.
     pub had: DurableState,
-    /// What it has itself.
+    /// The responder's own term and last log entry.
     pub has: DurableState,
 }
 
-/// Why the other replica did not answer.
+/// Why a peer RPC failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum PeerError {
-    /// The request did not reach it, or it does not lead: nothing was done.
+    /// The request had no effect: it was not delivered, or the peer is not the leader.
     #[error("{0}")]
     NotReached(String),
-    /// It says that the request is wrong.
+    /// The peer rejected the request.
     #[error("{0}")]
     Refused(String),
-    /// It may have been reached, and no answer came.
+    /// No valid reply arrived. The request may have taken effect.
     #[error("{0}")]
     NoAnswer(String),
 }
@@ -76,18 +76,18 @@ impl From<PeerError> for ProposeError {
     }
 }
 
-/// What is to end.
+/// The target of a `KILL` statement.
 #[derive(Debug, Clone, Copy)]
 pub struct Kill<'a> {
     /// The query, or the connection that it runs on.
     pub id: QueryId,
-    /// If it is a connection, that ends, too.
+    /// Whether to close the connection too.
     pub connection: bool,
-    /// Only if it is this user's.
+    /// If set, the target must belong to this user.
     pub only_of: Option<&'a str>,
 }
 
-/// What one replica asks others, most of it whoever leads.
+/// The client for peer RPCs other than Raft's own messages.
 #[derive(Debug, Clone)]
 pub struct PeerClient {
     pub(super) cluster_id: ClusterId,
@@ -96,7 +96,7 @@ pub struct PeerClient {
 }
 
 impl PeerClient {
-    /// Links of replica `me` of that cluster.
+    /// Creates the client for replica `me`.
     pub fn new(cluster_id: ClusterId, me: ReplicaId, channels: Channels) -> Self {
         Self { cluster_id, me, channels }
     }
@@ -105,8 +105,8 @@ impl PeerClient {
         self.channels.client(to, Purpose::Leader).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
     }
 
-    /// The index that a read must have applied, as the leader confirms it with a majority. The `term` is the
-    /// one that this replica vouches for, read after all whom the round is for had come.
+    /// Requests a read index from the leader. `term` enables the fast path. It must be read from the stored vote after
+    /// all of the round's queries have arrived.
     pub async fn read_index(
         &self,
         to: To<'_>,
@@ -122,7 +122,7 @@ impl PeerClient {
         Ok((ReadIndex { index: reply.index, term: reply.term }, reply.fingerprint.map(Into::into)))
     }
 
-    /// The term and the replica that it last voted for, or follows.
+    /// A peer's current term, and the replica that it voted for or follows.
     pub async fn promised(&self, to: To<'_>, timeout: Duration) -> Result<(u64, ReplicaId), PeerError> {
         let request = wire::PromisedRequest { cluster_id: self.cluster_id.get() };
         let (mut client, addr) = self.client(to)?;
@@ -130,7 +130,7 @@ impl PeerClient {
         Ok((reply.term, reply.replica.into()))
     }
 
-    /// Whether that data directory is the one of that replica.
+    /// Asks a peer whether `store` is its store id.
     pub async fn owns(&self, to: To<'_>, store: StoreId, timeout: Duration) -> Result<bool, PeerError> {
         let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: 0 };
         let (mut client, addr) = self.client(to)?;
@@ -178,19 +178,19 @@ impl PeerClient {
         Ok(reply)
     }
 
-    /// Hands a change on to the leader; returns what was done.
+    /// Forwards an administrative change to the leader and returns its result message.
     pub async fn change(&self, to: To<'_>, request: &ChangeRequest) -> Result<String, PeerError> {
         let (mut client, addr) = self.admin_client(to)?;
         let reply = client.change(wire::ChangeRequest::from(request)).await;
         let reply = reply.map_err(|status| match status.code() {
-            // A grant was taken away meanwhile.
+            // The privilege was revoked after the local check.
             tonic::Code::PermissionDenied => PeerError::Refused(status.message().to_owned()),
             _ => from_status(&addr, &status),
         })?;
         Ok(reply.into_inner().done)
     }
 
-    /// Hands a command to the leader; returns the bytes of its outcome.
+    /// Forwards an encoded command to the leader and returns the encoded outcome.
     pub async fn propose(&self, to: To<'_>, command: Vec<u8>) -> Result<Vec<u8>, PeerError> {
         let request = wire::ProposeRequest { cluster_id: self.cluster_id.get(), command };
         let (mut client, addr) = self.client(to)?;
@@ -198,7 +198,7 @@ impl PeerClient {
         Ok(reply.map_err(|e| from_status(&addr, &e))?.into_inner().outcome)
     }
 
-    /// Ends what runs at that replica, which need not lead; says whether there was something.
+    /// Kills a query or connection on any replica. Returns whether one was killed.
     pub async fn kill(&self, to: To<'_>, kill: Kill<'_>, timeout: Duration) -> Result<bool, PeerError> {
         let request = wire::KillRequest {
             cluster_id: self.cluster_id.get(),
@@ -211,7 +211,7 @@ impl PeerClient {
         Ok(reply.killed)
     }
 
-    /// Tells a member how far this replica is; returns what it knows of all, or why this one must not go on.
+    /// Sends a progress report. The inner error is an eviction notice.
     pub async fn report(
         &self,
         to: To<'_>,
@@ -253,7 +253,7 @@ impl PeerClient {
         })
     }
 
-    /// Hands pushes to the leader; one result per push, in order.
+    /// Forwards pushes to the leader. Returns one result per push, in order.
     pub async fn relay<'a>(
         &self,
         to: To<'_>,
@@ -293,7 +293,7 @@ impl PeerClient {
     }
 }
 
-/// Known data directories on their way.
+/// Converts store ids to their protobuf form.
 pub fn stores_to_wire(stores: Vec<(ReplicaId, StoreId)>) -> Vec<wire::KnownStore> {
     stores
         .into_iter()
@@ -355,16 +355,16 @@ impl From<wire::Progress> for Progress {
         let wire::Progress { replica, last_log, revision, state_hash, member_at, had, alarms, catalog_bytes_max } =
             wire;
         let had = had.map(Into::into).unwrap_or_default();
-        // One that is not known here says nothing.
+        // Ignore alarm kinds from newer versions.
         let alarms = alarms.into_iter().take(ALARMS_MAX).filter_map(alarm).collect();
         Self { replica: replica.into(), last_log, revision, state_hash, member_at, had, alarms, catalog_bytes_max }
     }
 }
 
-/// More than a replica can have to say: each kind once, and each member.
+/// The maximum number of alarms in a report: one per kind, plus one per unreachable member.
 const ALARMS_MAX: usize = AlarmKind::ALL.len() + MEMBERS_MAX;
 
-/// Both names of each kind.
+/// Maps each alarm kind to its protobuf value.
 const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::DiskFull, wire::alarm::Kind::DiskFull),
     (AlarmKind::SlowDisk, wire::alarm::Kind::SlowDisk),
@@ -405,7 +405,7 @@ fn alarm(wire: wire::Alarm) -> Option<Alarm> {
     Some(Alarm { kind: *kind, value: wire.value })
 }
 
-/// What somebody at `addr` answers within that time.
+/// Awaits an RPC with a timeout and classifies its errors.
 pub(super) async fn in_time<T>(
     addr: &str,
     timeout: Duration,
@@ -426,7 +426,7 @@ fn from_status(addr: &str, status: &tonic::Status) -> PeerError {
     }
 }
 
-/// What broke a connection, which the status itself does not say; or the message of a status that was sent.
+/// The root cause of a transport error, which the status omits, or else the status message.
 fn innermost(status: &tonic::Status) -> String {
     let mut source = std::error::Error::source(status);
     let mut message = status.message().to_owned();
@@ -437,8 +437,8 @@ fn innermost(status: &tonic::Status) -> String {
     message
 }
 
-/// Whether there was no connection to send on, or the receiver itself says that it took nothing in. Any other failure
-/// of a connection may have come after the request.
+/// Whether the request certainly had no effect: connecting failed, or the peer itself returned the status. Other
+/// transport errors can occur after delivery.
 fn was_not_sent(status: &tonic::Status) -> bool {
     let mut source = std::error::Error::source(status);
     if source.is_none() {

@@ -17,36 +17,36 @@ use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
 use super::channels::To;
 use crate::state_machine::Raft;
 
-/// A member.
+/// A member's id, address and voting status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Which.
+    /// The member's id.
     pub replica: ReplicaId,
-    /// Where it is reached.
+    /// Its peer address.
     pub addr: String,
     /// Whether it votes, and can lead.
     pub votes: bool,
 }
 
 impl Member {
-    /// For who asks it.
+    /// The member as an RPC destination.
     pub fn to(&self) -> To<'_> {
         To { replica: self.replica, addr: &self.addr }
     }
 }
 
-/// The members that one replica knows. Clones share what it was told.
+/// The members in the log, plus those that peers have vouched for. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Roster {
     raft: Raft,
     me: ReplicaId,
     vouched: Arc<Mutex<BTreeMap<ReplicaId, Member>>>,
-    /// Somebody came whom it does not know.
+    /// Notified when a message arrives from an unknown sender.
     stranger: Arc<Notify>,
 }
 
 impl Roster {
-    /// The members in the log of that Raft, which is replica `me`'s; those that it was told of where the log names none yet.
+    /// Creates the roster of replica `me`. `told` is used only if the log has no membership yet.
     pub(crate) fn new(raft: Raft, me: ReplicaId, told: Vec<Member>) -> Self {
         let roster = Self { raft, me, vouched: Arc::default(), stranger: Arc::default() };
         if roster.members().is_empty() {
@@ -55,8 +55,8 @@ impl Roster {
         roster
     }
 
-    /// The other members of the group that this replica is in: those in the log, and before it names any those that it was told of, if it is
-    /// one of them. A replica that nobody has taken in yet has none.
+    /// The other members in the log. If it has no membership yet, the vouched members, provided that they include this
+    /// replica. Empty for a replica that has not been added.
     pub(crate) fn fellows(&self) -> Vec<Member> {
         let mut members = self.members();
         if members.is_empty() && self.vouched().contains_key(&self.me) {
@@ -66,7 +66,7 @@ impl Roster {
         members
     }
 
-    /// Those in the log.
+    /// The members in the log's latest membership.
     pub(crate) fn members(&self) -> Vec<Member> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -80,7 +80,7 @@ impl Roster {
         membership.nodes().map(member).collect()
     }
 
-    /// Whether a replica is a member, and if so whether it votes. Where nobody is known, anybody may be a voter.
+    /// Whether `replica` is a voter, or `None` for a non-member. An empty roster treats every replica as a voter.
     pub(crate) fn votes(&self, replica: ReplicaId) -> Option<bool> {
         let own = {
             let metrics = self.raft.metrics();
@@ -92,12 +92,12 @@ impl Roster {
                 false => self.vouched().is_empty().then_some(true),
             }
         };
-        // One that the log has as a learner may vote by now.
+        // A learner in our log may have been promoted since.
         let vouched = || self.vouched().get(&replica).map(|member| member.votes);
         if own == Some(true) { own } else { vouched().max(own) }
     }
 
-    /// Where a member is reached.
+    /// A member's address, preferring the one in the log.
     pub(crate) fn addr(&self, replica: ReplicaId) -> Option<String> {
         let own = {
             let metrics = self.raft.metrics();
@@ -107,7 +107,7 @@ impl Roster {
         own.or_else(|| self.vouched().get(&replica).map(|member| member.addr.clone()))
     }
 
-    /// All that are known but for these two.
+    /// All logged and vouched members except those in `than`.
     pub(crate) fn others(&self, than: [ReplicaId; 2]) -> Vec<Member> {
         let own = self.members().into_iter().map(|member| (member.replica, member));
         let mut all: BTreeMap<ReplicaId, Member> = own.collect();
@@ -123,7 +123,7 @@ impl Roster {
         let is_legal = |member: &Member| member.addr.len() <= ADDRESS_BYTES_MAX;
         let legal = members.into_iter().filter(is_legal).take(MEMBERS_MAX);
         let mut legal: BTreeMap<_, _> = legal.map(|member| (member.replica, member)).collect();
-        // Who has no log yet knows nobody.
+        // A peer without a log sends an empty list; ignore it.
         if !legal.is_empty() {
             let logged = self.members();
             legal.retain(|_, member| !logged.contains(member));
@@ -136,12 +136,12 @@ impl Roster {
         self.vouched().clear();
     }
 
-    /// Somebody came who is not known: perhaps a member is.
+    /// Signals an unknown sender, which may be a new member, so that the roster is refreshed.
     pub(crate) fn meet_stranger(&self) {
         self.stranger.notify_one();
     }
 
-    /// Returns when somebody came who is not known.
+    /// Waits for a message from an unknown sender.
     pub(crate) async fn stranger(&self) {
         self.stranger.notified().await;
     }

@@ -26,11 +26,11 @@ use crate::types::{SnapshotMeta, Vote};
 /// Bytes of a raft snapshot that another replica may send: ten times the largest catalog that was measured.
 const SNAPSHOT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
-/// Between two pieces of one.
+/// How long to wait for the next chunk.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Inbound {
-    /// A whole state, in pieces: what it is first, then its bytes.
+    /// Receives, validates and installs a snapshot, sent as a header followed by chunks.
     pub async fn install_snapshot<E: std::fmt::Display>(
         &self,
         pieces: impl Stream<Item = Result<SnapshotPiece, E>>,
@@ -50,14 +50,14 @@ impl Inbound {
         let read = tokio::task::spawn_blocking(move || Content::received(file, revision)).await;
         self.partial.clear();
         let content = read.map_err(io::Error::other).flatten().map_err(|e| InboundError::Snapshot(e.to_string()))?;
-        // It was long on its way.
+        // Check again: a conflict may have been detected during the transfer.
         self.check_state_of(&vote)?;
         let snapshot = RaftSnapshot { meta, content: Arc::new(content) }.ship();
         let install = |raft: Raft| async move { raft.install_full_snapshot(vote, snapshot).await };
         self.reply(cancel_safe::call(&self.raft, install).await)
     }
 
-    /// Refuses the state of a leader that has other entries where some are committed here: only this replica may have them.
+    /// Rejects a snapshot from a leader whose log conflicts with our committed entries, which may be the only copy.
     fn check_state_of(&self, vote: &Vote) -> Result<(), InboundError> {
         match self.known.peers.is_contradicted_in(vote.leader_id.term) {
             true => Err(InvalidMessage("the snapshot lacks entries that this replica committed".into()).into()),
@@ -65,10 +65,11 @@ impl Inbound {
         }
     }
 
-    /// How much is here of a raft snapshot whose transfer broke off.
+    /// The offset at which an interrupted transfer can resume.
     ///
     /// # Errors
-    /// While one still comes: its sender may not know yet that it is over.
+    ///
+    /// While a transfer is still running, which may be one whose interruption has not been noticed yet.
     pub fn received(&self, from: ReplicaId, content: u64) -> Result<u64, InboundError> {
         match self.receiving.available_permits() {
             0 => Err(busy()),
@@ -76,7 +77,7 @@ impl Inbound {
         }
     }
 
-    /// Writes the bytes of a raft snapshot into a file, after those that are there. What came stays if it breaks off.
+    /// Appends the chunks to a new or resumed file. The file is kept if the transfer is interrupted.
     async fn receive<E: std::fmt::Display>(
         &self,
         pieces: &mut (impl Stream<Item = Result<SnapshotPiece, E>> + Unpin),
@@ -117,7 +118,7 @@ impl Inbound {
             if bytes > part.bytes {
                 return Err(InboundError::Snapshot(format!("size exceeds the declared {} bytes", part.bytes)));
             }
-            // By its place: one that is still being written when the transfer breaks off does no harm to the next.
+            // Write at an explicit offset, so that a write that outlives this transfer cannot corrupt a resumed one.
             let written = tokio::task::spawn_blocking(move || to.write_all_at(&piece.data, at)).await;
             written.map_err(io::Error::other).flatten().map_err(failed)?;
             self.partial.has(bytes);

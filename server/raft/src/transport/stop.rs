@@ -40,13 +40,13 @@ impl From<wire::Stop> for Stop {
     }
 }
 
-/// The status that refuses a message because of a replica that must not go on: the sender, or the receiver itself.
+/// Encodes an eviction notice, about either the sender or the receiver, as an error status.
 pub fn to_status(stop: &Stop) -> Status {
     let details = wire::Stop::from(stop).encode_to_vec();
     Status::with_details(Code::PermissionDenied, stop.to_string(), details.into())
 }
 
-/// Who must not go on, if that is what a status says.
+/// Extracts the eviction notice from a status, if it has one.
 pub(super) fn from_status(status: &Status) -> Option<Stop> {
     if status.code() != Code::PermissionDenied || status.details().is_empty() {
         return None;

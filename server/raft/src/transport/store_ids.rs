@@ -24,19 +24,19 @@ use crate::health::progress::Progress;
 use crate::membership::eviction::{Stop, StopReason};
 use crate::recovery::durable_state::DurableState;
 
-/// How long it counts that a member says this replica must not go on: it says so again every few seconds.
+/// How long a peer's eviction notice stays valid. Peers repeat it every few seconds.
 const WORD_COUNTS: Duration = Duration::from_secs(15);
 
-/// How long the others are asked after somebody said so.
+/// How long to poll all peers for confirmation after a sign of eviction.
 const DOUBT_LASTS: Duration = Duration::from_secs(5);
 
 /// How long the alarm about a clone, or a member of the replaced cluster, stays after it was last seen.
 const SIGHTING_ALARM_LASTS: Duration = Duration::from_secs(600);
 
-/// What members say of this replica, each its last word, and when.
+/// Each peer's latest eviction notice for this replica, with its arrival time.
 type Words = BTreeMap<ReplicaId, (Stop, Instant)>;
 
-/// What one replica knows of the others. Clones share it.
+/// The peers' store ids, durable states and eviction notices. Clones share them.
 #[derive(Debug, Clone)]
 pub struct Peers {
     me: ReplicaId,
@@ -44,17 +44,17 @@ pub struct Peers {
     store: Store,
     known: Arc<Mutex<BTreeMap<ReplicaId, StoreId>>>,
     had: Arc<Mutex<BTreeMap<ReplicaId, DurableState>>>,
-    /// The first entry that is committed here and that a leader had another one for; `u64::MAX` while there was none.
+    /// The first index at which a peer's log conflicts with our committed entries, or `u64::MAX` if none.
     differs_from: Arc<AtomicU64>,
-    /// The last term whose leader had one.
+    /// The latest term whose leader sent a conflicting entry.
     contradicted_in: Arc<AtomicU64>,
-    /// Most of the others say that the group went on without what is committed here.
+    /// A majority of peers confirmed that the cluster continued without entries committed here.
     is_left_behind: Arc<AtomicBool>,
-    /// Those that were refused, so that each is told of once.
+    /// Rejected store ids, so that each is logged only once.
     refused: Arc<Mutex<BTreeSet<(ReplicaId, StoreId)>>>,
     stop: Arc<watch::Sender<Option<Stop>>>,
     words: Arc<watch::Sender<Words>>,
-    /// When somebody last said that this replica must not go on.
+    /// When the last unconfirmed sign of eviction arrived.
     doubted: Arc<Mutex<Option<Instant>>>,
     /// Distinguishes this process from one that runs on a copy of its directory. Never 0.
     process: u64,
@@ -68,7 +68,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// What the store of replica `me` remembers.
+    /// Loads the peer records of replica `me` from its store.
     pub fn open(me: ReplicaId, own_store: StoreId, store: Store) -> Result<Self, Error> {
         let mut known = BTreeMap::new();
         for (key, value) in store.scan(Tree::Meta, keys::PEER_PREFIX, &keys::prefix_end(keys::PEER_PREFIX))? {
@@ -157,22 +157,22 @@ impl Peers {
         self.successor.as_deref()
     }
 
-    /// This replica's directory.
+    /// This replica's store id.
     pub fn own_store(&self) -> StoreId {
         self.own_store
     }
 
-    /// The directory that a replica is known by.
+    /// The store id recorded for `replica`.
     pub fn store_of(&self, replica: ReplicaId) -> Option<StoreId> {
         self.known().get(&replica).copied()
     }
 
-    /// Whether the replica was ever heard of.
+    /// Whether a store id was ever recorded for `replica`, even if it has since been removed.
     pub fn knows(&self, replica: ReplicaId) -> bool {
         self.known().contains_key(&replica)
     }
 
-    /// Takes note of a replica's directory, or refuses it if another one is known.
+    /// Records a replica's first store id, and rejects any different one.
     pub async fn admit(&self, replica: ReplicaId, store_id: StoreId) -> Result<(), InboundError> {
         match self.store_of(replica) {
             None => {}
@@ -189,15 +189,15 @@ impl Peers {
         }
         let mut batch = Batch::default();
         batch.put(keys::peer(replica), store_id.get().to_le_bytes().to_vec());
-        // Before it is relied on: a restart must not forget it.
+        // Sync before accepting the message, so that a restart cannot forget the id.
         let written = self.store.write_as(Tree::Meta, batch, Durability::Synced).await;
         written.map_err(|e| InboundError::Raft(e.to_string()))?;
         self.known().entry(replica).or_insert(store_id);
         Ok(())
     }
 
-    /// The leader of that term has another entry at this index, where one is committed here. The others are asked whether the group went on
-    /// without it.
+    /// Records that the leader of `term` conflicts with our committed entry at `index`. The peers are then asked
+    /// whether this replica was left behind.
     pub async fn differs_from(&self, index: u64, term: u64) {
         self.contradicted_in.store(term, Ordering::Release);
         self.forked_at(index).await;
@@ -218,7 +218,7 @@ impl Peers {
         }
     }
 
-    /// Most of the others say that the group went on without what is committed here: this replica keeps what it has, for good.
+    /// Permanently marks this replica as left behind, which preserves its data. Requires a majority's confirmation.
     async fn left_behind(&self) {
         if self.is_left_behind.swap(true, Ordering::AcqRel) {
             return;
@@ -239,22 +239,22 @@ impl Peers {
         }
     }
 
-    /// Whether the leader of that term has other entries where some are committed here, or the group went on without them.
+    /// Whether this replica was left behind, or the leader of `term` conflicts with its committed entries.
     pub fn is_contradicted_in(&self, term: u64) -> bool {
         self.contradicted_from().is_some() || self.contradicted_in.load(Ordering::Acquire) == term
     }
 
-    /// From which entry on that was so, if it ever was.
+    /// The first conflicting index, if this replica was left behind.
     pub fn contradicted_from(&self) -> Option<u64> {
         self.is_left_behind.load(Ordering::Acquire).then(|| self.differs_from.load(Ordering::Acquire))
     }
 
-    /// What a replica had, as far as it or the leader said.
+    /// The highest durable state reported for `replica`, directly or through the leader.
     pub fn had(&self, replica: ReplicaId) -> DurableState {
         self.all_had().get(&replica).copied().unwrap_or_default()
     }
 
-    /// Keeps what members say that they have; nothing is forgotten when one says less.
+    /// Records the members' reported durable states. A recorded state never decreases.
     pub async fn remember(&self, members: &[Progress]) {
         let mut batch = Batch::default();
         {
@@ -267,7 +267,7 @@ impl Peers {
                 }
             }
         }
-        // The next sync takes it along: it is a second old in any case.
+        // No sync is needed: reports already lag by a second.
         if !batch.is_empty()
             && let Err(error) = self.store.write(Tree::Meta, batch).await
         {
@@ -282,8 +282,8 @@ impl Peers {
         all.into_iter().collect()
     }
 
-    /// Whether a message is meant for this very directory; a sender that knows none means any. The others are asked whether this
-    /// replica was wiped: who sends a message may say anything.
+    /// Checks that a message is addressed to this store id; `None` matches any. One sender is not trusted, so a
+    /// mismatch only makes this replica ask its peers whether it was wiped.
     pub fn check_addressee(&self, to_store: Option<StoreId>) -> Result<(), InboundError> {
         if to_store.is_none_or(|to_store| to_store == self.own_store) {
             return Ok(());
@@ -292,12 +292,12 @@ impl Peers {
         Err(InboundError::Wiped(wiped(self.me)))
     }
 
-    /// Somebody says that this replica must not go on. Those count who say so when they are asked.
+    /// Starts polling the peers about a possible eviction. Only their replies count toward it.
     pub fn doubt(&self) {
         *self.doubted.lock() = Some(Instant::now());
     }
 
-    /// This replica must not go on: it knows so itself.
+    /// Stops this replica without further confirmation. The first reason is kept.
     pub fn stop(&self, why: Stop) {
         self.stop.send_if_modified(|stop| {
             let first = stop.is_none();
@@ -306,13 +306,13 @@ impl Peers {
         });
     }
 
-    /// A member says, asked at its own address, that this replica must not go on.
+    /// Records an eviction notice that member `by` returned when called at its own address.
     pub fn told(&self, by: ReplicaId, why: Stop) {
         // No majority can confirm this: only the recovered replica knows.
         if matches!(why.reason, StopReason::Superseded(_)) {
             return self.stop(Stop { replica: self.me, ..why });
         }
-        // Who has nothing was not left behind with it.
+        // A replica without committed entries cannot have been left behind.
         let has_nothing = || DurableState::committed_in(&self.store, None).is_ok_and(|had| had.last == (0, 0));
         let is_no_news = why.reason == StopReason::LeftBehind && (self.contradicted_from().is_some() || has_nothing());
         if why.replica != self.me || is_no_news {
@@ -342,8 +342,8 @@ impl Peers {
         doubted.max(told).is_some_and(|at| at.elapsed() < DOUBT_LASTS)
     }
 
-    /// Ends this replica when so many of the other members as `needed` says say that it must not go on, for one reason; where the group went on
-    /// without it, `keep_out` is called. Returns never.
+    /// Stops this replica once `needed` of the `others` send eviction notices with the same reason. For `LeftBehind`,
+    /// calls `keep_out` instead. Never returns.
     pub async fn heed(
         &self,
         others: impl Fn(&StopReason) -> BTreeSet<ReplicaId>,
@@ -372,7 +372,7 @@ impl Peers {
         }
     }
 
-    /// Returns when this replica must not go on, with why.
+    /// Waits until this replica must stop, and returns the reason.
     pub async fn stopped(&self) -> Stop {
         let mut stop = self.stop.subscribe();
         let stop = stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone());
@@ -402,7 +402,7 @@ impl Peers {
     }
 }
 
-/// The group knows that replica by another data directory.
+/// The eviction notice for a replica whose store id has changed.
 pub fn wiped(replica: ReplicaId) -> Stop {
     Stop { replica, reason: StopReason::Wiped }
 }

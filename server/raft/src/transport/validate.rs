@@ -11,16 +11,16 @@ use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
 
 use crate::types::{Entry, LogId, Membership, SnapshotMeta, TypeConfig, Vote};
 
-/// Terms count elections: at one a millisecond this many take nine thousand years.
+/// The upper bound on terms. At one election per millisecond, reaching it takes 9,000 years.
 pub(crate) const TERM_MAX: u64 = 1 << 48;
 
-/// How far a term may be ahead of the one that is known: a replica that was away for as many elections joins anew.
+/// The largest accepted increase in term. A replica that missed more elections must rejoin as a new member.
 pub(crate) const TERM_STEP_MAX: u64 = 1 << 20;
 
-/// Log entries, as terms.
+/// The upper bound on log indexes, as far out of reach as `TERM_MAX`.
 const INDEX_MAX: u64 = 1 << 48;
 
-/// Why a message cannot be true.
+/// Why a message violates the protocol.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidMessage(pub String);
@@ -31,7 +31,7 @@ fn untrue(what: String) -> Checked {
     Err(InvalidMessage(what))
 }
 
-/// Whether a vote can be one that follows the term `known`; a replica that knows none yet takes any.
+/// Checks that a vote's term is plausible after the term `known`. Without one, only `TERM_MAX` applies.
 pub(crate) fn vote(vote: &Vote, known: Option<u64>) -> Checked {
     let term = vote.leader_id.term;
     let most = known.map_or(TERM_MAX, |known| known.saturating_add(TERM_STEP_MAX)).min(TERM_MAX - 1);
@@ -41,7 +41,7 @@ pub(crate) fn vote(vote: &Vote, known: Option<u64>) -> Checked {
     Ok(())
 }
 
-/// Whether a leader says so of itself.
+/// Checks that the vote names the sender as the elected leader of a plausible term.
 fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
     if !of.committed || of.leader_id.voted_for != from {
         return untrue(format!("replica {from} sent a leader-only message with the vote {of}"));
@@ -49,7 +49,7 @@ fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
     vote(of, known)
 }
 
-/// Whether a log can have an entry with that id in that term.
+/// Checks that a log id can exist in `term`.
 fn log_id(id: Option<&LogId>, term: u64) -> Checked {
     match id {
         Some(id) if id.index >= INDEX_MAX || id.leader_id.term > term => {
@@ -59,7 +59,7 @@ fn log_id(id: Option<&LogId>, term: u64) -> Checked {
     }
 }
 
-/// Log entries or a heartbeat.
+/// Checks that AppendEntries comes from a leader and has consecutive, readable entries with non-decreasing terms.
 pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     leads(&request.vote, from, known)?;
     let term = request.vote.leader_id.term;
@@ -82,15 +82,15 @@ pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId
 fn payload(entry: &Entry) -> Checked {
     match &entry.payload {
         EntryPayload::Blank => Ok(()),
-        // What its content says is decided when it is applied, the same everywhere. What this version cannot read at all
-        // stays out of the log: it would be there at every start.
+        // Commands are validated deterministically when applied. Reject only those that this version cannot read: once
+        // in the log, they would fail every startup.
         EntryPayload::Normal(command) => Command::is_readable(&command.0)
             .map_err(|error| InvalidMessage(format!("log entry {}: {error}", entry.log_id.index))),
         EntryPayload::Membership(members) => membership(members),
     }
 }
 
-/// Whether a group can be like that.
+/// Checks that a membership has voters with addresses and is within the size limits.
 fn membership(of: &Membership) -> Checked {
     let configs = of.get_joint_config();
     let has_node = |id: &ReplicaId| of.get_node(id).is_some();
@@ -111,7 +111,7 @@ fn membership(of: &Membership) -> Checked {
     }
 }
 
-/// A candidate asks for a vote, or whether it would get one.
+/// Validates a vote or pre-vote request.
 pub(crate) fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     let of = &request.vote;
     if of.committed || of.leader_id.voted_for != from {
@@ -121,13 +121,13 @@ pub(crate) fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, know
     log_id(request.last_log_id.as_ref(), of.leader_id.term)
 }
 
-/// A leader lets another one lead.
+/// Validates a leadership transfer request.
 pub(crate) fn transfer(request: &TransferLeaderRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     leads(request.from_leader(), from, known)?;
     log_id(request.last_log_id(), request.from_leader().leader_id.term)
 }
 
-/// A raft snapshot follows, and the last entry that was committed here is this one.
+/// Validates a snapshot header against `committed`, this replica's last committed entry.
 pub(crate) fn snapshot(
     of: &Vote,
     meta: &SnapshotMeta,

@@ -10,7 +10,7 @@ use crate::log::codec::{HighWater, log_id};
 use crate::log::fingerprint::Fingerprint;
 use crate::types::{Entry, LogId, Vote};
 
-/// Newest entries that stay in memory: what followers that keep up, and the apply, will ask for.
+/// The size of the cache of recent entries, which serves the state machine and up-to-date followers.
 const CACHE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The log's state in memory.
@@ -19,19 +19,19 @@ pub(super) struct Shared {
     pub vote: Option<Vote>,
     /// The last entry that is known to be committed.
     pub committed: Option<LogId>,
-    /// The last purged entry, and the chain up to it.
+    /// The last purged entry and its chain hash.
     pub purged: Option<(LogId, u64)>,
-    /// The last entry, which may be the last purged one, and the chain up to it.
+    /// The last entry, which may be purged, and its chain hash.
     pub last: Option<(LogId, u64)>,
     cache: BTreeMap<u64, Cached>,
     cache_bytes: usize,
-    /// Entries before this one are in the store …
+    /// Entries below this index are in the store and may be evicted.
     written: u64,
-    /// … and those before this one were there at the last call of [`Shared::cool`].
+    /// The end of the log at the last call of [`Shared::cool`].
     old: u64,
-    /// By index: bytes of all entries up to that one, since the log was opened.
+    /// Cumulative entry sizes, by index.
     sizes: BTreeMap<u64, u64>,
-    /// The terms of the entries, by the index of the first of each.
+    /// Maps the first index of each term to that term.
     terms: BTreeMap<u64, u64>,
     /// The content hash of each entry, by index.
     hashes: BTreeMap<u64, u64>,
@@ -74,12 +74,12 @@ impl Shared {
         self.purged.map_or(0, |(purged, _)| purged.index + 1)
     }
 
-    /// The chain up to the last entry.
+    /// The chain hash of the last entry.
     pub(super) fn last_chain(&self) -> u64 {
         self.last.map_or(chain::SEED, |(_, chain)| chain)
     }
 
-    /// What the store must at least have once all this is synced.
+    /// The high-water mark to record once the current log and vote are synced.
     pub(super) fn high_water(&self) -> HighWater {
         let committed = self.committed.min(self.last.map(|(last, _)| last));
         HighWater { last: self.last, vote: self.vote, committed }
@@ -109,13 +109,13 @@ impl Shared {
         self.cache.keys().next().copied().unwrap_or(end)
     }
 
-    /// The chain up to an entry, if it is known without asking the store.
+    /// The chain hash at `index`, if it is in memory.
     pub(super) fn chain_at(&self, index: u64) -> Option<u64> {
         let end = [self.purged, self.last].into_iter().flatten().find(|(log_id, _)| log_id.index == index);
         end.map(|(_, chain)| chain).or_else(|| self.cache.get(&index).map(|cached| cached.chain))
     }
 
-    /// The term of an entry that is there.
+    /// The term of the entry at `index`, unless it is purged or missing.
     pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         let is_there = (self.start()..self.end()).contains(&index);
         self.terms.range(..=index).next_back().filter(|_| is_there).map(|(_, term)| *term)
@@ -173,8 +173,8 @@ impl Shared {
         }
     }
 
-    /// Drops the cached entries that were there already when this was last called: whoever still wants them is late. A replica that has little
-    /// to do keeps nothing for nobody.
+    /// Evicts stored entries that predate the previous call, so that an idle replica frees its cache. Only a lagging
+    /// follower would still need them.
     pub(super) fn cool(&mut self) {
         self.forget(..self.old.min(self.written));
         self.old = self.end();
@@ -192,11 +192,11 @@ impl Shared {
     /// Bytes of the entries after `index`.
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
         let up_to = self.sizes.range(..=index).next_back().map(|(_, bytes)| *bytes);
-        // Without an entry before it, all that is left is after it; the first one's own bytes do not matter.
+        // If `index` precedes the log, count from the first entry. Omitting that entry's size is close enough.
         self.total_bytes() - up_to.or_else(|| self.sizes.first_key_value().map(|(_, bytes)| *bytes)).unwrap_or(0)
     }
 
-    /// The index past the last entry from `start` on that still fits so many bytes; always past one.
+    /// The exclusive end of the longest range from `start` that fits in `bytes_max`, with at least one entry.
     pub(super) fn end_within(&self, start: u64, end: u64, bytes_max: usize) -> u64 {
         let before = self.sizes.range(..start).next_back().map_or(0, |(_, bytes)| *bytes);
         let limit = before.saturating_add(bytes_max as u64);
@@ -204,7 +204,7 @@ impl Shared {
         fits.map_or(start + 1, |(index, _)| index + 1).min(end)
     }
 
-    /// The last index that may go when at most so many bytes and entries are to stay.
+    /// The last index to purge so that about `keep_bytes` or `keep_entries` remain, whichever is less.
     pub(super) fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
         let total = self.total_bytes();
         let by_bytes =

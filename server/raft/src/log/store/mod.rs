@@ -28,13 +28,13 @@ use super::codec::HighWater;
 use super::fingerprint::Fingerprint;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Entries that one read for replication returns. With one more entry it still fits a message.
+/// The size limit of one replication read. A peer message has room for this plus one entry.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// … and their number, so that a follower far behind does not cause a scan of the whole log.
+/// The entry limit of one replication read, so that a lagging follower does not cause a scan of the whole log.
 const READ_ENTRIES_MAX: u64 = 1024;
 
-/// Entries that are read at a time when the log is opened: each may have half a megabyte, and is there three times for a moment.
+/// Entries read per batch at startup. Each can be half a megabyte and briefly exists in three copies.
 const OPENED_ENTRIES: u64 = 32;
 
 /// The log of one replica. Clones read and write the same log.
@@ -44,7 +44,7 @@ pub(crate) struct LogStore {
     shared: Arc<Mutex<Shared>>,
 }
 
-/// How much log there is.
+/// A live view of the log's size.
 #[derive(Debug, Clone)]
 pub(crate) struct LogUsage(Arc<Mutex<Shared>>);
 
@@ -69,25 +69,24 @@ impl LogUsage {
         self.0.lock().cool();
     }
 
-    /// The last index that may go when at most so many bytes and entries are to stay.
+    /// The last index to purge so that about `keep_bytes` or `keep_entries` remain, whichever is less.
     pub(crate) fn purgeable(&self, keep_bytes: u64, keep_entries: u64) -> Option<u64> {
         self.0.lock().purgeable(keep_bytes, keep_entries)
     }
 }
 
-/// What this replica has promised to others, or will before it answers them.
+/// A live view of this replica's persisted vote.
 #[derive(Debug, Clone)]
 pub(crate) struct StoredVote(Arc<Mutex<Shared>>);
 
 impl StoredVote {
-    /// The vote in the store. Nothing that was answered to another replica belongs to a later term: openraft answers
-    /// after the vote is saved.
+    /// The persisted vote. No reply to a peer has a later term, because openraft saves the vote before replying.
     pub(crate) fn vote(&self) -> Option<Vote> {
         self.0.lock().vote
     }
 }
 
-/// What the log says, for who holds a message against it.
+/// A live view of the log's terms and fingerprints, for validating peer messages.
 #[derive(Debug, Clone)]
 pub struct LoggedTerms(Arc<Mutex<Shared>>);
 
@@ -97,7 +96,7 @@ impl LoggedTerms {
         self.0.lock().last.map_or((0, 0), |(last, _)| (last.leader_id.term, last.index))
     }
 
-    /// The last entry that is committed: the log hears of it before it is applied.
+    /// The last committed entry, which may not be applied yet.
     pub fn committed(&self) -> Option<LogId> {
         self.0.lock().committed
     }
@@ -117,10 +116,10 @@ impl LoggedTerms {
         self.fingerprint(other.id).is_some_and(|own| own != other)
     }
 
-    /// The first of these that cannot be in a log in which all up to `committed` is decided.
+    /// The first of `ids` that conflicts with this log at or before `committed`.
     pub fn contradicted_by(&self, ids: impl Iterator<Item = LogId>, committed: LogId) -> Option<LogId> {
         let shared = self.0.lock();
-        // What was purged is not known any more, and is as old as what is committed at least.
+        // The term of a purged entry is unknown, but cannot exceed that of the committed entry.
         let is_wrong = |id: &LogId| match shared.term_at(id.index) {
             Some(term) => term != id.leader_id.term,
             None => *id > committed,
@@ -138,7 +137,7 @@ impl LogStore {
         shared.committed = mark.and_then(|mark| mark.committed);
         match mark {
             Some(mark) => check(&shared, chain_at_mark, mark)?,
-            // From the first moment on there is a mark, so that a missing one means something.
+            // Write a mark before anything else, so that a missing mark always means corruption.
             None if shared.is_new() => store.set_high_water(&codec::encode_high_water(&HighWater::default()))?,
             None => {
                 return Err(Error::Corrupt(
@@ -149,17 +148,14 @@ impl LogStore {
         Ok(Self { store, shared: Arc::new(Mutex::new(shared)) })
     }
 
-    /// How much log there is, now and later.
     pub(crate) fn usage(&self) -> LogUsage {
         LogUsage(Arc::clone(&self.shared))
     }
 
-    /// What is promised, now and later.
     pub(crate) fn stored_vote(&self) -> StoredVote {
         StoredVote(Arc::clone(&self.shared))
     }
 
-    /// The terms of its entries, now and later.
     pub(crate) fn logged_terms(&self) -> LoggedTerms {
         LoggedTerms(Arc::clone(&self.shared))
     }
@@ -174,7 +170,7 @@ impl LogStore {
         self.shared().purged.map(|(purged, _)| purged)
     }
 
-    /// The vote, and the chain up to the last entry.
+    /// The vote and the chain hash of the last entry.
     pub(crate) fn vote_and_chain(&self) -> (Option<Vote>, u64) {
         let shared = self.shared();
         (shared.vote, shared.last_chain())
@@ -211,10 +207,10 @@ impl LogStore {
             let uncached_end = shared.first_cached(end).min(end);
             (start, end, shared.end_within(start, uncached_end, bytes_max))
         };
-        // What is not cached was written before it left the cache. The rest comes with the next read.
+        // Entries are evicted only after they are stored. The cached rest of the range needs another read.
         let records = match self.store.scan(Tree::Log, &keys::log_entry(start), &keys::log_entry(cached_from)) {
             Ok(records) => records,
-            // A purge took the beginning away while it was read.
+            // A concurrent purge removed the start of the range.
             Err(Error::Corrupt(_)) if self.shared().start() > start => return self.read(start, end, bytes_max),
             Err(error) => return Err(io::Error::other(error)),
         };
@@ -228,7 +224,7 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// The chain up to an entry that is in the log.
+    /// The chain hash at `index`, from the cache or the store.
     fn chain_at(&self, index: u64) -> io::Result<Option<u64>> {
         if let Some(chain) = self.shared().chain_at(index) {
             return Ok(Some(chain));
@@ -244,13 +240,13 @@ fn decode(record: &[u8]) -> Result<(u64, Entry), Error> {
     Ok((chain, codec::decode(bytes)?))
 }
 
-/// What the store holds, and the chain up to the entry `marked`. The entries have to follow each other, and the chain.
+/// Loads the log, verifying consecutive indexes and the hash chain. Also returns the chain hash at index `marked`.
 fn read(store: &Store, marked: Option<u64>) -> Result<(Shared, Option<u64>), Error> {
     let vote = store.get(Tree::Meta, keys::VOTE)?.map(|bytes| codec::decode_vote(&bytes)).transpose()?;
     let purged = store.get(Tree::Log, keys::LAST_PURGED)?.map(|bytes| codec::decode_purged(&bytes)).transpose()?;
     let mut shared = Shared::new(vote, purged);
     let mut chain_at_mark = None;
-    // In pieces, as the log may be long; what stands before its beginning or after its end shows at once.
+    // Read in batches, because the log may be long. Check separately for stray entries before and after it.
     if !store.scan(Tree::Log, &keys::log_entry(0), &keys::log_entry(shared.start()))?.is_empty() {
         return Err(Error::Corrupt("the log has entries before its start index".into()));
     }
@@ -296,7 +292,7 @@ fn read_piece(
     Ok(())
 }
 
-/// Holds what was read against the high-water mark.
+/// Verifies that the loaded log and vote reach the high-water mark.
 fn check(shared: &Shared, chain_at_mark: Option<u64>, mark: HighWater) -> Result<(), Error> {
     if let Some((last, chain)) = mark.last {
         if last.index >= shared.end() {
@@ -385,7 +381,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         panic_if_planted("save_committed");
-        // The next entries take it along.
+        // Persisted with the next high-water mark.
         self.shared().committed = committed;
         Ok(())
     }
@@ -451,7 +447,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        // A raft snapshot takes the place of entries that this replica never had.
+        // After a snapshot is installed, `log_id` may be an entry that this replica never had.
         let chain = self.chain_at(log_id.index)?.unwrap_or_else(|| chain::anew(&log_id));
         let mut batch = Batch::default();
         batch.remove_range(keys::log_entry(0), keys::log_entry(log_id.index + 1));
