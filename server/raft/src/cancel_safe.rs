@@ -56,7 +56,7 @@ mod tests {
     use crate::test_util::group_of_one;
 
     #[tokio::test]
-    async fn what_its_caller_leaves_goes_on() {
+    async fn dropped_call_runs_to_completion() {
         let (go_on, wait) = oneshot::channel::<()>();
         let (ended, end) = oneshot::channel();
         let call = ToItsEnd(Some(Box::pin(async move {
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_is_dropped_while_raft_stops_leaves_an_error_for_the_others() {
+    async fn calls_after_a_cancelled_shutdown_fail_without_panicking() {
         let raft = group_of_one().await.raft;
         let mut stopping = Box::pin(call(&raft, |raft| async move { raft.shutdown().await }));
         assert!(futures::poll!(&mut stopping).is_pending(), "Raft's task had no turn to end in");

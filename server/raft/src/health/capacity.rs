@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_smallest_voter_counts_unless_it_lies() {
+    fn capacity_is_the_smallest_plausible_report() {
         let least = |others: &[u64]| {
             let room = Capacity::default();
             room.set(1_600, others.to_vec());

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_hash_at_the_same_revision_is_told() {
+    fn hash_mismatch_at_the_same_revision_is_reported() {
         let table = ProgressTable::default();
         for revision in [3, 4, 9] {
             table.remember(revision, 100 + revision);

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_and_what_is_said_of_raft_snapshots_survive_encoding() {
+    fn votes_snapshot_records_and_marks_round_trip() {
         let vote = Vote { leader_id: leader_id_std::LeaderId { term: 9, voted_for: 2.into() }, committed: true };
         assert_eq!(decode_vote(&encode_vote(&vote)).unwrap(), vote);
         let stored = StoredMembership::new(Some(log_id(1, 2)), membership());
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_entry_is_told() {
+    fn truncated_records_and_unknown_versions_are_rejected() {
         assert!(matches!(decode(&[]), Err(Error::Corrupt(_))));
         assert!(matches!(decode(&[2; 20]), Err(Error::Refused(_))));
         assert!(matches!(decode_vote(&[VERSION]), Err(Error::Corrupt(_))));

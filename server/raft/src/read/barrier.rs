@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_that_never_answers_costs_the_deadline_and_gives_no_index() {
+    async fn unresponsive_leader_fails_the_read_at_its_deadline() {
         let test = start();
         let deadline = Instant::now() + 5 * ROUND_TIMEOUT / 2;
         let error = test.barrier.read_index(deadline).await.unwrap_err();

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn two_are_a_majority_of_three_voters_and_not_of_more_nor_with_a_learner() {
+    fn fast_path_requires_both_replicas_to_form_a_quorum() {
         assert!(is_majority_of(&[&[1, 2, 3]], 1, 3));
         assert!(is_majority_of(&[&[1, 2]], 1, 2));
         assert!(is_majority_of(&[&[1]], 1, 4), "the leader alone");

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lacks_an_entry_or_a_vote_has_less() {
+    fn state_is_covered_only_if_both_term_and_log_are() {
         let had = |term, last| DurableState { term, last };
         let full = had(5, (4, 100));
         assert!(full.is_in(full) && had(4, (3, 900)).is_in(full));

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_not_heard_the_others_takes_no_part() {
+    fn participation_level_gates_following_and_voting() {
         let standing = VoteGuard::new(3.into(), Part::None);
         assert!(
             !asks(&standing, 9, (5, 200)) && standing.follows(9, OWN).is_err() && standing.vouches(Some(4)).is_none()
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_others_remember_counts_as_if_it_were_there() {
+    fn rolled_back_replica_votes_as_if_it_had_the_lost_state() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         standing.remembered(1.into(), DurableState { term: 5, last: (4, 100) }, (4, 90), OWN);
         assert!(asks(&standing, 6, (4, 100)) && asks(&standing, 6, (5, 7)));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_directory_was_copied_may_have_had_all_that_the_others_have() {
+    fn copied_replica_requires_its_peers_latest_entries() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         standing.remembered(1.into(), OWN, (4, 90), OWN);
         assert!(asks(&standing, 5, (4, 50)) && standing.may_stand(OWN));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_kept_out_has_no_vote_whatever_it_knows() {
+    fn left_behind_replica_never_votes() {
         let standing = VoteGuard::new(3.into(), Part::None);
         standing.keep_out();
         standing.take(Part::Votes);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_lies_among_three_keeps_nobody_from_voting() {
+    fn one_false_report_among_three_is_ignored() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         for (by, last) in [(1, (4, 50)), (2, (4, 40)), (4, (4, u64::MAX))] {
             standing.remembered(by.into(), DurableState { term: 4, last }, last, OWN);

@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_moved_is_looked_for_where_it_was_last() {
+    fn newest_address_is_preferred_until_another_server_answers() {
         let mut places = Places::default();
         places.hinted("new:1");
         places.told("a:1");

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_decides_and_not_the_words() {
+    fn stop_reason_is_read_from_status_details_not_message_text() {
         for reason in
             [StopReason::Wiped, StopReason::Removed, StopReason::LeftBehind, StopReason::Diverged("how".into())]
         {

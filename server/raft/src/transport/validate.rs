@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_is_near_the_known_one_and_names_its_sender() {
+    fn append_requires_a_plausible_term_led_by_the_sender() {
         let check = |request: &AppendEntriesRequest<TypeConfig>, from: u64| append(request, from.into(), Some(7));
         assert_eq!(check(&request(8, None, &[]), LEADER), Ok(()));
         assert!(why(check(&request(8, None, &[]), 3)).contains("replica 3 sent a leader-only message"));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_follow_each_other() {
+    fn appended_entries_must_be_consecutive() {
         let check = |prev, entries: &[(u64, u64)]| append(&request(5, prev, entries), LEADER.into(), Some(5));
         assert_eq!(check(None, &[(0, 0), (1, 1), (1, 2)]), Ok(()));
         assert_eq!(check(Some((3, 9)), &[(3, 10), (5, 11)]), Ok(()));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_stays_out_of_the_log() {
+    fn unreadable_commands_and_invalid_memberships_are_rejected() {
         let with = |payload| {
             let mut request = request(5, None, &[(1, 0)]);
             request.entries[0].payload = payload;
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_raft_snapshot_does_not_contradict_what_is_committed() {
+    fn snapshot_conflicting_with_committed_entries_is_rejected() {
         let nodes = BTreeMap::from([(ReplicaId::from(1), BasicNode { addr: "a:1".into() })]);
         let members = Membership::new(vec![BTreeSet::from([ReplicaId::from(1)])], nodes).expect("legal");
         let meta = |last| SnapshotMeta {

@@ -221,7 +221,7 @@ mod tests {
     use crate::types::CommandBytes;
 
     #[test]
-    fn what_is_old_leaves_memory_when_the_store_has_it() {
+    fn old_entries_are_evicted_only_once_stored() {
         let mut log = Shared::default();
         let push = |log: &mut Shared, index| {
             log.push(openraft::entry::RaftEntry::new(log_id(1, index), EntryPayload::Blank), 0);
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn each_entry_that_is_there_has_its_term() {
+    fn term_lookup_follows_purges_and_truncations() {
         let mut log = Shared::default();
         for (index, term) in [1, 1, 1, 4, 4, 5].into_iter().enumerate() {
             log.push(openraft::entry::RaftEntry::new(log_id(term, index as u64), EntryPayload::Blank), 0);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_go_is_bounded_by_bytes_and_by_entries() {
+    fn retained_log_is_limited_by_bytes_and_entries() {
         let mut log = Shared::default();
         for index in 0..100 {
             let command = CommandBytes(vec![0; 936].into());
