@@ -11,13 +11,13 @@ use std::time::Duration;
 use crate::ticker;
 use crate::tunable::Tunable;
 
-/// Between two looks. The reserve is larger than what can be written in between.
+/// How often free space is measured. The reserve exceeds what can be written in this time.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// sled has files in two levels of directories.
 const DEPTH_MAX: usize = 3;
 
-/// A watch over one directory's file system. Clones share it.
+/// Monitors the free space of a directory's file system. Clones share the measurement.
 #[derive(Debug, Clone)]
 pub struct DiskSpace {
     dir: PathBuf,
@@ -26,14 +26,14 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// A watch that has looked once.
+    /// Creates a monitor and takes its first measurement.
     pub fn new(dir: &Path, reserve_bytes: Tunable<u64>) -> Self {
         let space = Self { dir: dir.to_owned(), reserve_bytes, free_bytes: Arc::new(AtomicU64::new(u64::MAX)) };
         space.look();
         space
     }
 
-    /// Looks again and again, for ever.
+    /// Measures periodically, and logs when free space crosses the reserve. Never returns.
     pub async fn watch(self) {
         loop {
             ticker::next(LOOK_INTERVAL).await;
@@ -54,12 +54,12 @@ impl DiskSpace {
         self.free_bytes.load(Ordering::Relaxed)
     }
 
-    /// Bytes of the directory's own files, as they stand on the disk.
+    /// The disk space allocated to the directory's files.
     pub fn used_bytes(&self) -> u64 {
         used_bytes(&self.dir)
     }
 
-    /// Why no push may be taken in, when the reserve is reached.
+    /// The message with which to reject pushes, if free space is below the reserve.
     pub fn exhausted(&self) -> Option<String> {
         let free = self.free_bytes();
         let reserve = self.reserve_bytes.get();
@@ -76,7 +76,7 @@ impl DiskSpace {
         match free_bytes(&self.dir) {
             Ok(free) => self.free_bytes.store(free, Ordering::Relaxed),
             Err(error) => {
-                // Nobody may count on what was free before: the directory may be gone.
+                // Do not keep the previous value: the directory may be gone.
                 self.free_bytes.store(0, Ordering::Relaxed);
                 tracing::warn!(%error, dir = %self.dir.display(), "cannot determine free disk space; treating the disk as full");
             }
@@ -84,7 +84,7 @@ impl DiskSpace {
     }
 }
 
-/// Bytes of the files of a directory, as they stand on the disk.
+/// The disk space allocated to the files under `dir`.
 pub fn used_bytes(dir: &Path) -> u64 {
     files_bytes(dir, DEPTH_MAX)
 }
@@ -94,7 +94,7 @@ fn files_bytes(dir: &Path, depth: usize) -> u64 {
     let bytes = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() && depth > 0 => files_bytes(&entry.path(), depth - 1),
         Ok(metadata) => on_disk(&metadata),
-        // It was there a moment ago.
+        // The file was deleted after it was listed.
         Err(_) => 0,
     });
     bytes.sum()
@@ -116,7 +116,7 @@ fn free_bytes(dir: &Path) -> std::io::Result<u64> {
     Ok(stat.f_bavail * stat.f_frsize)
 }
 
-/// Elsewhere nothing is refused: the platform's own error comes first.
+/// Other platforms have no reserve; a full disk fails the write instead.
 #[cfg(not(unix))]
 fn free_bytes(_dir: &Path) -> std::io::Result<u64> {
     Ok(u64::MAX)

@@ -3,40 +3,40 @@
 //! They are compiled into debug builds, and into release builds only with the Cargo feature `planted-bugs`.
 //! `UNUM_PLANTED_BUG` then enables one bug for the process. Each bug is a plausible one-line mistake.
 
-/// A bug.
+/// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
-    /// A linearizable read takes the state that is there.
+    /// A linearizable read skips the read barrier.
     SkipBarrier,
-    /// A read joins a round that was answered before it came.
+    /// A read reuses a ReadIndex round that finished before it arrived.
     ReuseRound,
-    /// The leader confirms its lead with nobody.
+    /// The leader serves reads without confirming its leadership.
     TrustOwnLead,
-    /// A sync ends before the disk has it.
+    /// A write is acknowledged before it is durable.
     AckBeforeSync,
-    /// A store that was written anew takes over before the disk has it.
+    /// A defragmented store is activated before it is synced.
     SwapUnsynced,
     /// The vote is not stored.
     ForgetVote,
-    /// A purge does not store up to where.
+    /// The last purged log id is not stored.
     LoseLastPurged,
-    /// What a raft snapshot has is not in the records when the log is purged up to it.
+    /// The log is purged without persisting the Raft snapshot that covers it.
     PurgeAhead,
     /// A push that was applied is applied again.
     DropDedup,
     /// A push of an older epoch is taken.
     AcceptOldEpoch,
-    /// A push that was relayed is the relay's.
+    /// A forwarded push is attributed to the forwarding replica.
     StampRelay,
-    /// Of every fifth push of a node the first table is applied, the others are not.
+    /// In every fifth push of a node, only the first table is applied.
     HalfPush,
     /// Every fifth push of a node is refused.
     RefuseLegal,
-    /// Rows that a raft snapshot does not have stay.
+    /// Installing a Raft snapshot keeps rows that the snapshot lacks.
     Resurrect,
     /// Replicas apply the same entry to different states.
     Diverge,
-    /// A change of configuration does not look at what it builds on.
+    /// A configuration change ignores its `IF REVISION` condition.
     IgnoreRevision,
     /// A refusal that feature level 1 stores as text is reworded.
     RewordRefusal,
@@ -46,7 +46,7 @@ pub enum Bug {
     WrongBase,
 }
 
-/// The variable that names the bug.
+/// The environment variable that selects the bug.
 #[cfg(any(debug_assertions, feature = "planted-bugs"))]
 pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
@@ -87,7 +87,7 @@ pub fn planted(bug: Bug) -> bool {
     *planted == Some(bug)
 }
 
-/// Whether this process has the bug: never.
+/// Always false: this build contains no injected bugs.
 #[cfg(not(any(debug_assertions, feature = "planted-bugs")))]
 pub const fn planted(_: Bug) -> bool {
     false

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Between two lines.
+/// The minimum time between messages.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Whether it is time for a line.
+/// Limits one log message to once every ten seconds.
 #[derive(Debug, Default)]
 pub struct LogThrottle(Mutex<State>);
 
@@ -18,12 +18,12 @@ struct State {
 }
 
 impl LogThrottle {
-    /// Nothing was logged yet.
+    /// Creates a throttle that allows the first message immediately.
     pub const fn new() -> Self {
         Self(Mutex::new(State { last: None, left_out: 0 }))
     }
 
-    /// If a line may be logged now: how many were left out since the last one.
+    /// Returns `None` to suppress this message, or else the number suppressed since the last one logged.
     pub fn now(&self) -> Option<u64> {
         let mut state = self.0.lock();
         if state.last.is_some_and(|last| last.elapsed() < INTERVAL) {

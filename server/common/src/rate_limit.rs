@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Those that are remembered. More at a time are served, and nobody counts how often.
+/// The maximum number of buckets. Additional keys are not rate-limited.
 const KNOWN_MAX: usize = 100_000;
 
-/// What each has left of its second.
+/// Token buckets by key, each holding up to one second's worth of tokens.
 #[derive(Debug, Default)]
 pub struct RateLimiter(Mutex<HashMap<String, Left>>);
 
 #[derive(Debug, Clone, Copy)]
 struct Left {
-    /// Times, as of `at`.
+    /// The tokens available at time `at`.
     times: f64,
     at: Instant,
 }
@@ -26,7 +26,7 @@ impl Left {
 }
 
 impl RateLimiter {
-    /// Counts one time; or says when there is the next one.
+    /// Takes a token from the bucket of `who`, or returns the time until one is available.
     pub fn take(&self, who: &str, per_second: u32, now: Instant) -> Result<(), Duration> {
         let per_second = f64::from(per_second);
         let mut known = self.0.lock();

@@ -15,7 +15,7 @@ use chacha20::{ChaCha20, Key, Nonce};
 /// Bytes that are encrypted at a time.
 const PART_BYTES: usize = 64 * 1024;
 
-/// Such a file. What is written one after the other goes to its end.
+/// An encrypted temporary file. Its `Write` implementation writes sequentially from the start.
 #[derive(Debug)]
 pub struct ScratchFile {
     file: File,
@@ -24,49 +24,54 @@ pub struct ScratchFile {
 }
 
 impl ScratchFile {
-    /// An empty one, on the disk of that directory.
+    /// Creates an empty file on the file system of `dir`.
     ///
     /// # Errors
-    /// When the directory takes none.
+    ///
+    /// If no file can be created in `dir`.
     pub fn create(dir: &Path) -> io::Result<Self> {
         Ok(Self { file: tempfile::tempfile_in(dir)?, key: Arc::new(rand::random()), end: 0 })
     }
 
-    /// The same file. Each writes to what was its end for it.
+    /// Opens another handle to the file, with its own write position.
     ///
     /// # Errors
-    /// When the process has too many open.
+    ///
+    /// If the open file limit is reached.
     pub fn try_clone(&self) -> io::Result<Self> {
         Ok(Self { file: self.file.try_clone()?, key: Arc::clone(&self.key), end: self.end })
     }
 
-    /// How many bytes it has.
+    /// The file's length.
     ///
     /// # Errors
-    /// When the disk does not say.
+    ///
+    /// If its metadata cannot be read.
     pub fn bytes(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
-    /// Cuts off what is behind so many bytes.
+    /// Truncates the file to `bytes`.
     ///
     /// # Errors
-    /// When the disk refuses.
+    ///
+    /// On an I/O error.
     pub fn set_len(&self, bytes: u64) -> io::Result<()> {
         self.file.set_len(bytes)
     }
 
-    /// Encrypts bytes that belong there, or opens them: both are the same. No place of a file has two different contents, as its key is good
-    /// for one.
+    /// Encrypts or decrypts `bytes` with the keystream at offset `at`. Callers must not write different data to the
+    /// same offset, because that would reuse the keystream.
     fn apply(&self, bytes: &mut [u8], at: u64) -> io::Result<()> {
         let mut cipher = ChaCha20::new(&Key::from(*self.key), &Nonce::default());
         cipher.try_seek(at).and_then(|()| cipher.try_apply_keystream(bytes)).map_err(io::Error::other)
     }
 
-    /// Writes bytes at a place.
+    /// Writes all of `bytes` at offset `at`.
     ///
     /// # Errors
-    /// When the disk is full, or fails.
+    ///
+    /// On an I/O error, such as a full disk.
     pub fn write_all_at(&self, bytes: &[u8], mut at: u64) -> io::Result<()> {
         for part in bytes.chunks(PART_BYTES) {
             let mut part = part.to_vec();
@@ -77,20 +82,22 @@ impl ScratchFile {
         Ok(())
     }
 
-    /// Reads what is at a place; fewer bytes at the end.
+    /// Reads at offset `at` and returns the number of bytes read.
     ///
     /// # Errors
-    /// When the disk fails.
+    ///
+    /// On an I/O error.
     pub fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<usize> {
         let read = self.file.read_at(bytes, at)?;
         self.apply(&mut bytes[..read], at)?;
         Ok(read)
     }
 
-    /// The same of exactly so many bytes.
+    /// Fills `bytes` from offset `at`.
     ///
     /// # Errors
-    /// When there are fewer, or the disk fails.
+    ///
+    /// If the file ends first, or on an I/O error.
     pub fn read_exact_at(&self, bytes: &mut [u8], at: u64) -> io::Result<()> {
         self.file.read_exact_at(bytes, at)?;
         self.apply(bytes, at)

@@ -29,7 +29,7 @@ impl Default for TaskGroup {
 }
 
 impl TaskGroup {
-    /// Starts a task that runs until the group stops, and is then dropped wherever it is.
+    /// Spawns a task that is aborted when the group stops.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.watch(name, Duration::ZERO, task);
     }
@@ -42,7 +42,7 @@ impl TaskGroup {
     fn watch(&self, name: &'static str, grace: Duration, task: impl Future<Output = ()> + Send + 'static) {
         let (stop, died) = (self.stop.clone(), Arc::clone(&self.died));
         self.tracker.spawn(async move {
-            // A task of its own, so that its panic arrives here as a value.
+            // Spawn it separately, so that a panic surfaces as a `JoinError`.
             let mut task = AbortOnDropHandle::new(tokio::spawn(task));
             tokio::select! {
                 () = stop.cancelled() => {
@@ -65,7 +65,7 @@ impl TaskGroup {
         self.stop.clone()
     }
 
-    /// Returns when a task ended that should not have, with its name and why.
+    /// Waits until a task panics or returns early, and returns its name and the cause.
     pub async fn died(&self) -> String {
         let mut died = self.died.subscribe();
         match died.wait_for(Option::is_some).await {

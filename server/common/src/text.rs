@@ -2,17 +2,17 @@
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, Timelike};
 
-/// Bytes in hex, in small letters.
+/// Formats bytes as lowercase hexadecimal.
 pub fn hex(bytes: impl AsRef<[u8]>) -> String {
     let digit = |four: u8| char::from(b"0123456789abcdef"[usize::from(four & 15)]);
     bytes.as_ref().iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect()
 }
 
-/// A double as MySQL shows it: the fewest digits that are it, with an exponent for whole numbers from 10^15 on and below
-/// 10^-15.
+/// Formats a double like MySQL: the shortest digits that round-trip. Uses an exponent for magnitudes below 10^-15 and
+/// for integers of 10^15 or more.
 pub fn double_text(value: f64) -> String {
     const POINT_MAX: i32 = 15;
-    // Most are of these, and need not be written twice.
+    // The common case, which avoids formatting twice.
     if (1e-15..1e15).contains(&value.abs()) {
         return value.to_string();
     }
@@ -22,7 +22,7 @@ pub fn double_text(value: f64) -> String {
     let scientific = format!("{value:e}");
     let Some((digits, exponent)) = scientific.split_once('e') else { return scientific };
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    // A fraction is shown as one, however large the number before it.
+    // A value with a fractional part stays in fixed notation, however large.
     let after_first = digits.split_once('.').map_or(0, |(_, after)| after.len());
     let has_fraction = exponent >= POINT_MAX && usize::try_from(exponent).is_ok_and(|exponent| after_first > exponent);
     match (-POINT_MAX..POINT_MAX).contains(&exponent) || has_fraction {
@@ -48,7 +48,7 @@ pub fn date_text(date: NaiveDate) -> String {
     text
 }
 
-/// A date and a time as `2024-02-29 23:59:59.5`, with so many digits of a second, 6 at most.
+/// Formats a time like `2024-02-29 23:59:59.5`, with `digits` fractional digits (at most 6).
 pub fn datetime_text(time: NaiveDateTime, digits: u8) -> String {
     let mut text = String::with_capacity(DATETIME_CHARS);
     put_date(&mut text, time.date());
@@ -66,11 +66,11 @@ pub fn datetime_text(time: NaiveDateTime, digits: u8) -> String {
 
 const DATETIME_CHARS: usize = "2024-02-29 23:59:59.123456".len();
 
-/// Digit by digit: chrono reads its pattern anew for each value, and large answers have many.
+/// Writes the digits directly: chrono parses its format string for each value, which slows large results.
 fn put_date(text: &mut String, date: NaiveDate) {
     match u32::try_from(date.year()) {
         Ok(year @ 0..=9999) => put_digits(text, year, 4),
-        // With a sign, as ISO 8601 has it.
+        // Other years need a sign in ISO 8601.
         _ => text.push_str(&date.format("%Y").to_string()),
     }
     for part in [date.month(), date.day()] {
@@ -94,7 +94,7 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
 mod tests {
     use super::*;
 
-    /// As MariaDB and MySQL have it.
+    /// The expected strings are those of MariaDB and MySQL.
     #[test]
     fn a_double_is_as_short_as_it_can_be() {
         for (double, text) in [
@@ -115,7 +115,7 @@ mod tests {
     fn a_time_has_six_digits_of_its_second() {
         assert_eq!(timestamp_text(1_709_294_400_000_000), "2024-03-01 12:00:00.000000");
         assert_eq!(timestamp_text(-1), "1969-12-31 23:59:59.999999");
-        // As chrono has it, which is slow.
+        // Compare with chrono's slower formatter.
         let times = [
             0,
             -62_135_596_800_000_001,

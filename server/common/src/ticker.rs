@@ -7,23 +7,24 @@ use tokio::time::Instant;
 
 use crate::tunable::Tunable;
 
-/// The first look of this process.
+/// The origin to which all ticks are aligned.
 static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Returns at the next common moment of all who look this often: after that time at the latest. Intervals of which one is a
-/// multiple of the other share their moments.
+/// Sleeps until the next multiple of `interval` since a process-wide origin. Tasks whose intervals are multiples of
+/// each other therefore wake together.
 pub async fn next(interval: Duration) {
     tokio::time::sleep_until(*FIRST + moment_after(FIRST.elapsed(), interval)).await;
 }
 
-/// Between two looks at what is kept for a time, at most and at least.
+/// The bounds on the interval between retention checks.
 const KEPT_LOOK_MAX: Duration = Duration::from_secs(3_600);
 const KEPT_LOOK_MIN: Duration = Duration::from_millis(250);
 
-/// In the time that something is kept there are so many looks: it goes this part of it late.
+/// Checks per retention period, so data expires up to a tenth of the period late.
 const KEPT_LOOKS: u32 = 10;
 
-/// Returns when it is time to look for what was kept for long enough, with how long that is. A time of 0 keeps it for ever.
+/// Waits for the next retention check and returns the retention period. Keeps waiting while the period is zero, which
+/// means unlimited.
 pub async fn next_for_kept(kept: &Tunable<Duration>) -> Duration {
     loop {
         let keep = kept.get();
@@ -31,7 +32,7 @@ pub async fn next_for_kept(kept: &Tunable<Duration>) -> Duration {
             if keep.is_zero() { KEPT_LOOK_MAX } else { (keep / KEPT_LOOKS).clamp(KEPT_LOOK_MIN, KEPT_LOOK_MAX) };
         for _ in 0..pause.as_millis() / KEPT_LOOK_MIN.as_millis() {
             next(KEPT_LOOK_MIN).await;
-            // A setting that is changed meanwhile is heard within the shortest look.
+            // Sleep in short steps to notice a changed setting promptly.
             if kept.get() != keep {
                 break;
             }
@@ -42,7 +43,7 @@ pub async fn next_for_kept(kept: &Tunable<Duration>) -> Duration {
     }
 }
 
-/// The first multiple of the interval that is later.
+/// The first multiple of `interval` after `time`.
 fn moment_after(time: Duration, interval: Duration) -> Duration {
     let since_last = time.as_nanos() % interval.as_nanos();
     time + interval - Duration::from_nanos_u128(since_last)
