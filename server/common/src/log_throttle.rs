@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_of_many_is_logged() {
+    fn first_message_passes_and_suppressed_ones_are_counted() {
         let seldom = LogThrottle::new();
         assert_eq!([seldom.now(), seldom.now(), seldom.now()], [Some(0), None, None]);
         seldom.0.lock().last = None;

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_is_what_was_written_and_the_disk_has_none_of_it() {
+    fn data_round_trips_and_is_encrypted_on_disk() {
         let dir = tempfile::tempdir().unwrap();
         let text = "canary ".repeat(30_000).into_bytes();
         let mut file = ScratchFile::create(dir.path()).unwrap();

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_task_that_ends_or_panics_is_told_by_name() {
+    async fn early_exit_or_panic_is_reported_with_the_task_name() {
         for panics in [false, true] {
             let group = TaskGroup::default();
             group.spawn("pump", async move { assert!(!panics, "planted") });

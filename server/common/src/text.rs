@@ -96,7 +96,7 @@ mod tests {
 
     /// The expected strings are those of MariaDB and MySQL.
     #[test]
-    fn a_double_is_as_short_as_it_can_be() {
+    fn doubles_are_formatted_like_mysql() {
         for (double, text) in [
             (1e14, "100000000000000"),
             (1e15, "1e15"),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_has_six_digits_of_its_second() {
+    fn timestamps_are_formatted_like_chrono() {
         assert_eq!(timestamp_text(1_709_294_400_000_000), "2024-03-01 12:00:00.000000");
         assert_eq!(timestamp_text(-1), "1969-12-31 23:59:59.999999");
         // Compare with chrono's slower formatter.

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_looks_seldom_does_so_when_others_look_too() {
+    fn ticks_of_different_intervals_are_aligned() {
         let ms = Duration::from_millis;
         let after = |time: u64| [250, 500, 1_000].map(|interval| moment_after(ms(time), ms(interval)));
         assert_eq!(after(0), [ms(250), ms(500), ms(1_000)]);
