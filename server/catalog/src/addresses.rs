@@ -4,7 +4,7 @@ use imbl::OrdMap;
 
 use crate::{Node, NodeStatus};
 
-/// The nodes that there are, removed ones aside, by the address that each says it has. Follows from the nodes.
+/// An index that counts nodes by their reported address, excluding removed nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Addresses {
     nodes: usize,
@@ -12,20 +12,20 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// Nodes of all addresses.
+    /// The total number of nodes.
     pub fn nodes(&self) -> usize {
         self.nodes
     }
 
-    /// Nodes of one.
+    /// The number of nodes at `address`.
     pub fn nodes_of(&self, address: &str) -> usize {
         self.by_address.get(address).copied().unwrap_or(0)
     }
 
-    /// One node took the place of another.
+    /// Updates the counts when a node record is added, replaced or deleted.
     pub(super) fn replaced(&mut self, before: Option<&Node>, after: Option<&Node>) {
         let (before, after) = (before.and_then(address), after.and_then(address));
-        // Nearly every push is of a node that is there, and stays where it was.
+        // The common case: a known node pushes from the same address.
         if before == after {
             return;
         }

@@ -16,97 +16,97 @@ use crate::Hashed;
 use crate::apply::{PushAgain, Transition};
 use crate::rbac::{AccountChange, EnrolmentGrant, TokenHash};
 
-/// Changes whose keys are remembered. A client repeats one for as long as its statement has time, which is far shorter than
-/// anybody needs to make as many others.
+/// The number of change keys kept for deduplication. A client retries only until its statement times out, long before
+/// this many other changes can be made.
 pub const CHANGE_KEYS_MAX: usize = 10_000;
 
 /// What a statement changes in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CatalogChange {
-    /// A pushed table leaves, with its columns and the rows of all nodes. A node that pushes it again begins it anew.
+    /// Drops a pushed table with the rows of all nodes. A later push recreates it.
     DropTable {
-        /// Its name, as it was pushed.
+        /// The table's name, without the `cluster_` prefix.
         table: TableName,
-        /// Whether it may be unknown.
+        /// Whether to ignore a missing table.
         if_exists: bool,
     },
-    /// A column of a pushed table leaves, with its values on all nodes.
+    /// Drops a column of a pushed table, with its values on all nodes.
     DropColumn {
-        /// The table, as it was pushed.
+        /// The table's name, without the `cluster_` prefix.
         table: TableName,
         /// The column.
         column: ColumnName,
-        /// Whether it may be unknown.
+        /// Whether to ignore a missing column.
         if_exists: bool,
     },
-    /// A column of a pushed table gets a type that all its values can have without loss.
+    /// Changes a column's type, if all its values convert without loss.
     SetType {
-        /// The table, as it was pushed.
+        /// The table's name, without the `cluster_` prefix.
         table: TableName,
         /// The column.
         column: ColumnName,
-        /// The type.
+        /// The new type.
         data_type: DataType,
     },
-    /// A node leaves, with its rows and its publisher: only a new epoch brings it back.
+    /// Removes a node with its rows and lease. It can return only with a new epoch.
     DropNode {
-        /// Its type and id, or its id where no other node has it.
+        /// `type/id`, or just the id if that is unique.
         node: String,
-        /// Whether it may be unknown.
+        /// Whether to ignore a missing node.
         if_exists: bool,
     },
-    /// Nothing is wanted any more of a setting that SQL has set.
+    /// Removes a setting's desired value. Nodes keep their current value.
     ForgetSetting {
-        /// Of which nodes.
+        /// The affected nodes.
         nodes: Nodes,
-        /// Its key.
+        /// The setting's name.
         key: String,
     },
-    /// Users and roles come, change or go.
+    /// Creates, alters or drops users and roles.
     Account(AccountChange),
-    /// No certificate counts any more that was made for somebody until now.
+    /// Revokes all certificates issued to an identity so far.
     RevokeCertificates {
-        /// For whom.
+        /// The certificates' subject.
         of: Who,
     },
-    /// Agents, or a replica, may get certificates by a token.
+    /// Creates an enrollment token, with which agents or a replica can obtain certificates.
     CreateToken {
-        /// Of its secret.
+        /// The hash of the token's secret.
         hash: TokenHash,
-        /// What it is good for.
+        /// The token's scope and limits.
         grant: EnrolmentGrant,
     },
-    /// An agent does.
+    /// An agent redeems an enrollment token.
     UseToken {
-        /// Of its secret.
+        /// The hash of the token's secret.
         hash: TokenHash,
-        /// For which node.
+        /// The enrolling node.
         node: NodeKey,
-        /// Of the node and its key: who asks again has not used it again.
+        /// A hash of the node and its key, so that a retry does not count as another use.
         by: TokenHash,
     },
-    /// No such token is good any more.
+    /// Revokes all enrollment tokens.
     RevokeTokens,
-    /// Secrets that are set on a node are sealed to another key.
+    /// Registers the public key with which a node's secret settings are encrypted.
     SetSealingKey {
-        /// The node, which says so.
+        /// The node that owns the key.
         node: NodeKey,
-        /// The key.
+        /// The public key.
         key: SealingKey,
     },
-    /// A replica gets its certificate by a token.
+    /// A replica redeems an enrollment token.
     UseTokenOfReplica {
-        /// Of its secret.
+        /// The hash of the token's secret.
         hash: TokenHash,
-        /// Which replica.
+        /// The enrolling replica.
         replica: ReplicaId,
-        /// Of the replica and its key: who asks again has not used it again.
+        /// A hash of the replica and its key, so that a retry does not count as another use.
         by: TokenHash,
     },
 }
 
 impl CatalogChange {
-    /// Whether it is about who may do what: versions before these did not know of it, and have to say so.
+    /// Whether this is an access control change. These use a later format version, so that older binaries reject them.
     pub(super) fn is_about_access(&self) -> bool {
         match self {
             Self::Account(_)
@@ -125,19 +125,19 @@ impl CatalogChange {
     }
 }
 
-/// Some nodes.
+/// A selection of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Nodes {
-    /// Every one.
+    /// All nodes.
     All,
-    /// Those of a type.
+    /// The nodes of one type.
     OfType(String),
-    /// The one with this id, or type and id.
+    /// The nodes with this `id` or `type/id`.
     Named(String),
 }
 
 impl Nodes {
-    /// Whether a node is one of them.
+    /// Whether the selection includes `node`.
     pub fn mean(&self, node: &NodeKey) -> bool {
         match self {
             Self::All => true,
@@ -147,18 +147,18 @@ impl Nodes {
     }
 }
 
-/// What came of a change that was not refused.
+/// The outcome of an accepted change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Changed {
-    /// It is made.
+    /// The change was applied.
     Made,
-    /// An earlier attempt had made it.
+    /// An earlier attempt with the same change key was applied.
     Before,
-    /// There was nothing to be changed.
+    /// The change had no effect.
     Nothing,
 }
 
-/// Which changes were made: by revision, and by change key.
+/// The keys of recently applied changes, indexed by revision and by key.
 #[derive(Debug, Clone, Default)]
 pub struct ChangeKeys {
     by_revision: OrdMap<u64, Arc<Hashed<String>>>,
@@ -193,9 +193,9 @@ impl ChangeKeys {
 }
 
 impl Transition<'_> {
-    /// Makes a change, unless one with its key was made; an error says why not, and nothing is changed then.
+    /// Applies a change unless its key was already applied. On error, the state is unchanged.
     pub(super) fn change(&mut self, change_key: String, change: CatalogChange) -> Result<Changed, String> {
-        // Done again that is nothing more: its change key is good for nothing, and takes the place of no other one.
+        // Setting a sealing key is idempotent, so recording its change key would only evict a useful one.
         let has_key = !matches!(change, CatalogChange::SetSealingKey { .. });
         if has_key && self.state.change_keys.revision_of(&change_key).is_some() {
             return Ok(Changed::Before);

@@ -17,15 +17,16 @@ thread_local! {
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
-/// One frame, which says how many bytes it has without compression.
+/// Compresses into one frame that declares its uncompressed size.
 pub(super) fn compress(bytes: &[u8]) -> Vec<u8> {
     COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(bytes)).expect("compression in memory does not fail")
 }
 
-/// What [`compress`] was given.
+/// The inverse of [`compress`].
 ///
 /// # Errors
-/// When it has more than `bytes_max` bytes, or these are no such frame.
+///
+/// If the frame is invalid or its content exceeds `bytes_max`.
 pub(super) fn decompress(frame: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
     let bytes = get_frame_content_size(frame).ok().flatten().and_then(|bytes| usize::try_from(bytes).ok());
     let bytes = bytes.ok_or_else(|| io::Error::other("not a zstd frame with a declared content size"))?;

@@ -9,17 +9,17 @@ use crate::columnar::narrowed;
 use crate::segments::{Piece, Pieces};
 use crate::{Hashed, KnownSchema, Place, Snapshot, Table};
 
-/// Which nodes push all rows of a table again that was altered: they would leave out those that are as they were.
+/// Which nodes must resend an altered table in full, instead of declaring it unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PushAgain {
-    /// All that have it.
+    /// Every node that has the table.
     All,
-    /// Those whose rows are others now.
+    /// Only the nodes whose stored rows changed.
     Altered,
 }
 
 impl Transition<'_> {
-    /// A column, with its values on all nodes; says whether there was one. An error says why it stays.
+    /// Drops a column and its values on all nodes. Returns whether it existed.
     pub(crate) fn drop_column(
         &mut self,
         name: &TableName,
@@ -43,7 +43,7 @@ impl Transition<'_> {
         Ok(true)
     }
 
-    /// Another type, if all values of all nodes can have it without loss. An error names one that cannot.
+    /// Changes a column's type if all values convert without loss. The error names a value that does not.
     pub(crate) fn set_type(&mut self, name: &TableName, column: &ColumnName, of: DataType) -> Result<bool, String> {
         let table = self.alterable(name)?;
         let position = table.schema.position(column.as_str()).ok_or_else(|| no_column(name, column))?;
@@ -76,7 +76,7 @@ impl Transition<'_> {
         self.state.tables.get(name).cloned().ok_or_else(unknown)
     }
 
-    /// The table with that schema and with rows that were changed so: what is there already is written anew.
+    /// Replaces a table's schema and rewrites its stored rows with `alter`.
     fn altered(
         &mut self,
         name: &TableName,
@@ -87,7 +87,7 @@ impl Transition<'_> {
     ) {
         let schema = Hashed::schema(schema);
         self.state.replaced(Some(before.schema.part()), Some(schema.part()));
-        // What nobody sees yet is not written anew: its publisher hears of it, and pushes again.
+        // Discard unfinished uploads instead of rewriting them. Their next part is rejected, and publishers restart.
         self.abandon_all(|_, table| table == name);
         let mut table = Table::clone(before);
         table.schema = Arc::new(schema);
@@ -99,7 +99,7 @@ impl Transition<'_> {
             if again == PushAgain::Altered && snapshot.has_rows_of(&rows) {
                 continue;
             }
-            // The node knows no such revision, and pushes all again.
+            // The new revision invalidates the publisher's reference to these rows, so it resends them.
             let altered = Snapshot { rows, revision: self.state.revision, ..*snapshot.value() };
             let altered = Hashed::snapshot(node, name, altered);
             self.state.replaced(Some(snapshot.part()), Some(altered.part()));
@@ -172,7 +172,7 @@ mod tests {
     fn change(state: &mut State, change: CatalogChange) -> Result<Changed, String> {
         let change_key = state.revision.to_string();
         let applied = state.apply(state.revision + 1, Command::Change { at_us: 3, change_key, change });
-        // What a store would write is what there is.
+        // The incrementally maintained hash and size must match the stored records.
         let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
         assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
         match applied.outcome {
@@ -222,7 +222,7 @@ mod tests {
         assert!(change(&mut state, drop_column("b", false)).unwrap_err().contains("the only column of cluster_t"));
     }
 
-    /// Who pushes a column again that somebody dropped begins it anew, whatever is in it.
+    /// A publisher that still has a dropped column recreates it, even if it holds only NULLs.
     #[test]
     fn all_nodes_push_a_table_again_whose_column_was_dropped() {
         let mut state = State::default();

@@ -6,11 +6,11 @@ use super::Transition;
 use crate::{Node, NodeStatus, Silence, State};
 
 impl Transition<'_> {
-    /// Whether the node's status changed: not if it has pushed since.
+    /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.
     pub(super) fn silence(&mut self, silence: &Silence) -> bool {
         let Some(node) = self.state.nodes.get(&silence.node) else { return false };
         let since = (node.epoch, node.sequence) == (silence.epoch, silence.sequence);
-        // Silence does not remove a node, and gives it no life.
+        // This command can neither remove a node nor mark it as up.
         let is_silence = matches!(silence.status, NodeStatus::Stale | NodeStatus::Down);
         if !since || !is_silence || node.status == NodeStatus::Removed || node.status == silence.status {
             return false;
@@ -22,11 +22,11 @@ impl Transition<'_> {
         true
     }
 
-    /// The node of that name; says whether there was one.
+    /// Removes the node named by `id` or `type/id`. Returns whether it existed.
     pub(crate) fn drop_node(&mut self, name: &str, if_exists: bool) -> Result<bool, String> {
         let nodes = self.state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
         let named = nodes.map(|(key, _)| key).filter(|key| key.id.as_str() == name || key.to_string() == name);
-        // A publisher that has not pushed has a name only.
+        // A publisher that has not pushed yet has a lease but no node record.
         let publishers = self.state.publishers.keys().filter(|key| !self.state.is_there(key));
         let only_named = publishers.filter(|key| key.id.as_str() == name || key.to_string() == name);
         let named: Vec<NodeKey> = named.chain(only_named).cloned().collect();
@@ -71,8 +71,8 @@ impl Transition<'_> {
         Ok(())
     }
 
-    /// Nodes that are down since `before_us` go; says how many. Nothing is kept of them: one that was cut off for so long comes back by its
-    /// next push.
+    /// Deletes those of `nodes` that have been down since `before_us`, and returns their number. Leaves no tombstone,
+    /// so a node that was only disconnected returns with its next push.
     pub(super) fn reap(&mut self, nodes: &[NodeKey], before_us: i64) -> u32 {
         let mut gone = 0;
         for key in nodes {
@@ -86,7 +86,7 @@ impl Transition<'_> {
         gone
     }
 
-    /// Makes room in a full catalog: what is forgotten of a removed node is that its epoch may not come back.
+    /// Frees a node slot by deleting the oldest tombstone. That node's old epoch is then no longer rejected.
     pub(super) fn forget_oldest_removed(&mut self) {
         if let Some(key) = self.state.oldest_removed() {
             self.forget(&key);

@@ -6,7 +6,7 @@ use super::Transition;
 use crate::unused::Unused;
 
 impl Transition<'_> {
-    /// A table with its columns and all rows; says whether there was one. An error says why it stays.
+    /// Executes `DROP TABLE`, which rejects the configuration table. Returns whether the table existed.
     pub(crate) fn drop_table(&mut self, name: &TableName, if_exists: bool) -> Result<bool, String> {
         if name.as_str() == CONFIG_TABLE {
             return Err(format!(
@@ -21,7 +21,7 @@ impl Transition<'_> {
         }
     }
 
-    /// The same of any table; says whether there was one.
+    /// Deletes any table with its schema and rows. Returns whether it existed.
     pub(super) fn remove_table(&mut self, name: &TableName) -> bool {
         let Some(table) = self.state.tables.remove(name) else { return false };
         self.put_unused(name, Unused::default());

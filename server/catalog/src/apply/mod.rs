@@ -38,30 +38,31 @@ pub(super) use self::alter_table::PushAgain;
 use crate::state_hash::Part;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
-/// What came of one command.
+/// The result of applying one command.
 #[derive(Debug)]
 pub struct Applied {
-    /// What the proposer is told.
+    /// The reply to the proposer.
     pub outcome: Outcome,
     /// Whether some node's desired configuration or a kill request may have changed.
     pub wanted_changed: bool,
 }
 
-/// One command on its way into the state.
+/// The context in which one command is applied.
 pub(super) struct Transition<'a> {
     pub(super) state: &'a mut State,
     /// The leader's wall clock when it proposed the command, microseconds since the epoch.
     pub(super) at_us: i64,
-    /// The user who asked for it, where users show who they are.
+    /// The requesting user, if authentication is enabled.
     pub(super) by: Option<UserName>,
     pub(super) wanted_changed: bool,
 }
 
 impl State {
-    /// Applies log entry `revision`, whatever is in it: what is no legal command changes nothing, the same everywhere.
+    /// Decodes and applies log entry `revision`. An invalid command is a no-op on every replica.
     ///
     /// # Errors
-    /// When a newer version wrote it: this one cannot know what it does, and must not go on.
+    ///
+    /// If a newer version wrote the entry. The replica must stop, because skipping it would cause divergence.
     pub fn apply_entry(&mut self, revision: u64, entry: &[u8]) -> Result<Applied, DecodeError> {
         match Command::decode(entry) {
             Ok(command) => Ok(self.apply(revision, command)),
@@ -85,7 +86,7 @@ impl State {
             command => (None, command),
         };
         let (by, command) = match command {
-            // What was done is done, also for somebody who has taken the right to it from himself.
+            // Do not authorize a retry again: the change itself may have revoked the user's privilege.
             Command::By { command, .. } if self.was_made(&command) => (None, *command),
             Command::By { user, roles, command } => match self.permit(&user, &roles, &command) {
                 Ok(()) => (Some(user), *command),
@@ -148,14 +149,14 @@ impl State {
         }
     }
 
-    /// An entry without a command still is a revision. The log starts at 0, with the first membership.
+    /// Advances the revision without applying a command. Revision 0 is the initial membership entry.
     pub fn skip(&mut self, revision: u64) {
         let advances = revision > self.revision || revision == 0;
         assert!(advances, "entry {revision} applied at revision {}", self.revision);
         self.revision = revision;
     }
 
-    /// One record took the place of another.
+    /// Updates the state hash and size when a record is added, replaced or deleted.
     pub(super) fn replaced(&mut self, removed: Option<Part>, added: Option<Part>) {
         self.whole += added.unwrap_or_default();
         self.whole -= removed.unwrap_or_default();
@@ -177,7 +178,7 @@ impl Transition<'_> {
         self.state.replaced(before.map(|before| before.part()), Some(added));
     }
 
-    /// A node's rows show its status, too, and that changes.
+    /// Invalidates a node's cached columns, which include its status.
     pub(super) fn redraw(&mut self, node: &NodeKey) {
         for name in self.state.tables_of(node) {
             let mut table = Table::clone(&self.state.tables[&name]);

@@ -16,7 +16,7 @@ use crate::refusal::{as_text, refusal};
 use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, Table, invariants};
 
-/// What `cluster_t` says of nodes, unless `t` had such a column first.
+/// The provenance column for node status. A pushed column of the same name hides it.
 const STATUS: &str = "status";
 
 impl Transition<'_> {
@@ -42,7 +42,7 @@ impl Transition<'_> {
             return PushOutcome::Refused { message: format!("sequence {}", push.sequence) };
         }
         let content_hash = if planted(Bug::Diverge) { u64::from(std::process::id()) } else { content_hash };
-        // All that can refuse comes before all that changes: what is accepted of a push is applied whole or not at all.
+        // Validate all tables before changing anything, so that the accepted ones are applied atomically.
         let key = push.node.key.clone();
         let mut coded = Vec::new();
         let mut taken = Vec::with_capacity(push.tables.len());
@@ -107,7 +107,7 @@ impl Transition<'_> {
         PushOutcome::Accepted { revision: self.state.revision, duplicate: false, refused, notes: Vec::new() }
     }
 
-    /// Tables that no node has rows in make room for so many new ones.
+    /// Evicts unused tables until `new` more fit within the table limit.
     fn make_room_for_tables(&mut self, new: usize, pushed: &[TableName]) {
         let over = (self.state.tables.len() + new).saturating_sub(TABLES_MAX);
         if over == 0 {
@@ -157,7 +157,8 @@ impl Transition<'_> {
 }
 
 impl State {
-    /// The outcome of a push that the node's (epoch, sequence) already decides.
+    /// Checks the lease, the node limit and the push's epoch and sequence. Returns the outcome of a rejected or
+    /// duplicate push, or `None` if it should be applied.
     fn decided_before(&self, stamped: &StampedPush) -> Option<PushOutcome> {
         let push = &stamped.push;
         let key = &push.node.key;
@@ -195,7 +196,7 @@ impl State {
             return None;
         }
         if push.sequence < node.sequence {
-            // Whether that one was applied is not known any more, so it is not called so.
+            // Only the latest push is remembered, so an older one cannot be acknowledged as a duplicate.
             return Some(PushOutcome::Refused {
                 message: format!(
                     "node {key} is at sequence {} of epoch {}, and this push has the earlier sequence {}; \
@@ -217,7 +218,7 @@ impl State {
         Some(PushOutcome::Accepted { revision: node.revision, duplicate: true, refused, notes: Vec::new() })
     }
 
-    /// Why a push is none of the publisher's that has the name. Where nobody registered it, any may have it.
+    /// An error message if the push's epoch is not the lease holder's. An unregistered name accepts any epoch.
     pub(super) fn other_publisher(&self, push: &Push) -> Option<String> {
         let key = &push.node.key;
         let publisher = self.publishers.get(key)?;
@@ -239,15 +240,15 @@ impl State {
         }
     }
 
-    /// Tables that no node has rows in, besides those that are pushed now. That of the configuration stays.
+    /// Tables that no node publishes, except those in `pushed` and the configuration table.
     fn unused_tables<'a>(&'a self, pushed: &'a [TableName]) -> impl Iterator<Item = &'a TableName> {
         let unused =
             self.tables.iter().filter(|(name, table)| table.snapshots.is_empty() && name.as_str() != CONFIG_TABLE);
         unused.map(|(name, _)| name).filter(|name| !pushed.contains(name))
     }
 
-    /// The schema that a pushed table leads to, beside those of its push that were taken; none where it stays as it is. An
-    /// error says why the table is refused.
+    /// Validates a pushed table and returns its new schema, or `None` if that is unchanged. `taken` holds the push's
+    /// tables accepted so far, which count toward the limits.
     fn grown_schema(
         &self,
         (node, epoch): (&NodeKey, u64),
@@ -284,7 +285,7 @@ impl State {
             return Err(refusal(name, RefusalCode::StatusColumn, &[]));
         }
         match known {
-            // A new table's columns have a type where they have a value.
+            // A new column's type is fixed only by a non-NULL value.
             None => {
                 let new = KnownSchema::new(TableSchema::clone(&pushed.schema));
                 Ok(Some(new.grown(self, pushed, node, at_us)?.unwrap_or(new)))
@@ -386,14 +387,14 @@ mod tests {
             assert!(matches!(&outcome, PushOutcome::Accepted { refused, .. } if refused.is_empty()), "{outcome:?}");
             shown(&state)
         };
-        // Nobody knows the type of a column that only had NULL, whatever was said of it.
+        // A column that has held only NULLs takes the type of its first value, whatever was declared.
         assert_eq!(pushed("1", DataType::Text, Value::Null).0, [DataType::Text]);
         assert_eq!(pushed("2", DataType::Bool, true.into()).0, [DataType::Bool]);
         assert_eq!(pushed("3", DataType::Int64, 2i64.into()).0, [DataType::Int64]);
         let (types, rows) = pushed("4", DataType::Float64, 1.5.into());
         assert_eq!(types, [DataType::Float64]);
         assert!(["1.0", "2.0", "1.5"].iter().all(|value| rows.contains(value)), "{rows}");
-        // Never narrower again.
+        // A narrower value does not narrow the column.
         assert_eq!(pushed("5", DataType::Int64, 7i64.into()).0, [DataType::Float64]);
         let (types, rows) = pushed("6", DataType::Text, "n/a".into());
         assert_eq!(types, [DataType::Text]);
@@ -403,7 +404,7 @@ mod tests {
         assert_eq!(facts.widened, Some(Widened { from: DataType::Float64, revision: 6, at_us: 2 }));
     }
 
-    /// The node's own rows, which go with the push, do not count.
+    /// The rows that a push replaces do not constrain the new type.
     #[test]
     fn a_type_is_as_wide_as_what_stays() {
         let mut state = State::default();

@@ -17,7 +17,7 @@ impl Transition<'_> {
         let Registration { node, instance, take_over, after } = registration;
         let last = self.state.last_epoch(&node);
         if after.is_some_and(|after| after != last) {
-            // Whoever was given the name since keeps it; if this publisher still waits it asks again.
+            // A delayed request must not displace a newer lease. A publisher that is still waiting will retry.
             return Err(NotRegistered::Late(last));
         }
         let holder = self.state.holder_against(&node, &instance, self.at_us);
@@ -56,7 +56,7 @@ impl Transition<'_> {
         Ok(epoch)
     }
 
-    /// Whether the name was given back: not if another publisher has it by now.
+    /// Releases the lease if `epoch` still holds it, and returns whether it did.
     pub(super) fn release(&mut self, node: &NodeKey, epoch: u64) -> bool {
         match self.state.publishers.get(node) {
             Some(publisher) if publisher.epoch == epoch => {
@@ -76,7 +76,7 @@ impl Transition<'_> {
         self.state.replaced(before.map(|before| before.part()), Some(added));
     }
 
-    /// The name is free.
+    /// Deletes the lease on a node name.
     pub(super) fn remove_publisher(&mut self, node: &NodeKey) {
         if let Some(removed) = self.state.publishers.remove(node) {
             self.state.replaced(Some(removed.part()), None);
@@ -85,7 +85,7 @@ impl Transition<'_> {
 }
 
 impl State {
-    /// The publisher that was given a name first, of those that are not live and whose node has no rows.
+    /// The oldest lease whose publisher is not live and whose node is absent or removed.
     fn oldest_unused_publisher(&self, at_us: i64) -> Option<NodeKey> {
         let has_node = |key: &NodeKey| self.nodes.get(key).is_some_and(|node| node.status != NodeStatus::Removed);
         let unused = self.publishers.iter().filter(|(key, one)| !has_node(key) && !self.is_live(key, one, at_us));
@@ -111,7 +111,7 @@ mod tests {
         Instance::new(id, evidence).unwrap()
     }
 
-    /// As when a network that was cut delivers what a former publisher of the same process had asked.
+    /// Simulates an earlier publisher's request being delivered after a network partition heals.
     #[test]
     fn a_registration_that_comes_late_takes_the_name_from_nobody() {
         let mut cluster = Cluster(State::default());
@@ -198,12 +198,12 @@ mod tests {
         let again = cluster.register(1, instance("a", "1"), false).unwrap();
         assert!(again > first);
         cluster.push(again, 1).unwrap();
-        // A copy of the machine, or the machine itself after a boot: nobody knows while the TTL runs.
+        // A new boot id could be a reboot or a cloned machine, so it must wait for the TTL.
         cluster.register(2, instance("a", "2"), false).unwrap_err();
         cluster.silent();
         let booted = cluster.register(3, instance("a", "2"), false).unwrap();
         assert!(booted > again);
-        // One that never pushes does not keep the name for ever.
+        // The lease of a publisher that never pushes expires.
         cluster.register(4, instance("c", "1"), false).unwrap_err();
         cluster.register(4 + FIRST_PUSH_WITHIN, instance("c", "1"), false).unwrap();
     }
@@ -229,7 +229,7 @@ mod tests {
         cluster.push(third, 1).unwrap();
     }
 
-    /// An epoch of a clock that was ten years ahead, as publishers chose it before.
+    /// Older publishers derived epochs from their clocks. This one was ten years ahead.
     #[test]
     fn no_clock_keeps_a_name() {
         const AHEAD: u64 = 2_100_000_000_000_000;

@@ -12,7 +12,7 @@ use crate::segments::{Begun, Came, Piece, Pieces, Unfinished};
 use crate::state::{PIECES_MAX, UNFINISHED_MAX};
 use crate::{Abandoned, Hashed, Node, Snapshot, State, Table, columnar};
 
-/// As much as a log ever has, whoever asks for more.
+/// The upper limit on the retention that a publisher can request for an append-only table.
 const KEPT_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
 
 /// Rows of a push, in the order of the table's columns.
@@ -25,7 +25,7 @@ pub(super) struct Placed {
 }
 
 impl Transition<'_> {
-    /// Rows for a table that is there.
+    /// Replaces, appends or stages a node's rows according to their placement. The table must exist.
     pub(super) fn place_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
         let Placed { rows, collected_at_us, placement: Placement { part, added }, changed_in_place } = placed;
         if let Some(part @ Part { is_last: false, .. }) = part {
@@ -35,7 +35,7 @@ impl Transition<'_> {
         let came = Came { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
         let parts = match part {
             Some(Part { number: 2.., .. }) => self.take_unfinished(node, name),
-            // Whatever else is pushed to the table ends one that is unfinished.
+            // Any other push to the table cancels an unfinished upload.
             _ => {
                 self.abandon(node, name);
                 None
@@ -96,12 +96,12 @@ impl Transition<'_> {
         }
     }
 
-    /// Once a batch it parts from what readers hold; what it changes after that is its own, and is not copied again.
+    /// Copy-on-write access to an existing table. Only the first change after a state is published makes a copy.
     pub(crate) fn table_mut(&mut self, name: &TableName) -> &mut Table {
         Arc::make_mut(self.state.tables.get_mut(name).expect("whoever asks has looked, or has put it there"))
     }
 
-    /// A part that others follow: nobody sees it yet.
+    /// Stages a part of a multipart upload. It stays invisible until the last part arrives.
     fn keep_part(&mut self, node: &NodeKey, name: &TableName, part: Part, rows: PackedRows) {
         if part.number == 1 {
             self.abandon(node, name);
@@ -117,21 +117,21 @@ impl Transition<'_> {
         self.state.unfinished.insert((node.clone(), name.clone()), Arc::new(Unfinished { begun, pieces }));
     }
 
-    /// The parts that came, which are somebody else's from now on.
+    /// Ends an upload and returns its segments, which the caller must store or subtract from the state hash.
     fn take_unfinished(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
         let unfinished = self.state.unfinished.remove(&(node.clone(), name.clone()))?;
         self.state.replaced(Some(unfinished.begun.part()), None);
         Some(Arc::unwrap_or_clone(unfinished).pieces)
     }
 
-    /// The parts of a table whose last one will not come go; says whether there were any.
+    /// Discards an unfinished upload. Returns whether there was one.
     fn abandon(&mut self, node: &NodeKey, name: &TableName) -> bool {
         let parts = self.take_unfinished(node, name);
         parts.iter().for_each(|pieces| self.forget_pieces(pieces));
         parts.is_some()
     }
 
-    /// The same of all tables that are meant.
+    /// Discards all unfinished uploads that match `is_meant`.
     pub(super) fn abandon_all(&mut self, is_meant: impl Fn(&NodeKey, &TableName) -> bool) {
         let unfinished = self.state.unfinished.keys().filter(|(node, table)| is_meant(node, table));
         for (node, table) in unfinished.cloned().collect::<Vec<_>>() {
@@ -139,7 +139,8 @@ impl Transition<'_> {
         }
     }
 
-    /// What the leader has seen no more of for long; says how many tables it was. The node's row in `cluster_agents` tells.
+    /// Discards uploads that have not advanced since the leader found them stalled, and returns their number. Records a
+    /// refusal for each, which appears in `cluster_agents`.
     pub(super) fn abandon_parts(&mut self, abandoned: Vec<Abandoned>) -> u32 {
         let mut gone = 0;
         for Abandoned { node, table, begun } in abandoned {
@@ -159,14 +160,14 @@ impl Transition<'_> {
         gone
     }
 
-    /// The pieces of what a node has in a table; none if its snapshot has the rows.
+    /// Removes and returns a node's segments of a table. `None` if its rows are in the table snapshot instead.
     pub(super) fn take_pieces(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
-        // Most tables have none at all, and stay as they are.
+        // Most tables have no segments; avoid copying those.
         let has = self.state.tables.get(name).is_some_and(|table| table.pieces.contains_key(node));
         if has { self.table_mut(name).pieces.remove(node) } else { None }
     }
 
-    /// The rows of a snapshot as the first piece of a log.
+    /// Converts a table snapshot's rows to the first segment of an append-only table.
     fn pieces_of_snapshot(&mut self, node: &NodeKey, name: &TableName) -> Pieces {
         let mut pieces = Pieces::default();
         let snapshot = self.state.tables[name].snapshots.get(node).filter(|snapshot| !snapshot.rows.is_empty());
@@ -208,19 +209,19 @@ impl Transition<'_> {
         }
     }
 
-    /// What is over goes: what came too long ago, and then as many of the first rows as there are too many.
+    /// Enforces retention on an append-only table: first by age, then by size, then by row count.
     fn cut_log(&mut self, node: &NodeKey, name: &TableName, log: &mut Pieces, kept: Kept) {
         let oldest_us = self.at_us.saturating_sub_unsigned(kept.age_ms.saturating_mul(1000));
         while let Some((together, _)) = log.first_came().filter(|(_, came)| came.received_at_us < oldest_us) {
             (0..together).for_each(|_| self.forget_first(log));
         }
-        // One that is too large by itself stays: there would be nothing left.
+        // Keep the last segment even if it alone exceeds the limit, so that the table is not emptied.
         while log.len() > 1 && (log.bytes() > kept.bytes || log.len() > PIECES_MAX) {
             self.forget_first(log);
         }
         while let Some(first) = log.get(log.first()).cloned() {
             let over = usize::try_from(log.rows().saturating_sub(kept.rows)).unwrap_or(usize::MAX);
-            // Also one without rows, which only says when others came that are gone.
+            // This also drops an empty segment that only held the timestamps of deleted ones.
             if over >= first.rows.len() {
                 self.forget_first(log);
                 continue;
@@ -237,14 +238,14 @@ impl Transition<'_> {
 }
 
 impl State {
-    /// The number of the next piece of a node's table. The rows of a snapshot become the first one, if others are added.
+    /// The next segment number. Segment 0 is reserved for a table snapshot's rows, which an append would convert.
     fn next_piece(&self, node: &NodeKey, name: &TableName) -> u64 {
         let Some(table) = self.tables.get(name) else { return 0 };
         let has_own = || table.snapshots.get(node).is_some_and(|snapshot| !snapshot.rows.is_empty());
         table.pieces.get(node).map_or_else(|| u64::from(has_own()), Pieces::next)
     }
 
-    /// Why the rows of a table cannot be placed where the push says.
+    /// Validates a multipart or append push: the table, the order of parts and the size limits.
     pub(super) fn misplaced(&self, node: &NodeKey, epoch: u64, pushed: &TableSnapshot) -> Option<Refusal> {
         let name = &pushed.schema.name;
         if pushed.placement == Placement::WHOLE {
@@ -294,7 +295,7 @@ mod tests {
             Self { state: State::default(), sequence: 0 }
         }
 
-        /// A push of these values at that time; gives what was refused.
+        /// Pushes `values` at `at_us` and returns the refusal messages.
         fn push(&mut self, at_us: i64, placement: Placement, values: impl IntoIterator<Item = i64>) -> Vec<String> {
             let schema = TableSchema::of(TABLE, &[("a", DataType::Int64, "")]).unwrap();
             let rows = values.into_iter().map(|value| vec![value.into()]).collect();
@@ -302,7 +303,7 @@ mod tests {
             self.sequence += 1;
             let push = Push::new(NodeDescription::new(key()), 1, self.sequence, vec![table]).unwrap();
             let command = Command::Pushes { received_at_us: at_us, pushes: vec![StampedPush::new(push)] };
-            // As the log has it.
+            // Round-trip through the log encoding.
             let command = Command::decode(&command.encode().unwrap()).unwrap();
             let Outcome::Pushes(outcomes) = self.state.apply(self.state.revision + 1, command).outcome else {
                 panic!()
@@ -361,7 +362,7 @@ mod tests {
         assert_eq!(cluster.read(), [(7, 1)]);
         assert!(cluster.push(4, part(3, true), [4]).is_empty());
         assert_eq!(cluster.read(), [(1, 4), (2, 4), (3, 4), (4, 4)]);
-        // The next one takes their place, and leaves nothing of them behind.
+        // A new upload replaces all earlier segments.
         cluster.push(5, part(1, false), [8]);
         cluster.push(6, part(2, true), []);
         assert_eq!(cluster.read(), [(8, 6)]);
@@ -379,7 +380,7 @@ mod tests {
         assert!(cluster.push(3, part(3, true), [3])[0].contains("and part 2 is next"));
         cluster.push(4, Placement::WHOLE, [5]);
         assert!(cluster.push(5, part(2, true), [2])[0].contains("and part 1 is next"));
-        // One that begins anew, and is whole with its first part, has nothing of the one before.
+        // Restarting at part 1 discards the unfinished upload.
         cluster.push(6, part(1, false), [6]);
         cluster.push(7, part(1, true), [7]);
         assert_eq!((cluster.read(), cluster.state.all_unfinished().count()), (vec![(7, 7)], 0));
@@ -426,7 +427,7 @@ mod tests {
         assert_eq!(cluster.read(), [(2, 1), (3, 2), (4, 2), (5, 2)]);
         cluster.push(3, rows(1), []);
         assert_eq!(cluster.read(), [(5, 2)]);
-        // By the time at which they came.
+        // Retention by age uses the time of receipt.
         let young = log(Kept { age_ms: 1, ..Kept::ALL });
         cluster.push(1_000, young, [6]);
         assert_eq!(cluster.read(), [(5, 2), (6, 4)]);
@@ -434,7 +435,7 @@ mod tests {
         assert_eq!(cluster.read(), [(6, 4), (7, 5)]);
         cluster.push(9_000, young, []);
         assert_eq!(cluster.read(), []);
-        // In parts, too; and of what is too large at least the last push.
+        // Appends can be multipart. The last push is kept even if it exceeds the size limit.
         let part = |number, is_last, kept| Placement { part: Some(Part { number, is_last }), added: Some(kept) };
         cluster.push(9_001, log(Kept::ALL), [1]);
         cluster.push(9_002, part(1, false, Kept::ALL), [2]);

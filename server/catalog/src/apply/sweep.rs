@@ -10,8 +10,8 @@ use crate::Hashed;
 use crate::unused::{Place, Unused};
 
 impl Transition<'_> {
-    /// Takes down which of these places are unused since now, and takes away what is so since `before_us`; says how many went.
-    /// Also narrows those that no longer need to be TEXT.
+    /// Marks newly unused tables and columns among `places`, and drops those unused since `before_us`. Returns the
+    /// number dropped. Also narrows columns that no longer need to be TEXT.
     pub(super) fn sweep(&mut self, places: &[Place], before_us: i64) -> u32 {
         let mut gone = 0;
         for place in places {
@@ -29,7 +29,7 @@ impl Transition<'_> {
                 (true, Some(since)) if since <= before_us => {
                     let taken = match column {
                         None => self.remove_table(name),
-                        // The only column stays with its table. Who pushed nothing in it is not to bring it back.
+                        // A table's only column stays. Do not make all nodes resend, which would recreate the column.
                         Some(column) => self.drop_column(name, column, true, PushAgain::Altered).unwrap_or(false),
                     };
                     gone += u32::from(taken);
@@ -43,7 +43,7 @@ impl Transition<'_> {
         gone
     }
 
-    /// Nothing is known of its use: its time begins anew when it is found unused.
+    /// Clears the unused mark, which restarts the retention period.
     pub(super) fn mark_used(&mut self, place: &Place) {
         self.mark(place, None);
     }
@@ -62,7 +62,7 @@ impl Transition<'_> {
         self.put_unused(&place.table, unused);
     }
 
-    /// What is known of a table's use; nothing is no record.
+    /// Stores a table's unused marks. Deletes the record if there are none.
     pub(super) fn put_unused(&mut self, table: &TableName, unused: Unused) {
         let before = self.state.unused.get(table).cloned();
         if before.as_ref().map_or(&Unused::default(), |before| before.value()) == &unused {
@@ -134,7 +134,7 @@ mod tests {
         cluster.push(1, Value::Null);
         assert_eq!((cluster.sweep(1000, Some("b")), cluster.columns()), (0, Some(2)));
         cluster.is_restored();
-        // Used in between: the time begins anew.
+        // A value in between restarts the retention period.
         cluster.push(2, "x".into());
         assert_eq!(cluster.sweep(1050, Some("b")), 0);
         cluster.push(3, Value::Null);
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!((cluster.sweep(1300, Some("b")), cluster.columns()), (1, Some(1)));
         assert!(cluster.revision_of_rows() < cluster.0.revision, "its node has nothing to push again");
         assert!(cluster.0.unused.is_empty());
-        // What has values never goes, whoever names it, and neither does what is not there.
+        // Sweeping ignores unknown columns, and tables and columns that have values.
         assert_eq!((cluster.sweep(2000, Some("a")), cluster.sweep(9000, Some("a"))), (0, 0));
         assert_eq!((cluster.sweep(2000, Some("c")), cluster.sweep(9000, Some("c"))), (0, 0));
         assert_eq!((cluster.sweep(2000, None), cluster.sweep(9000, None)), (0, 0));

@@ -11,7 +11,7 @@ use super::Transition;
 use crate::{NodeStatus, Repeated, State, columnar};
 
 impl State {
-    /// Whether all that a push leaves out is there.
+    /// Whether every table that the push declares unchanged is stored at the referenced revision.
     pub(super) fn has_unchanged(&self, push: &Push) -> bool {
         let node = &push.node.key;
         push.unchanged.iter().all(|UnchangedTable { table, revision, .. }| {
@@ -20,7 +20,7 @@ impl State {
         })
     }
 
-    /// Whether the next push of a node says nothing but that all is as it was.
+    /// Whether a push only confirms the stored state, so that applying it would just refresh timestamps.
     pub fn is_repeated_by(&self, push: &Push) -> bool {
         let key = &push.node.key;
         push.tables.is_empty()
@@ -37,7 +37,7 @@ impl State {
             && self.decided_by_rows(key).is_empty()
     }
 
-    /// When rows of a node were read last, table by table, after a push that has these unchanged and those new.
+    /// A node's refreshed timestamps after a push: set for the `unchanged` tables and cleared for the `new` ones.
     pub(super) fn repeated_with<'a>(
         &self,
         node: &NodeKey,
@@ -62,7 +62,7 @@ impl State {
 }
 
 impl Transition<'_> {
-    /// The rows of a table are as they were, and show that they were read again.
+    /// Invalidates the cached timestamp columns of an unchanged table, and rechecks the desired configuration.
     pub(super) fn repeat_rows(&mut self, node: &NodeKey, name: &TableName) {
         let table = self.table_mut(name);
         let schema = Arc::clone(&table.schema);
@@ -99,7 +99,7 @@ mod tests {
         Push { unchanged, ..Push::new(node, 1, sequence, tables).unwrap() }
     }
 
-    /// As the log has it, and as a store keeps what comes of it.
+    /// Applies a push through the log encoding, and checks that the state can be restored from its records.
     fn apply(state: &mut State, push: Push) -> PushOutcome {
         let at = state.revision as i64 + 1;
         let command = Command::Pushes { received_at_us: 100 * at, pushes: vec![StampedPush::new(push)] };
@@ -130,7 +130,7 @@ mod tests {
         let accepted = apply(&mut state, push(2, vec![table(NEW, 2, 2)], vec![unchanged(1, 2)]));
         assert!(matches!(accepted, PushOutcome::Accepted { revision: 2, .. }), "{accepted:?}");
         assert_eq!([shown(&state, OLD), shown(&state, NEW)], [[7, 2, 200], [2, 2, 200]]);
-        // A push that says nothing of it leaves it as it is.
+        // A push that omits the table leaves its timestamps alone.
         apply(&mut state, push(3, vec![table(NEW, 3, 3)], Vec::new()));
         assert_eq!([shown(&state, OLD), shown(&state, NEW)], [[7, 2, 200], [3, 3, 300]]);
         apply(&mut state, push(4, vec![table(OLD, 8, 4)], Vec::new()));

@@ -10,7 +10,7 @@ use arrow::array::{
 use unum_common::text::{double_text, parse_timestamp, timestamp_text};
 use unum_proto::model::{DataType, Value, ValueRef};
 
-/// A value as one of another type; none if it does not fit.
+/// Widening conversions. Each returns `None` if the value does not fit.
 trait Converted<'a>: Sized {
     fn to_bool(self) -> Option<bool>;
     fn to_int64(self) -> Option<i64>;
@@ -61,7 +61,7 @@ impl<'a> Converted<'a> for ValueRef<'a> {
     fn to_text(self) -> Option<Cow<'a, str>> {
         Some(match self {
             Self::Null | Self::Bytes(_) => return None,
-            // As SQL shows it.
+            // MySQL displays booleans as integers.
             Self::Bool(value) => Cow::Borrowed(if value { "1" } else { "0" }),
             Self::Int64(value) => Cow::Owned(value.to_string()),
             Self::UInt64(value) => Cow::Owned(value.to_string()),
@@ -82,7 +82,7 @@ impl<'a> Converted<'a> for ValueRef<'a> {
     }
 }
 
-/// A value as one of that type, which holds it without loss; NULL if it does not.
+/// Widens a value to type `of`. Returns NULL if it does not fit.
 pub fn converted(value: Value, of: DataType) -> Value {
     if value.data_type().is_none_or(|own| own == of) {
         return value;
@@ -100,8 +100,8 @@ pub fn converted(value: Value, of: DataType) -> Value {
     converted.unwrap_or(Value::Null)
 }
 
-/// A value as one of a type that may be narrower than its own; none if it is no such value. How a text writes a number gets
-/// lost, as in `007`, and nothing else.
+/// Converts a value to a possibly narrower type, or returns `None` if that would change it. Only formatting may be
+/// lost, such as the leading zeros of `007`.
 pub fn narrowed(value: &Value, of: DataType) -> Option<Value> {
     if value.fits(of) {
         return Some(converted(value.clone(), of));
@@ -131,7 +131,7 @@ pub fn narrowed(value: &Value, of: DataType) -> Option<Value> {
     }
 }
 
-/// One column. What does not fit its type is NULL; a push that has such a value makes the type a wider one.
+/// Builds an Arrow array. Values that do not fit become NULL; pushes avoid this by widening the column.
 pub fn build<'a>(data_type: DataType, cells: impl Iterator<Item = ValueRef<'a>>) -> ArrayRef {
     macro_rules! column {
         ($builder:expr, $read:ident) => {{

@@ -17,30 +17,30 @@ use super::{build_column, columns};
 use crate::widening::first_string;
 use crate::{Hashed, NodeStatus, PackedRun, Pieces, Snapshot, State, Table};
 
-/// Nodes of one chunk; one that has more is split. A push makes the next query build so many rows again.
+/// Chunks with more nodes are split. This bounds how much the next query must rebuild after a push.
 const NODES_MAX: usize = 128;
 
 /// A chunk with fewer nodes is joined with the one before it.
 const NODES_MIN: usize = NODES_MAX / 4;
 
-/// A node with more bytes in the table has a chunk of its own: others are not built again with it, and a chunk's texts stay
-/// far below what one Arrow array can have.
+/// A node with more bytes gets its own chunk. Its pushes then do not invalidate other nodes' rows, and a chunk's
+/// strings stay far below Arrow's array size limit.
 const SHARED_BYTES_MAX: u64 = 1024 * 1024;
 
-/// So does a node with more rows, because a busy fleet changes some node of every shared chunk between two queries.
+/// A node with more rows also gets its own chunk, because a busy fleet invalidates every shared chunk between queries.
 const SHARED_ROWS_MAX: u64 = 256;
 
-/// A column of more bytes is not put into one piece: it would be there twice, and a text column has its limit.
+/// Larger columns are not concatenated: that doubles their memory, and Arrow limits the size of string arrays.
 const WHOLE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// All chunks of a table, by the first node that each may have. A clone shares them.
+/// A table's chunks, keyed by the lower bound of each one's node range. Clones share the chunks.
 #[derive(Debug, Clone, Default)]
 pub struct Chunks {
     by_first: OrdMap<NodeKey, Arc<Chunk>>,
     whole: Arc<Columns<WholeColumn>>,
 }
 
-/// Some nodes' rows, next to each other in the order of the nodes' names.
+/// The cached columns of a contiguous range of nodes.
 #[derive(Debug, Default)]
 pub struct Chunk {
     nodes: usize,
@@ -49,7 +49,7 @@ pub struct Chunk {
     columns: Columns<Column>,
 }
 
-/// Columns that are built one by one.
+/// One lazily initialized slot per column.
 #[derive(Debug)]
 struct Columns<T>(OnceLock<Vec<T>>);
 
@@ -65,7 +65,7 @@ impl<T: Clone + Default> Columns<T> {
         &columns[position]
     }
 
-    /// The same, but for those that have to be built again.
+    /// A copy in which the `changed` columns are invalidated.
     fn without(&self, changed: impl Iterator<Item = usize>) -> Self {
         let Some(built) = self.0.get() else { return Self::default() };
         let mut columns = built.clone();
@@ -74,7 +74,7 @@ impl<T: Clone + Default> Columns<T> {
     }
 }
 
-/// A column, and the least and the greatest of its texts.
+/// A cached column, with its minimum and maximum string for pruning.
 #[derive(Debug, Clone, Default)]
 struct Column {
     values: OnceLock<ArrayRef>,
@@ -83,7 +83,7 @@ struct Column {
     nodes_with_strings: OnceLock<Vec<NodeKey>>,
 }
 
-/// A column of all nodes; none if it is too large for one piece.
+/// A column concatenated across all chunks, or `None` if it is too large.
 type WholeColumn = OnceLock<Option<ArrayRef>>;
 
 type Snapshots = OrdMap<NodeKey, Arc<Hashed<Snapshot>>>;
@@ -97,14 +97,14 @@ impl Chunk {
 }
 
 impl Chunks {
-    /// The chunks of a table that has these rows.
+    /// Partitions a table's nodes into chunks without building any column.
     pub fn of(snapshots: &Snapshots, pieces: &NodePieces) -> Self {
-        // Half full, so that the next nodes find room.
+        // Start half full, so that new nodes do not cause immediate splits.
         let by_first = parted(snapshots.keys(), NODES_MAX / 2, (snapshots, pieces)).collect();
         Self { by_first, whole: Arc::default() }
     }
 
-    /// A node's rows, or what its rows show of it, are others than before. `snapshots` has them already.
+    /// Invalidates, and if needed splits, the chunk of a node whose rows or status changed. Update `snapshots` first.
     pub fn changed(&mut self, node: &NodeKey, is_new: bool, snapshots: &Snapshots, pieces: &NodePieces) {
         self.whole = Arc::default();
         let Some((first, chunk)) = self.covering(node) else {
@@ -112,7 +112,7 @@ impl Chunks {
             return;
         };
         let nodes = chunk.nodes + usize::from(is_new);
-        // A node before all others comes into the first chunk.
+        // A node that sorts before all chunks joins the first one.
         let from = first.clone().min(node.clone());
         // Its key may be a node that was removed, which no new chunk replaces.
         self.by_first.remove(&first);
@@ -142,7 +142,7 @@ impl Chunks {
         self.by_first.insert(first, Arc::new(again));
     }
 
-    /// A node has no rows any more.
+    /// Removes a node from its chunk, and merges the chunk if it becomes small.
     pub fn removed(&mut self, node: &NodeKey, pieces: &NodePieces) {
         self.whole = Arc::default();
         let Some((first, chunk)) = self.covering(node) else { return };
@@ -164,7 +164,7 @@ impl Chunks {
         }
     }
 
-    /// Every row looks another way: the table has a column more.
+    /// Invalidates all chunks after a schema change.
     pub fn redrawn(&mut self) {
         let fresh = self.by_first.iter().map(|(first, chunk)| (first.clone(), Chunk::of(chunk.nodes)));
         *self = Self { by_first: fresh.collect(), whole: Arc::default() };
@@ -186,7 +186,7 @@ fn is_large(node: &NodeKey, (snapshots, pieces): (&Snapshots, &NodePieces)) -> b
     }
 }
 
-/// Chunks of at most so many of these nodes.
+/// Groups `nodes` into chunks of at most `most`. Each large node gets its own.
 fn parted<'a>(
     nodes: impl Iterator<Item = &'a NodeKey>,
     most: usize,
@@ -219,7 +219,7 @@ pub fn chunks<'a>(state: &'a State, table: &'a Table) -> impl Iterator<Item = Ch
     table.columnar.by_first.iter().map(move |(first, chunk)| ChunkView { state, table, first, chunk })
 }
 
-/// How many there are.
+/// The number of chunks in a table.
 pub fn count(table: &Table) -> usize {
     table.columnar.by_first.len()
 }
@@ -235,12 +235,12 @@ impl<'a> ChunkView<'a> {
         self.nodes_covered().flat_map(|(node, snapshot)| table.packed_runs(node, snapshot).map(move |run| (node, run)))
     }
 
-    /// Its rows.
+    /// The number of rows in the chunk.
     pub fn rows(&self) -> usize {
         *self.chunk.rows.get_or_init(|| self.runs().map(|(_, run)| run.rows.len()).sum())
     }
 
-    /// Its nodes: how many are up, of how many.
+    /// The chunk's node counts, as (up, total).
     pub fn nodes(&self) -> (usize, usize) {
         let table = Some(self.table.schema.name.as_str());
         let is_up =
@@ -255,7 +255,7 @@ impl<'a> ChunkView<'a> {
         Arc::clone(self.chunk.columns.get(self.table, position).values.get_or_init(build))
     }
 
-    /// Whether a column may have this text. It never says no to one that is there.
+    /// Whether the column may contain `text`, judging by its bounds. There are no false negatives.
     pub fn may_have(&self, position: usize, text: &str) -> bool {
         let column = self.column(position);
         let Some(texts) = column.as_string_opt::<i32>() else { return true };
@@ -265,13 +265,13 @@ impl<'a> ChunkView<'a> {
         };
         match self.chunk.columns.get(self.table, position).bounds.get_or_init(bounds) {
             Some((least, greatest)) => least.as_str() <= text && text <= greatest.as_str(),
-            // It has no texts: none of them equals anything.
+            // All values are NULL.
             None => false,
         }
     }
 }
 
-/// One column of `cluster_T` with all nodes' rows; none if it is so large that it had better be read chunk by chunk.
+/// One column of `cluster_T` across all nodes. Returns `None` if it is too large and must be read by chunk.
 pub fn whole_column(state: &State, table: &Table, position: usize) -> Option<ArrayRef> {
     let build = || {
         let parts: Vec<ArrayRef> = chunks(state, table).map(|chunk| chunk.column(position)).collect();
@@ -298,12 +298,12 @@ pub fn nodes_with_strings<'a>(
     })
 }
 
-/// Rows of `cluster_T`.
+/// The number of rows in `cluster_T`.
 pub fn rows(state: &State, table: &Table) -> usize {
     chunks(state, table).map(|chunk| chunk.rows()).sum()
 }
 
-/// Nodes with rows in a table: how many are up, of how many.
+/// The number of nodes that publish a table, as (up, total).
 pub fn nodes(state: &State, table: &Table) -> (usize, usize) {
     chunks(state, table)
         .map(|chunk| chunk.nodes())

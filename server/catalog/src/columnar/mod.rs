@@ -61,7 +61,7 @@ pub fn is_provenance(table: &Table, column: &str) -> bool {
     provenance(&table.schema).any(|(name, ..)| name == column)
 }
 
-/// Which columns of `cluster_T` say when its rows were read and taken in.
+/// The positions of `collected_at` and `received_at` in `cluster_T`.
 pub fn times(schema: &TableSchema) -> impl Iterator<Item = usize> + Clone + '_ {
     positions(schema, &["collected_at", "received_at"])
 }

@@ -12,22 +12,22 @@ use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushBefore, P
 use crate::rbac::ActiveRoles;
 use crate::{Deltas, compression, push_encoding};
 
-/// A command as it is.
+/// A command in plain postcard.
 const VERSION: u8 = 1;
 
-/// Pushes, with each schema once, before tables of a push were refused one by one.
+/// Pushes with deduplicated schemas, from before tables could be refused individually. No longer written.
 const VERSION_PACKED_BEFORE: u8 = 2;
 
-/// Pushes, with each schema once.
+/// Pushes with deduplicated schemas.
 const VERSION_PACKED: u8 = 3;
 
-/// The same, and then where rows belong that are not all of their table.
+/// `VERSION_PACKED`, followed by the placements of multipart and append pushes.
 const VERSION_PLACED: u8 = 4;
 
-/// The same, and then the tables that are unchanged.
+/// `VERSION_PLACED`, followed by the unchanged tables.
 const VERSION_UNCHANGED: u8 = 5;
 
-/// On whose behalf, if it is known, and then a command as it is; also what changes users and roles.
+/// An optional user, then a plain command. Access control changes always use this version.
 const VERSION_BY: u8 = 6;
 /// A protobuf command's version is this plus its feature level, so an older binary rejects it before it enters the log.
 const LEVEL_OFFSET: u8 = 5;
@@ -44,30 +44,30 @@ const ZSTD: u8 = 1;
 /// Shorter commands are stored as they are: compressing them costs more than it saves.
 const COMPRESS_FROM_BYTES: usize = 512;
 
-/// The largest command, before compression: a batch, and a closing push beyond it.
+/// The uncompressed size limit: a full batch plus the push that overflows it.
 const PLAIN_BYTES_MAX: usize = 2 * limits::PUSH_BYTES_MAX;
 
 /// The largest command that every release can read.
 const DECOMPRESSED_BYTES_MAX: usize = 2 * PLAIN_BYTES_MAX;
 
-/// A command that no log entry may carry.
+/// A command exceeds the size limit of a log entry.
 #[derive(Debug, thiserror::Error)]
 #[error("the command has {0} bytes; the limit is {1}")]
 pub struct TooLarge(usize, usize);
 
-/// Why bytes are not a command.
+/// Why a command cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     /// Written by a newer version.
     #[error("the command has format version {0}, but this unumd supports versions up to {VERSION_MAX}; upgrade it")]
     UnknownVersion(u8),
-    /// Not what was written.
+    /// The bytes are truncated or invalid.
     #[error("malformed command: {0}")]
     Malformed(String),
 }
 
 impl Outcome {
-    /// The bytes of an outcome on its way to the replica that was asked.
+    /// Encodes the outcome for the replica that forwarded the command.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![VERSION]).expect("model types always encode")
     }
@@ -83,7 +83,7 @@ impl Outcome {
 }
 
 impl Command {
-    /// The bytes of a log entry. An error says that it is too large to be one.
+    /// Encodes the command as a log entry payload, unless it exceeds the size limit.
     pub fn encode(&self) -> Result<Vec<u8>, TooLarge> {
         let (version, body) = match self {
             Self::Pushes { received_at_us, pushes } => {
@@ -227,10 +227,11 @@ impl Command {
         Self::Pushes { received_at_us, pushes: pushes.into_iter().map(stamped).collect() }
     }
 
-    /// Whether this version knows the encoding of these bytes, by their beginning.
+    /// Checks the header without decoding the body.
     ///
     /// # Errors
-    /// When a newer one wrote them, or none.
+    ///
+    /// If the format version is unknown or the header is invalid.
     pub fn is_readable(bytes: &[u8]) -> Result<(), DecodeError> {
         match bytes {
             [VERSION..=VERSION_MAX, PLAIN | ZSTD, ..] => Ok(()),
@@ -377,7 +378,7 @@ mod tests {
         assert_eq!(Command::decode(&bytes).unwrap(), command);
     }
 
-    /// Its bytes were written by the version before.
+    /// The bytes come from a build that wrote `VERSION_PACKED_BEFORE`.
     #[test]
     fn what_was_written_when_a_push_was_whole_is_read() {
         let hex = "0200120101740201610101000162040100010474696b760674696b765f310000009875030401000102020d0501780a95beb\

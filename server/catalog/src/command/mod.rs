@@ -20,112 +20,112 @@ use crate::{Abandoned, Deltas, NodeStatus, Place, push_encoding};
 /// A change to the catalog.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
-    /// Pushes of any nodes, committed together: each is applied, or refused, on its own.
+    /// A batch of pushes from any nodes. Each is applied or refused independently.
     Pushes {
         /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
         received_at_us: i64,
         /// In the order of arrival.
         pushes: Vec<StampedPush>,
     },
-    /// Nodes that fell silent, as the leader's monotonic clock says.
+    /// Marks nodes as stale or down, based on the leader's monotonic clock.
     Silences {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// By node.
+        /// One status change per node.
         silences: Vec<Silence>,
     },
-    /// A node's rows leave the catalog.
+    /// Removes a node and its rows.
     RemoveNode {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
         /// The node.
         node: NodeKey,
     },
-    /// The configuration of nodes is to change.
+    /// Starts a node configuration change.
     ProposeConfig {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// How.
+        /// The requested change.
         proposal: ConfigProposal,
     },
-    /// Such a change goes on, or ends.
+    /// Resumes or cancels a configuration change.
     StepConfig {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
         /// The change.
         change: ChangeId,
-        /// Which.
+        /// Whether to resume or cancel it.
         step: ConfigStep,
     },
-    /// What a node says of its configuration.
+    /// Records a node's results of applying its desired configuration.
     ReportConfig {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
         /// The node.
         node: NodeKey,
-        /// What came of what it was to set.
+        /// One outcome per attempted setting.
         reports: Vec<ConfigReport>,
     },
     /// A statement changes the catalog.
     Change {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// What tells a repetition from another change.
+        /// Distinguishes a retry from another change.
         change_key: String,
-        /// How.
+        /// The change to apply.
         change: CatalogChange,
     },
-    /// A publisher takes a node's name.
+    /// A publisher acquires the lease on a node name.
     Register {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// Who, and which.
+        /// The publisher and the requested name.
         registration: Registration,
     },
-    /// A publisher gives a name back.
+    /// A publisher releases its lease.
     Release {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The name.
+        /// The leased node name.
         node: NodeKey,
-        /// The epoch that it was given.
+        /// The lease's epoch.
         epoch: u64,
     },
-    /// What is unused for long goes.
+    /// Garbage-collects unused tables and columns.
     Sweep {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// What is unused since then goes.
+        /// Candidates that have been unused since this time are dropped.
         before_us: i64,
-        /// Where the leader has looked.
+        /// The candidates that the leader found.
         places: Vec<Place>,
     },
-    /// Parts of tables whose rest did not come go.
+    /// Discards stalled multipart uploads.
     Abandon {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// Which, as far as the leader has seen them.
+        /// The uploads, with their progress when the leader checked.
         abandoned: Vec<Abandoned>,
     },
-    /// Nodes that are down for long go.
+    /// Deletes nodes that have been down for a long time.
     Reap {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// Who is down since then goes.
+        /// Candidates that have been down since this time are deleted.
         before_us: i64,
-        /// Where the leader has looked.
+        /// The candidates that the leader found.
         nodes: Vec<NodeKey>,
     },
-    /// A user asks for it, and it is applied only if he may have it when its turn comes.
+    /// A command on behalf of a user, who is authorized when the command is applied.
     ///
-    /// It is written apart: of no bytes comes a command within a command within a command.
+    /// It is encoded outside serde, so that no input can decode to unbounded nesting.
     #[serde(skip)]
     By {
-        /// Who.
+        /// The requesting user.
         user: UserName,
-        /// By which of his roles.
+        /// The session's active roles.
         roles: ActiveRoles,
-        /// What.
+        /// The command to authorize and apply.
         command: Box<Command>,
     },
     /// [`Command::Pushes`] with deltas.
@@ -227,52 +227,52 @@ impl Command {
     }
 }
 
-/// A node that did not push for a while, as of its last push: one that pushed since is not silent.
+/// A status change for a node that stopped pushing. It is ignored if the node has pushed again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Silence {
     /// The node.
     pub node: NodeKey,
-    /// The incarnation and …
+    /// The epoch of the node's last push.
     pub epoch: u64,
-    /// … the push since which nothing came.
+    /// The sequence number of that push.
     pub sequence: u64,
-    /// What it is called now: stale or down.
+    /// The new status: stale or down.
     pub status: NodeStatus,
 }
 
-/// What came of a command.
+/// The result of a command, returned to its proposer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// One per push, in the command's order.
     Pushes(Vec<PushOutcome>),
-    /// Nodes whose status changed.
+    /// The result of marking nodes as stale or down.
     Silences {
-        /// How many.
+        /// The number of nodes whose status changed.
         changed: u32,
     },
     /// The node was removed, or why not.
     NodeRemoved(Result<(), String>),
     /// The change was committed, or why not.
     Config(Result<ConfigDone, ConfigRefusal>),
-    /// Reports that said something new.
+    /// The result of recording configuration reports.
     ConfigReported {
-        /// How many.
+        /// The number of reports that were not duplicates.
         new: u32,
     },
     /// The catalog was changed, or why not.
     Changed(Result<Changed, String>),
-    /// The epoch that was given, or who holds the name.
+    /// The new lease's epoch, or why registration failed.
     Registered(Registered),
-    /// Whether the name was given back.
+    /// Whether the lease was released.
     Released(bool),
-    /// What was unused, or was never finished, went.
+    /// The result of garbage collection.
     Swept {
-        /// How much of it.
+        /// The number of tables, columns, nodes or uploads deleted.
         gone: u32,
     },
-    /// The entry was no legal command, and changed nothing; why.
+    /// The command was invalid for this reason, and changed nothing.
     Illegal(String),
-    /// Whoever asked may not do that; why.
+    /// Authorization failed with this message.
     Denied(String),
 }
 
@@ -286,7 +286,7 @@ pub struct StampedPush {
 }
 
 impl Command {
-    /// The same command at another wall clock: the leader's, when it proposes what another replica was asked.
+    /// Replaces the timestamp. The leader uses this to apply its own clock to forwarded commands.
     pub fn stamped(mut self, now_us: i64) -> Self {
         self.stamp(now_us);
         self
@@ -365,7 +365,7 @@ impl Command {
         }
     }
 
-    /// Whether it is within the limits that its types do not hold; a push is held to its own when it is applied.
+    /// Validates the change key's length, which its type does not enforce. Pushes are validated individually later.
     pub(super) fn check(&self) -> Result<(), Invalid> {
         let change_key = match self {
             Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),

@@ -15,40 +15,40 @@ use super::{CHANGES_MAX, TARGETS_MAX};
 use crate::apply::Transition;
 use crate::{NodeStatus, State};
 
-/// A change that somebody wants.
+/// A request to change node configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigProposal {
     /// Tells a retry from another change.
     pub change_key: String,
-    /// Who wants it, as the client says.
+    /// The requesting user, as reported by the client.
     pub who: String,
     /// The client's address.
     pub host: String,
-    /// As it was typed, secrets masked.
+    /// The statement text, with secrets masked.
     pub statement: String,
-    /// What is wanted.
+    /// The requested operation.
     pub wish: ConfigWish,
 }
 
-/// What is wanted.
+/// The operation that a configuration change performs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigWish {
-    /// New values.
+    /// Sets new values.
     Set {
-        /// By key and value.
+        /// The values and their target nodes.
         assignments: Vec<Assignment>,
-        /// The version of the configuration at which the nodes were found.
+        /// The configuration version at which the target nodes were resolved.
         seen: u64,
-        /// So many nodes hear of it first; the others when it is resumed.
+        /// The number of nodes that receive the change first. The rest wait until it is resumed.
         canaries: Option<u32>,
-        /// Only if nothing that it sets was changed after this revision.
+        /// Rejects the change if any target setting changed after this revision.
         if_revision: Option<u64>,
-        /// Whether a value that somebody changes underneath is set again.
+        /// Whether to reapply the value if it is changed outside Unum.
         enforce: bool,
     },
-    /// The values from before another change; what is open of that one is cancelled.
+    /// Restores the values from before another change, and cancels that change's open targets.
     Rollback {
-        /// That change.
+        /// The change to roll back.
         of: ChangeId,
     },
 }
@@ -64,30 +64,30 @@ pub struct Assignment {
     pub nodes: Vec<NodeKey>,
 }
 
-/// What is done with a change that is on its way.
+/// An action on a change in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigStep {
-    /// All of its nodes hear of it.
+    /// Rolls the change out to the nodes after the canaries.
     Resume,
-    /// No more of its nodes hear of it.
+    /// Withdraws the change from nodes that have not reported an outcome.
     Cancel,
 }
 
 /// A change was committed, now or by an earlier attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigDone {
-    /// Its id.
+    /// The change's id.
     pub change: ChangeId,
     /// Whether an earlier attempt had done it.
     pub duplicate: bool,
 }
 
-/// Nothing was changed, and why.
+/// Why a configuration change was rejected. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigRefusal {
-    /// The configuration has changed since the nodes were found: find them again.
+    /// The configuration changed after the target nodes were resolved. Resolve them again and retry.
     Moved,
-    /// It cannot be.
+    /// The change is invalid for this reason.
     Refused(String),
 }
 
@@ -95,7 +95,7 @@ fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
     Err(ConfigRefusal::Refused(why))
 }
 
-/// Whether a setting may have a value, as its node declared it; an error says why not, and shows no secret.
+/// Validates a value against the type that its node declared. The error message masks secrets.
 pub(super) fn check_type(state: &State, setting: &Setting, value: &str, is_secret: bool) -> Result<(), String> {
     let Setting { node, key } = setting;
     let data_type = config_row(state, node, key).map_or(ConfigType::Text, |row| row.data_type);
@@ -109,12 +109,12 @@ pub(super) fn check_type(state: &State, setting: &Setting, value: &str, is_secre
 }
 
 impl Transition<'_> {
-    /// Begins a change, if all of it can be.
+    /// Starts a change atomically: either all of its targets are valid, or nothing changes.
     pub(crate) fn propose_config(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {
         if let Some(change) = self.state.config.by_change_key.get(&proposal.change_key) {
             return Ok(ConfigDone { change: *change, duplicate: true });
         }
-        // What is refused half way leaves nothing behind.
+        // Work on a copy, so that a rejection midway leaves the state unchanged.
         let mut drafted = self.state.clone();
         let mut draft = Transition { state: &mut drafted, at_us: self.at_us, by: None, wanted_changed: false };
         let done = draft.begin(proposal)?;
@@ -155,7 +155,7 @@ impl Transition<'_> {
         Ok(ConfigDone { change: id, duplicate: false })
     }
 
-    /// Forgets the oldest change that is over when there are too many.
+    /// Evicts the oldest finished change if the limit is reached.
     fn make_room(&mut self) -> Result<(), ConfigRefusal> {
         if self.state.config.changes.len() < CHANGES_MAX {
             return Ok(());
@@ -220,7 +220,7 @@ impl Transition<'_> {
     }
 
     pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
-        // Who has it already has nothing to do, unless something else is wanted of it.
+        // A node that already has the value is done, unless a different value is currently desired.
         let wanted = self.state.config.desired_of(setting);
         // Only a database knows its units: `1g` is not 1073741824 to Redis.
         let is_database = Database::in_apply(self.state, &setting.node).is_some();
@@ -246,7 +246,7 @@ impl Transition<'_> {
         !is_exempt && is_secret_value_in_apply(value)
     }
 
-    /// The revision at which a setting or what is wanted of it last changed.
+    /// The revision at which a setting's published or desired value last changed.
     fn changed_at(&self, setting: &Setting) -> Option<u64> {
         let wanted = self.state.config.desired_of(setting).map(|wanted| wanted.revision);
         let was = self.state.config.last_span(&setting.node, &setting.key).map(|(_, span)| span.until);
@@ -301,7 +301,7 @@ impl Transition<'_> {
         }
     }
 
-    /// Whether every target can be.
+    /// Rejects targets with a removed node, an invalid value or another change in progress.
     fn check(&self, targets: &BTreeMap<Setting, Target>) -> Result<(), ConfigRefusal> {
         for (setting, target) in targets {
             let Setting { node, key } = setting;
@@ -321,7 +321,7 @@ impl Transition<'_> {
         Ok(())
     }
 
-    /// All but the first so many nodes wait.
+    /// Holds back the targets of all but the first `canaries` nodes, and returns the initial phase.
     fn choose_canaries(&self, targets: &mut BTreeMap<Setting, Target>, canaries: Option<u32>) -> Phase {
         let Some(canaries) = canaries else { return Phase::Running };
         let nodes: BTreeSet<NodeKey> = targets.keys().map(|setting| setting.node.clone()).collect();
@@ -342,7 +342,7 @@ impl Transition<'_> {
         self.put_config(ConfigRecordKey::Desired(setting.clone()), Some(ConfigRecord::Desired(desired)));
     }
 
-    /// Goes on with a change, or ends it. Done again, it is nothing more.
+    /// Resumes or cancels a change. Idempotent.
     pub(crate) fn step_config(&mut self, id: ChangeId, step: ConfigStep) -> Result<ConfigDone, ConfigRefusal> {
         let done = ConfigDone { change: id, duplicate: false };
         match step {
@@ -379,7 +379,7 @@ impl Transition<'_> {
         chosen.map(|(setting, target)| (setting.clone(), target.as_ref().clone())).collect()
     }
 
-    /// Nothing more is wanted of what is open of a change.
+    /// Cancels a change's open targets.
     fn cancel(&mut self, id: ChangeId, why: &str) -> Result<(), ConfigRefusal> {
         let change = self.known(id)?;
         let open = self.targets_in(id, TargetState::is_open);
@@ -400,7 +400,7 @@ impl Transition<'_> {
         Ok(())
     }
 
-    /// What was wanted before is wanted again.
+    /// Cancels one target and restores the previous desired value.
     pub(super) fn cancel_target(&mut self, id: ChangeId, setting: Setting, target: Target, why: &str) {
         self.want_as_before(id, &setting, &target);
         let state = TargetState::Cancelled(why.to_owned());

@@ -14,7 +14,7 @@ use crate::apply::Transition;
 use crate::{Hashed, Snapshot, State, Table};
 
 impl Config {
-    /// What a node is to set, by change. What failed before is among it if the node tries again.
+    /// A node's pending values, ordered by change. Includes failed ones if `again` is set.
     pub fn to_be_set(&self, node: &NodeKey, again: bool) -> Vec<DesiredValue> {
         let wanted = self.desired.get(node).into_iter().flatten().filter_map(|(key, desired)| {
             let target = self.targets.get(&desired.change)?.get(&Setting::new(node, key))?;
@@ -33,7 +33,8 @@ impl Config {
 }
 
 impl State {
-    /// What needed a restart may have had it; what is enforced may have been changed underneath.
+    /// The targets whose state follows from the node's published rows: those applied by a restart, and enforced ones
+    /// that have drifted.
     pub(crate) fn decided_by_rows(&self, node: &NodeKey) -> Vec<(ChangeId, Setting, Target)> {
         let config = &self.config;
         let decided = |(key, desired): (&String, &Arc<Desired>)| {
@@ -101,7 +102,7 @@ impl Transition<'_> {
         self.put_config(ConfigRecordKey::Target(change, setting), Some(ConfigRecord::Target(target)));
     }
 
-    /// A node has pushed its configuration: what was different until now is history.
+    /// Handles a pushed `config` table: records replaced values in the history and updates the node's targets.
     pub(crate) fn config_pushed(&mut self, node: &NodeKey, table: &Table, before: Option<&Arc<Hashed<Snapshot>>>) {
         let Some(after) = table.snapshots.get(node) else { return };
         if before.is_some_and(|before| before.has_rows_of(&after.rows)) {
@@ -118,7 +119,7 @@ impl Transition<'_> {
         let keys: BTreeSet<&str> = rows.keys().chain(now.keys()).copied().collect();
         for key in keys {
             let (was, is) = (value(rows.get(key)), value(now.get(key)));
-            // What a node has from its first push on has no past.
+            // Values in a node's first push have no predecessor to record.
             if was != is && (before.is_some() || self.state.config.last_span(node, key).is_some()) {
                 self.remember(Setting::new(node, key), was, now.get(key));
             }
@@ -155,7 +156,7 @@ impl Transition<'_> {
         }
     }
 
-    /// What the node's rows decide of what is wanted of it is so from now on.
+    /// Updates a node's targets by comparing its published values with the desired ones.
     pub(crate) fn compare_with_wanted(&mut self, node: &NodeKey) {
         for (change, setting, target) in self.state.decided_by_rows(node) {
             if target.state == TargetState::Decided(ConfigOutcome::Applied)
@@ -170,7 +171,7 @@ impl Transition<'_> {
         }
     }
 
-    /// Nothing is wanted of a node that was removed, and its past goes with it.
+    /// Cancels a removed node's open targets, and deletes its desired values, history and sealing key.
     pub(crate) fn config_node_removed(&mut self, node: &NodeKey) {
         let open: Vec<(Setting, ChangeId)> = self
             .state

@@ -6,7 +6,7 @@ use crate::apply::Transition;
 use crate::change::Nodes;
 
 impl Transition<'_> {
-    /// Whether anything was wanted of it. An error says why it has to stay.
+    /// Removes the desired value of `key` on `nodes`. Fails if there is none, or if a change is still setting it.
     pub(crate) fn forget_setting(&mut self, nodes: &Nodes, key: &str) -> Result<bool, String> {
         let config = &self.state.config;
         let wanted = config.desired.iter().filter(|(node, _)| nodes.mean(node)).filter_map(|(node, keys)| {

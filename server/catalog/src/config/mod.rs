@@ -47,35 +47,35 @@ use crate::apply::Transition;
 use crate::state_hash;
 use crate::state_hash::Part;
 
-/// Changes that are remembered, finished ones included.
+/// The maximum number of retained changes, including finished ones.
 pub const CHANGES_MAX: usize = 1_000;
 
-/// Settings that one change may set.
+/// The maximum number of targets in one change.
 pub const TARGETS_MAX: usize = 20_000;
 
-/// Former values of one key of one node that are remembered.
+/// The maximum number of past values kept per node and key.
 pub const SPANS_PER_KEY_MAX: usize = 32;
 
-/// All of it.
+/// The replicated state of configuration management.
 #[derive(Debug, Clone, Default)]
 pub struct Config {
     /// The revision at which any row of any node's configuration last changed.
     pub version: u64,
-    /// By id, which is the revision of their commit.
+    /// Changes by id, which is their commit revision.
     pub changes: OrdMap<ChangeId, Arc<ConfigChange>>,
-    /// What each change sets, and how far that is.
+    /// Each change's targets and their progress.
     pub targets: OrdMap<ChangeId, OrdMap<Setting, Arc<Target>>>,
-    /// What is wanted of each node, by key.
+    /// Desired values, by node and key.
     pub desired: OrdMap<NodeKey, OrdMap<String, Arc<Desired>>>,
-    /// Former values of each node, by key and the revision since which they were.
+    /// Past values by node, key and the revision at which they took effect.
     pub spans: OrdMap<NodeKey, OrdMap<(String, u64), Arc<ConfigSpan>>>,
-    /// Since when each node publishes its configuration.
+    /// When each node first published its configuration.
     pub since: OrdMap<NodeKey, Since>,
-    /// What secrets are sealed to that are set on each node.
+    /// Each node's public key for encrypting secret settings.
     pub sealing_keys: OrdMap<NodeKey, SealingKey>,
-    /// Of each setting that is being changed, by which change. Follows from `targets`.
+    /// The change in progress for each setting. Derived from `targets`.
     pub open: OrdMap<Setting, ChangeId>,
-    /// Of each change key, the change. Follows from `changes`.
+    /// Change ids by change key. Derived from `changes`.
     pub by_change_key: OrdMap<String, ChangeId>,
 }
 
@@ -124,25 +124,25 @@ impl Config {
         keys.filter_map(|key| self.get(&key).map(|record| (key, record)))
     }
 
-    /// What is wanted of a setting.
+    /// A setting's desired value, if it has one.
     pub fn desired_of(&self, setting: &Setting) -> Option<&Arc<Desired>> {
         self.desired.get(&setting.node)?.get(&setting.key)
     }
 
-    /// What is wanted of a node's settings, but for secrets: each with its value.
+    /// A node's desired keys and values, excluding sealed secrets.
     pub fn plain_desired(&self, node: &NodeKey) -> impl Iterator<Item = (&str, &str)> {
         let desired = self.desired.get(node).into_iter().flatten();
         desired.filter_map(|(key, desired)| Some((key.as_str(), desired.value.plain()?)))
     }
 
-    /// The last former value of a setting.
+    /// A setting's most recent past value, with the revision at which it took effect.
     pub fn last_span(&self, node: &NodeKey, key: &str) -> Option<(u64, &Arc<ConfigSpan>)> {
         let spans = self.spans.get(node)?;
         let (from, to) = ((key.to_owned(), 0), (key.to_owned(), u64::MAX));
         spans.range(from..=to).next_back().map(|((_, from), span)| (*from, span))
     }
 
-    /// Puts a record in its place, or takes it away.
+    /// Stores a record, or deletes it if `None`, and updates the derived indexes.
     pub(super) fn set(&mut self, key: &ConfigRecordKey, record: Option<ConfigRecord>) {
         match (key, record) {
             (ConfigRecordKey::Version, Some(ConfigRecord::Version(version))) => self.version = version,
@@ -218,13 +218,13 @@ impl Config {
     }
 }
 
-/// What a record adds to the whole.
+/// A record's contribution to the state hash and size.
 pub(super) fn part_of(key: &ConfigRecordKey, record: &ConfigRecord) -> Part {
     state_hash::part_of(b'c', &(key, record))
 }
 
 impl Transition<'_> {
-    /// Puts a record in its place, or takes it away.
+    /// Stores a record, or deletes it if `None`, and updates the state hash.
     fn put_config(&mut self, key: ConfigRecordKey, record: Option<ConfigRecord>) {
         let config = &mut self.state.config;
         let removed = config.get(&key).map(|before| part_of(&key, &before));

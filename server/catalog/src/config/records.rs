@@ -20,26 +20,26 @@ impl Setting {
     }
 }
 
-/// The name of a record.
+/// The key of a configuration record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ConfigRecordKey {
     /// The revision at which any row of any node's configuration last changed.
     Version,
     /// A change, by its id.
     Change(ChangeId),
-    /// What a change sets.
+    /// One target of a change.
     Target(ChangeId, Setting),
-    /// What is wanted of a setting.
+    /// A setting's desired value.
     Desired(Setting),
-    /// A former value of a setting, by the revision since which it was.
+    /// A setting's past value, by the revision at which it took effect.
     Span(Setting, u64),
-    /// Since when a node publishes its configuration.
+    /// When a node first published its configuration.
     Since(NodeKey),
-    /// What secrets are sealed to that are set on a node.
+    /// A node's public key for encrypting secret settings.
     SealingKey(NodeKey),
 }
 
-/// A record.
+/// The value of a configuration record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigRecord {
     /// See [`ConfigRecordKey::Version`].
@@ -59,7 +59,7 @@ pub enum ConfigRecord {
 }
 
 impl ConfigRecordKey {
-    /// Whether a node that waits for what is wanted of it has to look again when this record changed.
+    /// Whether a change to this record must wake the nodes that watch their desired configuration.
     pub fn tells_what_is_wanted(&self) -> bool {
         matches!(self, Self::Target(..) | Self::Desired(_))
     }
@@ -83,88 +83,88 @@ impl ConfigRecord {
 /// A change that was committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigChange {
-    /// What tells a retry from another change.
+    /// Distinguishes a retry from another change.
     pub change_key: String,
-    /// Who wanted it, as the client says.
+    /// The requesting user, as reported by the client.
     pub who: String,
     /// The client's address.
     pub host: String,
     /// The leader's wall clock at the commit, microseconds since the epoch.
     pub at_us: i64,
-    /// As it was typed, secrets masked.
+    /// The statement text, with secrets masked.
     pub statement: String,
-    /// What kind of change it is.
+    /// Whether it sets values or rolls back another change.
     pub kind: Kind,
-    /// How far it is.
+    /// The rollout phase.
     pub phase: Phase,
-    /// Whether a value that somebody changes underneath is set again.
+    /// Whether to reapply the value if it is changed outside Unum.
     pub enforce: bool,
 }
 
 /// A kind of change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
-    /// New values.
+    /// Sets new values.
     Set,
-    /// The values from before another change.
+    /// Restores the values from before another change.
     Rollback {
-        /// That change.
+        /// The change that is rolled back.
         of: ChangeId,
     },
 }
 
-/// How far a change is, besides what its targets say.
+/// A change's rollout phase. Completion is derived from its targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// Only some of its nodes hear of it, until it is resumed.
+    /// Only the canary nodes receive the change until it is resumed.
     Canary,
-    /// All of its nodes hear of it.
+    /// All target nodes receive the change.
     Running,
-    /// No node hears of it any more.
+    /// No further nodes receive the change.
     Cancelled,
 }
 
 /// One key of one node that a change sets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
-    /// What it was at the commit.
+    /// The published value when the change was committed.
     pub old: Option<String>,
-    /// What it is to be.
+    /// The requested value.
     pub value: ConfigValue,
-    /// How far it is.
+    /// The target's progress.
     pub state: TargetState,
     /// How often the node has tried.
     pub attempts: u32,
-    /// The leader's wall clock when the node last said something of it.
+    /// The leader's wall clock at the last report or state change.
     pub reported_at_us: Option<i64>,
-    /// The revision at which that was.
+    /// The revision of the last report or state change.
     pub reported_at: Option<u64>,
-    /// What was wanted before: it is wanted again when this is cancelled.
+    /// The previous desired value, restored if this target is cancelled or rejected.
     pub before: Option<Desired>,
     /// Whether its values are masked when they are shown.
     pub secret: bool,
 }
 
-/// How far a target is.
+/// The progress of one target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TargetState {
-    /// It is not among the canaries.
+    /// Held back until the change is resumed after its canaries.
     Waiting,
-    /// The node is to set it.
+    /// Waiting for the node to apply the value.
     Pending,
-    /// The node has said what came of it.
+    /// The node reported this outcome.
     Decided(ConfigOutcome),
-    /// Nobody wants it any more.
+    /// Cancelled, with a reason that may be empty.
     Cancelled(String),
 }
 
 impl TargetState {
-    /// Whether something is still to come.
+    /// Whether the target has no outcome yet.
     pub fn is_open(&self) -> bool {
         matches!(self, Self::Waiting | Self::Pending)
     }
 
-    /// As SQL shows it.
+    /// The name used in SQL.
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
@@ -177,7 +177,7 @@ impl TargetState {
         }
     }
 
-    /// Why it is not applied.
+    /// The reason for a failure, rejection or cancellation.
     pub fn error(&self) -> Option<&str> {
         match self {
             Self::Decided(ConfigOutcome::Failed(why) | ConfigOutcome::Rejected(why)) | Self::Cancelled(why) => {
@@ -188,27 +188,27 @@ impl TargetState {
     }
 }
 
-/// What is wanted of a setting.
+/// The value that a setting should have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Desired {
     /// The value.
     pub value: ConfigValue,
-    /// The change that wants it.
+    /// The change that set it.
     pub change: ChangeId,
-    /// The revision since which it is wanted.
+    /// The revision at which it became the desired value.
     pub revision: u64,
 }
 
-/// A value that a setting had, until it had another one.
+/// A past value of a setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigSpan {
     /// The value; none if the node did not publish the key.
     pub value: Option<String>,
-    /// The revision that ended it.
+    /// The revision at which it was replaced.
     pub until: u64,
-    /// The leader's wall clock at that.
+    /// The leader's wall clock at that revision.
     pub until_us: i64,
-    /// The change that ended it; none if nobody asked for it here.
+    /// The change that replaced it, or `None` if it was changed outside Unum.
     pub ended_by: Option<ChangeId>,
 }
 

@@ -8,12 +8,12 @@ use unum_proto::model::{
 
 use crate::State;
 
-/// One key.
+/// One published setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRow<'a> {
     /// Its value, masked if it is a secret.
     pub value: Option<&'a str>,
-    /// What it may hold.
+    /// The type that the node declared.
     pub data_type: ConfigType,
     /// Whether its value is masked.
     pub secret: bool,
@@ -26,7 +26,7 @@ pub fn config_rows<'a>(state: &'a State, node: &NodeKey) -> Option<BTreeMap<&'a 
     Some(parse(&table.schema, snapshot.rows.refs()))
 }
 
-/// One key of a node, without a look at the others.
+/// Finds one setting of a node without parsing the others.
 pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<ConfigRow<'a>> {
     let table = state.tables.get(&CONFIG_TABLE.parse::<TableName>().ok()?)?;
     let snapshot = table.snapshots.get(node)?;
@@ -35,7 +35,7 @@ pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<Con
     parse(&table.schema, [row]).into_values().next()
 }
 
-/// The keys of rows of such a table. What has no key is left out.
+/// Parses `config` rows into settings by key, skipping rows without a key.
 pub(super) fn parse<'a>(
     schema: &TableSchema,
     rows: impl IntoIterator<Item = RowRef<'a>>,
@@ -50,7 +50,7 @@ pub(super) fn parse<'a>(
     let one = |row: RowRef<'a>| {
         let shown = text(row, Some(value));
         let is_secret = secret.is_some_and(|at| row.value(at) == ValueRef::Bool(true)) || shown == Some(MASK);
-        // A type that nobody here knows is no reason to refuse values.
+        // Treat an unknown type as text, which accepts any value.
         let data_type = text(row, data_type).and_then(|name| name.parse().ok()).unwrap_or(ConfigType::Text);
         Some((text(row, Some(key))?, ConfigRow { value: shown, data_type, secret: is_secret }))
     };
@@ -58,7 +58,7 @@ pub(super) fn parse<'a>(
 }
 
 impl ConfigRow<'_> {
-    /// Whether it has a value, as far as that can be known: a secret's is not.
+    /// Whether the setting equals `value`. Returns `None` for secrets, which cannot be compared.
     pub fn has(&self, value: &ConfigValue) -> Option<bool> {
         match value {
             ConfigValue::Plain(value) if !self.secret => {

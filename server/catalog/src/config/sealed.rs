@@ -13,26 +13,27 @@ use super::rows::config_row;
 use crate::State;
 use crate::apply::Transition;
 
-/// Seals what is secret of a change, as the nodes are in a state.
+/// Encrypts the secret values of a change with the target nodes' keys.
 #[derive(Debug, Clone, Copy)]
 pub struct Sealer<'a> {
-    /// The state in which the nodes were found.
+    /// The state in which the target nodes were resolved.
     pub state: &'a State,
-    /// Whether a secret may go to a node as it is if that has no key: where nobody shows who he is, nothing is hidden from anybody.
+    /// Allows plaintext for a node without a key. Set when authentication is disabled, which keeps nothing secret.
     pub may_be_plain: bool,
 }
 
 impl Sealer<'_> {
-    /// Whether a value of some nodes' key is masked wherever it is shown.
+    /// Whether the key or value looks like a secret, or any of `nodes` marks the setting as one.
     pub fn is_secret(&self, key: &str, value: &str, nodes: &[NodeKey]) -> bool {
         let marked = |node: &NodeKey| config_row(self.state, node, key).is_some_and(|row| row.secret);
         is_secret(key) || is_secret_value(value) || nodes.iter().any(marked)
     }
 
-    /// The same assignments, secrets sealed for each node by itself.
+    /// Replaces each secret assignment with one sealed assignment per node.
     ///
     /// # Errors
-    /// When a secret cannot be what the key's type says, or its node has no key.
+    ///
+    /// If a secret is invalid for its setting's type, or its node lacks a required sealing key.
     pub fn seal(&self, assignments: Vec<Assignment>) -> Result<Vec<Assignment>, String> {
         let mut sealed = Vec::with_capacity(assignments.len());
         for Assignment { key, value, nodes } in assignments {
@@ -49,7 +50,7 @@ impl Sealer<'_> {
     }
 
     fn sealed_for(&self, setting: Setting, value: &str) -> Result<ConfigValue, String> {
-        // Who applies it cannot look.
+        // Validate now, because `apply` cannot read a sealed value.
         check_type(self.state, &setting, value, true)?;
         let Setting { node, key } = &setting;
         match self.state.config.sealing_keys.get(node) {
@@ -64,23 +65,23 @@ impl Sealer<'_> {
 }
 
 impl State {
-    /// Whether there is a node of that name, or somebody who was given it to push as one.
+    /// Whether the node exists or a publisher has registered its name.
     pub fn is_named(&self, node: &NodeKey) -> bool {
         self.is_there(node) || self.publishers.contains_key(node)
     }
 }
 
 impl Transition<'_> {
-    /// Nothing is sealed for a node any more that is gone.
+    /// Deletes the sealing key of a removed node.
     pub(crate) fn forget_sealing_key(&mut self, node: &NodeKey) {
         if self.state.config.sealing_keys.contains_key(node) {
             self.put_config(ConfigRecordKey::SealingKey(node.clone()), None);
-            // Who listens for it names its key again if the node comes back.
+            // Wake the node's watcher, so that it registers its key again if the node returns.
             self.wanted_changed = true;
         }
     }
 
-    /// From now on a node's secrets are sealed to this key; says whether that is news. What was sealed to another one stays as it is.
+    /// Registers a node's sealing key and returns whether it changed. Existing secrets are not re-encrypted.
     pub(crate) fn set_sealing_key(&mut self, node: NodeKey, key: SealingKey) -> Result<bool, String> {
         if !self.state.is_named(&node) {
             return Err(format!("unknown node {node}"));
