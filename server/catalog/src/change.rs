@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_made_once_for_its_key() {
+    fn change_is_applied_once_per_key() {
         let mut state = pushed("metrics");
         assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Made));
         assert!(state.tables.is_empty());
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_was_dropped_begins_anew() {
+    fn dropped_table_is_recreated_with_a_new_schema() {
         let mut state = pushed("metrics");
         drop_table(&mut state, "k", "metrics", false).expect("it is there");
         let schema = TableSchema::of("metrics", &[("value", DataType::Text, "")]).expect("a schema");
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_of_nodes_is_not_dropped() {
+    fn config_table_cannot_be_dropped() {
         let mut state = pushed("config");
         let refused = drop_table(&mut state, "k", "config", true).expect_err("it is refused");
         assert!(refused.contains("remove the node"), "{refused}");
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_key_makes_room() {
+    fn oldest_change_key_is_evicted_at_the_limit() {
         let mut state = State::default();
         for number in 0..=CHANGE_KEYS_MAX {
             state.skip(number as u64 + 1);

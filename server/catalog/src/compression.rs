@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_met_garbage_reads_on() {
+    fn decompressor_is_reusable_after_invalid_input() {
         let texts = [Vec::new(), b"x".repeat(100_000), (0..=255).collect()];
         for text in &texts {
             let frame = compress(text);

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_is_set_where_all_values_can_have_it() {
+    fn type_changes_only_if_all_values_convert() {
         let mut state = state();
         assert_eq!(change(&mut state, set_type(DataType::Int64)), Ok(Changed::Made));
         assert_eq!(change(&mut state, set_type(DataType::Int64)), Ok(Changed::Nothing));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_leaves_with_its_values() {
+    fn dropping_a_column_removes_its_values() {
         let mut state = state();
         assert_eq!(change(&mut state, drop_column("a", false)), Ok(Changed::Made));
         assert!(shown(&state).contains("| 3 |") && !shown(&state).contains("12"), "{}", shown(&state));
@@ -224,7 +224,7 @@ mod tests {
 
     /// A publisher that still has a dropped column recreates it, even if it holds only NULLs.
     #[test]
-    fn all_nodes_push_a_table_again_whose_column_was_dropped() {
+    fn dropping_a_column_makes_all_nodes_resend_the_table() {
         let mut state = State::default();
         let columns = [("a", DataType::Int64, ""), ("b", DataType::Int64, "")];
         let schema = TableSchema::of("t", &columns).unwrap().into();

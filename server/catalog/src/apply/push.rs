@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_grows() {
+    fn new_columns_are_appended_to_the_schema() {
         let mut state = State::default();
         apply(&mut state, push("1", 1, 1, A, vec![1i64.into()]));
         apply(&mut state, push("2", 1, 1, BA, vec!["x".into(), 2i64.into()]));
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_becomes_wider_and_old_rows_are_read_as_that() {
+    fn widening_converts_existing_rows_on_read() {
         let mut state = State::default();
         let column = |of: DataType| [("a", of, "")];
         let mut pushed = |id: &str, of: DataType, value: Value| {
@@ -406,7 +406,7 @@ mod tests {
 
     /// The rows that a push replaces do not constrain the new type.
     #[test]
-    fn a_type_is_as_wide_as_what_stays() {
+    fn widening_ignores_the_rows_being_replaced() {
         let mut state = State::default();
         let column = |of: DataType| [("a", of, "")];
         apply(&mut state, push("1", 1, 1, &column(DataType::Int64), vec![(-1i64).into()]));
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_table_is_left_out_and_a_retry_is_told_the_same() {
+    fn refused_table_is_skipped_and_a_retry_reports_it_again() {
         let mut state = State::default();
         let tables: Vec<_> = (0..TABLES_PER_NODE_MAX).map(|number| table(&format!("t{number}"))).collect();
         for (turn, tables) in tables.chunks(64).enumerate() {
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_that_no_node_has_rows_in_make_room() {
+    fn unused_tables_are_evicted_at_the_table_limit() {
         let mut state = State::default();
         let apply_all = |state: &mut State, id: &str, sequence: u64, names: Vec<String>| {
             let tables = names.iter().map(|name| table(name)).collect();

@@ -113,7 +113,7 @@ mod tests {
 
     /// Simulates an earlier publisher's request being delivered after a network partition heals.
     #[test]
-    fn a_registration_that_comes_late_takes_the_name_from_nobody() {
+    fn delayed_registration_does_not_displace_the_lease_holder() {
         let mut cluster = Cluster(State::default());
         let delayed = cluster.ask(0, instance("a", "1"), false, Some(0));
         let first = delayed.unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_live_publisher_stays_and_the_newer_one_is_told_and_shown() {
+    fn second_publisher_is_rejected_unless_it_takes_over() {
         let mut cluster = Cluster(State::default());
         let first = cluster.register(0, instance("a", "1"), false).unwrap();
         cluster.push(first, 1).unwrap();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_instance_has_its_name_back_at_once_and_others_when_the_ttl_is_over() {
+    fn only_the_same_instance_can_register_before_the_ttl_expires() {
         let mut cluster = Cluster(State::default());
         let first = cluster.register(0, instance("a", "1"), false).unwrap();
         cluster.push(first, 1).unwrap();
@@ -211,7 +211,7 @@ mod tests {
     const FIRST_PUSH_WITHIN: i64 = 15_000_000;
 
     #[test]
-    fn a_name_that_was_given_back_or_removed_is_free() {
+    fn released_or_removed_name_can_be_registered() {
         let mut cluster = Cluster(State::default());
         let first = cluster.register(0, instance("a", "1"), false).unwrap();
         cluster.push(first, 1).unwrap();
@@ -231,7 +231,7 @@ mod tests {
 
     /// Older publishers derived epochs from their clocks. This one was ten years ahead.
     #[test]
-    fn no_clock_keeps_a_name() {
+    fn registration_supersedes_an_epoch_from_a_fast_clock() {
         const AHEAD: u64 = 2_100_000_000_000_000;
         let mut cluster = Cluster(State::default());
         cluster.push(AHEAD, 1).unwrap();

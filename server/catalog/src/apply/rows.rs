@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_seen_together_with_the_last_one() {
+    fn multipart_upload_becomes_visible_with_its_last_part() {
         let mut cluster = Cluster::new();
         assert!(cluster.push(1, Placement::WHOLE, [7]).is_empty());
         assert!(cluster.push(2, part(1, false), [1, 2]).is_empty());
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_is_missing_or_overtaken_is_told() {
+    fn out_of_order_part_is_refused() {
         let mut cluster = Cluster::new();
         let told = cluster.push(1, part(2, true), [1]).remove(0);
         assert!(told.contains("part 2 of table t of node db/1 came, and part 1 is next"), "{told}");
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_go_on_is_dropped_and_told() {
+    fn stalled_upload_is_discarded_and_reported() {
         let mut cluster = Cluster::new();
         cluster.push(1, part(1, false), [1]);
         let seen = |state: &State| {
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_keeps_what_it_is_told_to() {
+    fn append_only_table_enforces_row_age_and_size_retention() {
         let mut cluster = Cluster::new();
         let rows = |rows| log(Kept { rows, ..Kept::ALL });
         cluster.push(1, Placement::WHOLE, [1, 2]);

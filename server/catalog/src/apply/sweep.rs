@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_without_values_goes_when_it_was_so_for_long_enough() {
+    fn all_null_column_is_dropped_after_the_retention_period() {
         let mut cluster = Cluster(State::default());
         cluster.push(1, Value::Null);
         assert_eq!((cluster.sweep(1000, Some("b")), cluster.columns()), (0, Some(2)));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_whose_nodes_are_gone_goes_too() {
+    fn table_without_nodes_is_dropped_after_the_retention_period() {
         let mut cluster = Cluster(State::default());
         cluster.push(1, "x".into());
         cluster.apply(Command::RemoveNode { at_us: 1, node: NodeKey::parse("db", "1").unwrap() });

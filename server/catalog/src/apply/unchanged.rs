@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unchanged_table_keeps_its_rows_and_shows_when_they_were_read_again() {
+    fn unchanged_table_keeps_its_rows_and_refreshes_its_timestamps() {
         let mut state = State::default();
         apply(&mut state, push(1, vec![table(OLD, 7, 1), table(NEW, 1, 1)], Vec::new()));
         assert_eq!([shown(&state, OLD), shown(&state, NEW)], [[7, 1, 100], [1, 1, 100]]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_are_not_there_any_more_are_asked_for() {
+    fn unchanged_reference_to_missing_rows_requests_a_full_push() {
         let mut state = State::default();
         apply(&mut state, push(1, vec![table(OLD, 7, 1)], Vec::new()));
         assert!(state.is_repeated_by(&push(2, Vec::new(), vec![unchanged(1, 2)])));

@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_before_schemas_were_packed_is_read() {
+    fn version_1_push_is_decoded() {
         let command = command("x");
         let mut bytes = vec![VERSION, PLAIN];
         bytes.extend(postcard::to_stdvec(&command).unwrap());
@@ -380,7 +380,7 @@ mod tests {
 
     /// The bytes come from a build that wrote `VERSION_PACKED_BEFORE`.
     #[test]
-    fn what_was_written_when_a_push_was_whole_is_read() {
+    fn version_2_push_is_decoded_as_all_or_nothing() {
         let hex = "0200120101740201610101000162040100010474696b760674696b765f310000009875030401000102020d0501780a95beb\
                    dc0d1a2d8eb72";
         let bytes: Vec<u8> =
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_could_not_be_read_again_is_not_written() {
+    fn oversized_command_is_not_encoded() {
         let Command::Pushes { received_at_us, pushes } = command(&"x".repeat(60_000)) else { unreachable!() };
         let pushes = vec![pushes[0].clone(); 20];
         let error = Command::Pushes { received_at_us, pushes }.encode().unwrap_err();
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_command_is_told_and_never_panics() {
+    fn newer_or_truncated_command_is_rejected() {
         let mut newer = command("x").encode().unwrap();
         newer[0] = VERSION_MAX + 1;
         assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 9"));

@@ -158,7 +158,7 @@ fn a_declined_delta_is_not_applied_when_it_arrives_again() {
 }
 
 #[test]
-fn values_that_need_more_than_storing_need_a_full_snapshot() {
+fn delta_needing_a_schema_change_or_warning_is_declined() {
     let base = [row("a", 1)];
     for (position, value) in [(1, "n/a".into()), (1, 0.5.into()), (0, 7.into()), (2, Value::Timestamp(-1))] {
         let (mut state, mut rows) = (level_2(), base.clone());
