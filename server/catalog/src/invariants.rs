@@ -8,7 +8,7 @@ use unum_proto::model::RowRef;
 
 use crate::{Hashed, KnownSchema, Node};
 
-/// I3: (epoch, sequence) of a node never goes back.
+/// Asserts that a node's (epoch, sequence) strictly increases.
 pub(super) fn sequence_advances(before: Option<&Arc<Hashed<Node>>>, after: &Node) {
     if let Some(before) = before {
         assert!(
@@ -23,7 +23,7 @@ pub(super) fn sequence_advances(before: Option<&Arc<Hashed<Node>>>, after: &Node
     }
 }
 
-/// No row is wider than its table, and each of its values can be read as its column's type. An error names one.
+/// Checks that no row has more values than the table has columns, and that each value fits its column's type.
 pub(super) fn rows_fit<'a>(schema: &KnownSchema, rows: impl IntoIterator<Item = RowRef<'a>>) -> Result<(), String> {
     for row in rows {
         if row.values().len() > schema.columns.len() {

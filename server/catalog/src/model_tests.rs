@@ -15,7 +15,7 @@ use unum_proto::model::{
 use crate::change::CatalogChange;
 use crate::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
 
-/// One step of a history: few names and small numbers, so that they meet.
+/// One generated operation. Names and numbers come from small ranges, so that steps collide.
 #[derive(Debug, Clone)]
 enum Step {
     Push {
@@ -32,14 +32,14 @@ enum Step {
         sequence: u64,
         down: bool,
     },
-    /// All that are down; or those that are so since before anything.
+    /// Reaps all down nodes, or uses a cutoff so early that none qualifies.
     Reap {
         all: bool,
     },
     Remove {
         node: u8,
     },
-    /// Late, if it is after an epoch that the name did not have last; none says nothing of it.
+    /// `late` selects whether the request names a wrong previous epoch. `None` omits the epoch.
     Register {
         node: u8,
         instance: u8,
@@ -55,13 +55,13 @@ enum Step {
     },
 }
 
-/// Which part of a table a push has, if it is one, and whether that is the last; and whether its rows are added.
+/// A push's placement: an optional (part number, is last), and whether it appends.
 type Place = (Option<(u32, bool)>, bool);
 
-/// Rows that are kept of a log.
+/// The row retention of the append-only table.
 const KEPT: usize = 3;
 
-/// In a step, the epoch that the node's publisher was given.
+/// A placeholder for the epoch of the node's current lease.
 const GIVEN: u64 = 4;
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -130,7 +130,7 @@ fn command(step: &Step, model: &Model) -> Command {
     }
 }
 
-/// What a node is in the model: its last applied push and the revision of that.
+/// A node in the model, as of its last applied push.
 #[derive(Debug, Clone)]
 struct Known {
     push: (u64, u64, i64, bool, Place),
@@ -138,19 +138,19 @@ struct Known {
     refused: bool,
     revision: u64,
     status: NodeStatus,
-    /// None if it has none: the table may have been dropped since.
+    /// `None` if the node has no visible table, for example after a drop.
     rows: Option<Vec<i64>>,
 }
 
-/// What is known of all, and the keys of the changes that were made.
+/// The reference model of the catalog.
 #[derive(Debug, Default)]
 struct Model {
     nodes: BTreeMap<u8, Known>,
-    /// The epoch that a node's publisher was given, its instance, and whether it has given the name back.
+    /// Each node's lease: (epoch, instance, released).
     publishers: BTreeMap<u8, (u64, u8, bool)>,
     changed: BTreeSet<u8>,
     is_table: bool,
-    /// Parts that came of a table whose last one has not: their epoch, and the row of each.
+    /// Each node's unfinished upload: its epoch and one row per part.
     parts: BTreeMap<u8, (u64, Vec<i64>)>,
 }
 
@@ -164,7 +164,7 @@ impl Model {
         pushed.max(self.publishers.get(&node).map_or(0, |(epoch, ..)| *epoch))
     }
 
-    /// The epoch that is given; none if the name is another one's.
+    /// Returns the new epoch, or `None` if another live publisher holds the lease.
     fn register(&mut self, revision: u64, node: u8, instance: u8, take_over: bool) -> Option<u64> {
         let pushed = self.nodes.get(&node);
         let known = self.publishers.get(&node).copied();
@@ -184,7 +184,7 @@ impl Model {
 /// The revision of an accepted push, whether it was a repetition, and whether its table was refused.
 type Accepted = (u64, bool, bool);
 
-/// What a node has in the table after a push that was not refused.
+/// A node's visible rows after an accepted push.
 fn placed(
     parts: &mut BTreeMap<u8, (u64, Vec<i64>)>,
     (node, epoch): (u8, u64),
@@ -211,7 +211,7 @@ fn placed(
     Some(rows)
 }
 
-/// The rules of DESIGN.md's data section, one after the other. Returns whether a push is accepted, and as what.
+/// Applies a step to the model. Returns the expected outcome if the step is an accepted push.
 fn expect(model: &mut Model, revision: u64, step: &Step) -> Option<Accepted> {
     let given = |model: &Model, node, epoch| model.epoch(node, epoch);
     let (epoch_of_step, publisher) = match *step {
@@ -267,7 +267,7 @@ fn expect(model: &mut Model, revision: u64, step: &Step) -> Option<Accepted> {
             None
         }
         Step::Remove { node } => {
-            // A name that nobody has pushed under is free then, too.
+            // This also frees the lease of a publisher that never pushed.
             publishers.remove(&node);
             if let Some(known) = nodes.get_mut(&node) {
                 if known.status != NodeStatus::Removed {
@@ -326,7 +326,7 @@ proptest! {
             let expected = expect(&mut model, revision, step);
             let applied = state.apply(revision, command.clone());
             if let Some(copy) = &mut copy {
-                // As on a replica that got a raft snapshot: the same outcomes, the same hash, at every revision.
+                // A replica restored from a snapshot must have the same outcome and hash at every revision.
                 let again = copy.apply(revision, command);
                 prop_assert_eq!(&again.outcome, &applied.outcome);
                 prop_assert_eq!(copy.whole, state.whole);

@@ -10,14 +10,14 @@ use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::rbac::{ActiveRoles, Denied};
 use crate::{Abandoned, Command, Deltas, Outcome, Place, Silence, StampedPush, State};
 
-/// A command, and how to read what comes of it.
+/// A command whose outcome has type `O`.
 #[derive(Debug, Clone)]
 pub struct Proposal<O> {
     command: Command,
     read: fn(Outcome) -> Result<O, Outcome>,
 }
 
-/// An outcome of another kind than the command: the leader runs a version that does not go with this one.
+/// The outcome does not match the command, which means that the leader runs an incompatible version.
 #[derive(Debug, thiserror::Error)]
 #[error("the leader returned an outcome that does not match the command: {0:?}")]
 pub struct ForeignOutcome(Outcome);
@@ -51,7 +51,7 @@ impl Proposal<u32> {
         Self { command: Command::Silences { at_us, silences }, read }
     }
 
-    /// See [`Command::ReportConfig`]; how many reports said something new.
+    /// See [`Command::ReportConfig`]. Returns the number of reports that were not duplicates.
     pub fn report_config(at_us: i64, node: NodeKey, reports: Vec<ConfigReport>) -> Self {
         let read = |outcome| match outcome {
             Outcome::ConfigReported { new } => Ok(new),
@@ -81,12 +81,12 @@ impl Proposal<Result<(), String>> {
 }
 
 impl Proposal<u32> {
-    /// See [`Command::Reap`]; how many went.
+    /// See [`Command::Reap`]. Returns the number of nodes deleted.
     pub fn reap(at_us: i64, before_us: i64, nodes: Vec<NodeKey>) -> Self {
         Self { command: Command::Reap { at_us, before_us, nodes }, ..Self::sweep(at_us, before_us, Vec::new()) }
     }
 
-    /// See [`Command::Sweep`]; how much went.
+    /// See [`Command::Sweep`]. Returns the number of tables and columns dropped.
     pub fn sweep(at_us: i64, before_us: i64, places: Vec<Place>) -> Self {
         let read = |outcome| match outcome {
             Outcome::Swept { gone } => Ok(gone),
@@ -95,14 +95,14 @@ impl Proposal<u32> {
         Self { command: Command::Sweep { at_us, before_us, places }, read }
     }
 
-    /// See [`Command::Abandon`]; how many tables went.
+    /// See [`Command::Abandon`]. Returns the number of uploads discarded.
     pub fn abandon(at_us: i64, abandoned: Vec<Abandoned>) -> Self {
         Self { command: Command::Abandon { at_us, abandoned }, ..Self::sweep(at_us, at_us, Vec::new()) }
     }
 }
 
 impl Proposal<Registered> {
-    /// See [`Command::Register`]; an error says who holds the name.
+    /// See [`Command::Register`]. Returns the new epoch, or why registration failed.
     pub fn register(at_us: i64, registration: Registration) -> Self {
         let read = |outcome| match outcome {
             Outcome::Registered(registered) => Ok(registered),
@@ -113,7 +113,7 @@ impl Proposal<Registered> {
 }
 
 impl Proposal<bool> {
-    /// See [`Command::Release`]; whether the name was given back.
+    /// See [`Command::Release`]. Returns whether the lease was released.
     pub fn release(at_us: i64, node: NodeKey, epoch: u64) -> Self {
         let read = |outcome| match outcome {
             Outcome::Released(released) => Ok(released),
@@ -182,7 +182,7 @@ fn read_config(outcome: Outcome) -> Result<Result<ConfigDone, ConfigRefusal>, Ou
 }
 
 impl<O> Proposal<O> {
-    /// The same on somebody's behalf: it is applied only if he may have it.
+    /// Attaches the requesting user, if there is one, so that the command is authorized when it is applied.
     #[must_use]
     pub fn by(self, who: &Principal, roles: &ActiveRoles) -> Self {
         match who.user() {
@@ -211,25 +211,27 @@ impl<O> Proposal<O> {
         matches!(command, Command::StoredChange { change: stored::change::Kind::Kill(_), .. })
     }
 
-    /// What the log entry carries.
+    /// The command to write to the log.
     pub fn command(&self) -> &Command {
         &self.command
     }
 
-    /// What came of it.
+    /// Extracts the typed result from an outcome.
     ///
     /// # Errors
-    /// When the outcome is of another kind.
+    ///
+    /// If the outcome belongs to another kind of command.
     pub fn read(&self, outcome: Outcome) -> Result<O, ForeignOutcome> {
         (self.read)(outcome).map_err(ForeignOutcome)
     }
 }
 
 impl State {
-    /// What the proposal would come to if it were the next entry, and the state after it. This state stays as it is.
+    /// A dry run: applies the proposal to a copy of this state, and returns that copy and the result.
     ///
     /// # Errors
-    /// When whoever asks may not have it, or nobody may.
+    ///
+    /// If the command is invalid or its user is not authorized.
     pub fn draft<O>(&self, proposal: &Proposal<O>) -> Result<(Self, O), Denied> {
         let mut draft = self.clone();
         match draft.apply(self.revision + 1, proposal.command.clone()).outcome {

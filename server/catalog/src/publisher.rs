@@ -5,43 +5,43 @@ use unum_proto::model::{Instance, NodeKey};
 
 use crate::{NodeStatus, State};
 
-/// The publisher that a name was given to. Its record is gone when the node is removed: then the name is free.
+/// The holder of the lease on a node name. Removing the node deletes this record and frees the name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publisher {
     /// The epoch of its pushes. No other publisher of the name ever has it.
     pub epoch: u64,
-    /// Who it is.
+    /// The publisher's identity.
     pub instance: Instance,
-    /// The leader's wall clock when it was given the name, microseconds since the epoch.
+    /// The leader's wall clock when the lease was acquired, in microseconds since the Unix epoch.
     pub since_us: i64,
-    /// It has given the name back.
+    /// Whether the lease has been released.
     pub released: bool,
-    /// Who asked for the name last while this one was live.
+    /// The last publisher that was rejected while this one held the lease.
     pub rival: Option<Rival>,
 }
 
-/// A publisher that wants the name of another one.
+/// A publisher that requested a lease held by another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rival {
-    /// Who it is.
+    /// The publisher's identity.
     pub instance: Instance,
-    /// The leader's wall clock when it asked first …
+    /// The leader's wall clock at its first attempt, in microseconds since the Unix epoch.
     pub since_us: i64,
-    /// … and last, microseconds since the epoch.
+    /// The leader's wall clock at its latest attempt.
     pub last_us: i64,
 }
 
-/// A publisher that was given a name has so long for its first push: after that only its pushes keep the name.
+/// A new lease expires after this time without a push. From the first push on, the node's TTL applies.
 const FIRST_PUSH_WITHIN_US: i64 = 15_000_000;
 
 impl State {
-    /// The last epoch that a name had: that of its publisher or, where nobody registered, of its pushes. 0 if it had none.
+    /// The highest epoch of a name's lease and pushes, or 0 if it has neither.
     pub fn last_epoch(&self, node: &NodeKey) -> u64 {
         let given = self.publishers.get(node).map(|publisher| publisher.epoch);
         given.max(self.nodes.get(node).map(|node| node.epoch)).unwrap_or(0)
     }
 
-    /// Whether the publisher of a name is live, as far as the catalog knows: its TTL runs, and it has not given the name back.
+    /// Whether a publisher's lease is neither released nor expired.
     pub fn is_live(&self, node: &NodeKey, publisher: &Publisher, at_us: i64) -> bool {
         if publisher.released {
             return false;
@@ -52,7 +52,7 @@ impl State {
         }
     }
 
-    /// The live publisher that keeps a name from this instance.
+    /// The live lease holder, if it is not `instance`.
     pub fn holder_against(&self, node: &NodeKey, instance: &Instance, at_us: i64) -> Option<&Publisher> {
         let publisher = self.publishers.get(node)?.value();
         let is_other = !publisher.instance.is_same(instance);
@@ -61,7 +61,7 @@ impl State {
 }
 
 impl Publisher {
-    /// Who it is, where, and since when, for people.
+    /// The publisher's instance, host and start time, for error messages.
     pub fn described(&self) -> String {
         let evidence = self.instance.evidence();
         let part = |what: &str, text: &str| if text.is_empty() { String::new() } else { format!(", {what} {text}") };

@@ -10,7 +10,7 @@ use unum_proto::model::{
     NodeDescription, Placement, Push, Row, TableRefusal, TableSchema, TableSnapshot, UnchangedTable,
 };
 
-/// Pushes as they are written: a schema is the number of one that comes first.
+/// An encoded batch of pushes, whose tables refer to `schemas` by index.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Packed<P> {
     received_at_us: i64,
@@ -18,7 +18,6 @@ pub(super) struct Packed<P> {
     pushes: Vec<P>,
 }
 
-/// A push of it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PackedPush<'a> {
     node: Cow<'a, NodeDescription>,
@@ -30,7 +29,7 @@ pub(super) struct PackedPush<'a> {
     whole: bool,
 }
 
-/// A push as it was written when one refused table refused all.
+/// The layout of command version 2, in which one refused table rejected the whole push.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PackedPushBefore<'a> {
     node: Cow<'a, NodeDescription>,
@@ -84,7 +83,7 @@ impl<'a> Packed<PackedPush<'a>> {
 }
 
 impl<'a, P: Into<PackedPush<'a>>> Packed<P> {
-    /// When they were received, and each with the hash of its content. An error says that they are not what was written.
+    /// Returns the time of receipt and each push with its content hash. Fails on an invalid schema index.
     pub(super) fn unpack(self) -> Result<(i64, Vec<(Push, u64)>), String> {
         let Self { received_at_us, schemas, pushes } = self;
         let table = |table: PackedTable<'_>| {
@@ -103,10 +102,10 @@ impl<'a, P: Into<PackedPush<'a>>> Packed<P> {
     }
 }
 
-/// Where rows of pushes belong that are not all of their table, by the number of the push and that of its table.
+/// The placements of multipart and append tables: (push index, table index, placement).
 pub(super) type Placements = Vec<(u32, u32, Placement)>;
 
-/// Those of a batch.
+/// Collects the placements of a batch, omitting full replacements.
 pub(super) fn placements<'a>(pushes: impl Iterator<Item = &'a Push>) -> Placements {
     let of_push = |(number, push): (usize, &'a Push)| {
         let tables = push.tables.iter().enumerate().filter(|(_, table)| table.placement != Placement::WHOLE);
@@ -115,16 +114,16 @@ pub(super) fn placements<'a>(pushes: impl Iterator<Item = &'a Push>) -> Placemen
     pushes.enumerate().flat_map(of_push).collect()
 }
 
-/// The tables of pushes that are unchanged, by the number of the push.
+/// The tables declared unchanged, by push index.
 pub(super) type AllUnchanged = Vec<(u32, Vec<UnchangedTable>)>;
 
-/// Those of a batch.
+/// Collects the unchanged tables of a batch.
 pub(super) fn all_unchanged<'a>(pushes: impl Iterator<Item = &'a Push>) -> AllUnchanged {
     let has_some = pushes.enumerate().filter(|(_, push)| !push.unchanged.is_empty());
     has_some.map(|(number, push)| (number as u32, push.unchanged.clone())).collect()
 }
 
-/// Puts them back. An error says that they are not those of the batch.
+/// Restores the unchanged tables of decoded pushes. Fails on an invalid index.
 pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Result<(), String> {
     for (number, unchanged) in all {
         let push = pushes.get_mut(number as usize).ok_or_else(|| format!("push {number} is missing"))?;
@@ -133,7 +132,7 @@ pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Re
     Ok(())
 }
 
-/// Puts them back. An error says that they are not those of the batch.
+/// Restores the placements of decoded pushes. Fails on an invalid index.
 pub(super) fn place(pushes: &mut [(Push, u64)], placements: Placements) -> Result<(), String> {
     for (push, table, placement) in placements {
         let found = pushes.get_mut(push as usize).and_then(|(push, _)| push.tables.get_mut(table as usize));

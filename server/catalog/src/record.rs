@@ -16,7 +16,7 @@ use crate::rules::{RuleKey, RuleRecord};
 use crate::state_hash::Hashed;
 use crate::{Begun, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, Unused};
 
-/// What was written before tables were refused one by one, and types became wider. Only these two kinds differ.
+/// The format from before per-table refusals and type widening. Only node and schema records differ.
 const VERSION_BEFORE: u8 = 1;
 
 const VERSION: u8 = 2;
@@ -46,7 +46,7 @@ fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']
 }
 
-/// The name of a record.
+/// The key of a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecordKey {
     /// A node.
@@ -55,23 +55,23 @@ pub enum RecordKey {
     Schema(TableName),
     /// A node's rows of a table.
     Snapshot(NodeKey, TableName),
-    /// Something of the configuration's changes.
+    /// A configuration management record.
     Config(ConfigRecordKey),
-    /// The change that was made at a revision.
+    /// The idempotency key of the change applied at a revision.
     ChangeKey(u64),
     /// The publisher of a node.
     Publisher(NodeKey),
-    /// What of a table is unused.
+    /// Since when a table or its columns have been unused.
     Unused(TableName),
-    /// Some of a node's rows of a table, by the order in which they came.
+    /// A segment of a node's table, numbered in arrival order.
     Piece(NodeKey, TableName, u64),
-    /// A node's table whose last part has not come.
+    /// An unfinished multipart upload.
     Unfinished(NodeKey, TableName),
     /// A user or a role.
     Account(UserName),
-    /// Somebody whose certificates were revoked.
+    /// The certificate revocation cutoff of an identity.
     Revoked(Who),
-    /// A token by which agents get certificates.
+    /// An enrollment token.
     Token(TokenHash),
     /// The feature level.
     Level,
@@ -89,7 +89,7 @@ pub enum RecordKey {
     Rules(RuleKey),
 }
 
-/// A record, as it is read.
+/// An owned record value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Record {
     /// See [`RecordKey::Node`].
@@ -132,7 +132,7 @@ pub enum Record {
     Rules(RuleRecord),
 }
 
-/// A record of a state.
+/// A record value borrowed from a state.
 #[derive(Debug, Clone)]
 pub enum RecordRef<'a> {
     /// See [`RecordKey::Node`].
@@ -175,7 +175,7 @@ pub enum RecordRef<'a> {
     Rules(RuleRecord),
 }
 
-/// Why bytes are not a record.
+/// Why a record cannot be decoded.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// Written by a newer version.
@@ -183,17 +183,17 @@ pub enum RecordError {
         "record {key} has format version {version}, but this unumd supports {VERSION}; run the version that wrote it"
     )]
     Newer {
-        /// Its key.
+        /// The record's key, escaped.
         key: String,
-        /// That version.
+        /// The unsupported format version.
         version: u8,
     },
-    /// Not what was written.
+    /// The key or value is invalid.
     #[error("record {key} does not decode: {why}")]
     Corrupt {
-        /// Its key.
+        /// The record's key, escaped.
         key: String,
-        /// What is wrong.
+        /// The decoding error.
         why: String,
     },
 }
@@ -235,14 +235,14 @@ impl Hashed<Publisher> {
 }
 
 impl Hashed<Unused> {
-    /// What of a table is unused.
+    /// A table's unused marks.
     pub fn unused(table: &TableName, value: Unused) -> Self {
         Self::named(UNUSED, table, value)
     }
 }
 
 impl Hashed<Piece> {
-    /// Some of a node's rows of a table.
+    /// A segment of a node's table.
     pub fn piece(node: &NodeKey, table: &TableName, number: u64, value: Piece) -> Self {
         let rest = value.came;
         Self::with_rows((PIECE, (node, table, number)), value, |value| &value.rows, rest)
@@ -250,7 +250,7 @@ impl Hashed<Piece> {
 }
 
 impl Hashed<Begun> {
-    /// A node's table whose last part has not come.
+    /// The progress of a multipart upload.
     pub fn begun(node: &NodeKey, table: &TableName, value: Begun) -> Self {
         Self::named(UNFINISHED, (node, table), value)
     }
@@ -264,14 +264,14 @@ impl Hashed<Account> {
 }
 
 impl Hashed<i64> {
-    /// Until when somebody's certificates are revoked.
+    /// The certificate revocation cutoff of an identity.
     pub fn revoked(who: &Who, until_us: i64) -> Self {
         Self::named(REVOKED, who, until_us)
     }
 }
 
 impl Hashed<EnrolmentGrant> {
-    /// A token by which agents get certificates.
+    /// An enrollment token.
     pub fn token(hash: TokenHash, value: EnrolmentGrant) -> Self {
         Self::named(TOKEN, hash, value)
     }
@@ -313,7 +313,7 @@ impl Hashed<Kill> {
 }
 
 impl RecordKey {
-    /// Its bytes. Names hold none of `/` and no character under 0x20, so they split without ambiguity and sort by their names.
+    /// Encodes the key. Names contain neither `/` nor bytes below 0x20, so keys split unambiguously and sort by name.
     pub fn bytes(&self) -> Vec<u8> {
         let key = |kind: u8, name: &[u8]| [&prefix(kind), name].concat();
         match self {
@@ -327,7 +327,7 @@ impl RecordKey {
             Self::ChangeKey(revision) => key(CHANGE_KEY, &revision.to_be_bytes()),
             Self::Publisher(node) => key(PUBLISHER, node.to_string().as_bytes()),
             Self::Unused(table) => key(UNUSED, table.as_str().as_bytes()),
-            // In hexadecimal, so that they sort by their number and the names still split.
+            // Fixed-width hexadecimal sorts numerically and cannot contain `/`.
             Self::Piece(node, table, number) => key(PIECE, format!("{node}/{table}/{number:016x}").as_bytes()),
             Self::Unfinished(node, table) => key(UNFINISHED, format!("{node}/{table}").as_bytes()),
             Self::Account(name) => key(ACCOUNT, name.as_str().as_bytes()),
@@ -344,7 +344,7 @@ impl RecordKey {
 }
 
 impl RecordRef<'_> {
-    /// The bytes of the record of that name.
+    /// Encodes the value that belongs to `key`.
     pub fn bytes(&self, key: &RecordKey) -> Vec<u8> {
         match (key, self) {
             (_, Self::Node(node)) => encode(node),
@@ -365,7 +365,7 @@ impl RecordRef<'_> {
             (_, Self::Kill(kill)) => encode_message(*kill),
             (_, Self::History(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
             (_, Self::Rules(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
-            // The key is in the record, too: it cannot be read back from its bytes.
+            // The value repeats the key, because decoding takes it from there.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
         }
@@ -373,10 +373,11 @@ impl RecordRef<'_> {
 }
 
 impl Record {
-    /// Reads what [`RecordKey::bytes`] and [`RecordRef::bytes`] wrote.
+    /// Decodes the output of [`RecordKey::bytes`] and [`RecordRef::bytes`].
     ///
     /// # Errors
-    /// When they did not write it, or a newer version did.
+    ///
+    /// If the record is corrupt or has a newer format.
     pub fn read(key: &[u8], bytes: &[u8]) -> Result<(RecordKey, Self), RecordError> {
         let corrupt = |why: &str| RecordError::Corrupt { key: key.escape_ascii().to_string(), why: why.to_owned() };
         let [kind, b'/', name @ ..] = key else { return Err(corrupt("unknown record kind")) };
@@ -517,7 +518,7 @@ impl From<NodeBefore> for Node {
     }
 }
 
-/// A node none of whose tables was pushed again as it was.
+/// Decodes a node record that omits its empty `repeated` field.
 fn node_without_repeated(bytes: &[u8]) -> Option<Node> {
     let (node, rest) = postcard::take_from_bytes::<(NodeBefore, _)>(bytes.get(1..)?).ok()?;
     let (before, refused) = node;
@@ -574,7 +575,7 @@ fn decode<T: for<'de> Deserialize<'de>>(key: &[u8], bytes: &[u8]) -> Result<T, R
 }
 
 impl RecordRef<'_> {
-    /// A copy of it.
+    /// Clones the value.
     pub fn to_owned(&self) -> Record {
         match self {
             Self::Node(node) => Record::Node((*node).clone()),
@@ -645,7 +646,7 @@ mod tests {
         assert_eq!(Record::read(&key.bytes(), &bytes), Ok((key, expected)));
     }
 
-    /// The state hash is over these bytes: a directory whose nodes had others would not be opened.
+    /// The state hash covers these bytes, so changing them would make existing data directories fail to open.
     #[test]
     fn a_node_is_written_as_before_tables_could_be_unchanged() {
         let key = NodeKey::parse("tikv", "1").unwrap();

@@ -16,18 +16,18 @@ use unum_proto::stored::{Refusal, RefusalCode};
 use crate::State;
 use crate::refusal::refusal;
 
-/// A table's columns, all that any node ever pushed, in the order of their first push.
+/// The union of the columns that nodes have pushed to a table, in order of first appearance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownSchema {
     schema: TableSchema,
-    /// One a column.
+    /// One entry per column.
     facts: Vec<ColumnFacts>,
 }
 
-/// What is known of a column beyond its type.
+/// A column's type inference state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnFacts {
-    /// Whether a node ever pushed a value for it. Until then its type is what was said last.
+    /// Whether a non-NULL value was ever pushed. Until then, the column's type is provisional.
     pub has_type: bool,
     /// The last time that its type became a wider one. Read it through [`ColumnFacts::widening`].
     ///
@@ -36,12 +36,12 @@ pub struct ColumnFacts {
     pub widened: Option<Widened>,
 }
 
-/// A column's type became a wider one.
+/// A widening of a column's type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Widened {
-    /// What it was.
+    /// The previous type.
     pub from: DataType,
-    /// The revision since which it is wider.
+    /// The revision of the widening.
     pub revision: u64,
     /// The leader's wall clock at that revision, microseconds since the epoch.
     pub at_us: i64,
@@ -56,24 +56,24 @@ impl Deref for KnownSchema {
 }
 
 impl KnownSchema {
-    /// A schema of which nobody has pushed a value.
+    /// A schema whose column types are all provisional.
     pub fn new(schema: TableSchema) -> Self {
         let facts = vec![ColumnFacts::default(); schema.columns.len()];
         Self { schema, facts }
     }
 
-    /// A schema as catalogs before this kept it: its types are those of its values.
+    /// Converts a version 1 schema record, treating all column types as established.
     pub fn of_old_record(schema: TableSchema) -> Self {
         let facts = vec![ColumnFacts { has_type: true, widened: None }; schema.columns.len()];
         Self { schema, facts }
     }
 
-    /// Whether there is something known of each column: not where it was read from what nobody wrote.
+    /// Whether each column has its metadata. False only for a corrupt record.
     pub(super) fn is_whole(&self) -> bool {
         self.facts.len() == self.schema.columns.len()
     }
 
-    /// Its columns, and what is known of each.
+    /// The columns with their type inference state.
     pub fn columns_and_facts(&self) -> impl Iterator<Item = (&Column, &ColumnFacts)> {
         self.schema.columns.iter().zip(&self.facts)
     }
@@ -82,7 +82,7 @@ impl KnownSchema {
         &self.facts[position]
     }
 
-    /// The same without a column; none if that is the only one.
+    /// A copy without the column at `position`, or `None` if it is the only column.
     pub(super) fn without(&self, position: usize) -> Option<Self> {
         let mut left = self.clone();
         left.schema.columns.remove(position);
@@ -90,7 +90,7 @@ impl KnownSchema {
         (!left.facts.is_empty()).then_some(left)
     }
 
-    /// The same with another type of a column.
+    /// A copy in which the column at `position` has type `of` and no recorded widening.
     pub(super) fn with_type(&self, position: usize, of: DataType) -> Self {
         let mut typed = self.clone();
         typed.schema.columns[position].data_type = of;
@@ -98,7 +98,7 @@ impl KnownSchema {
         typed
     }
 
-    /// What it becomes by a push to its table; none where it stays. An error says why it cannot be: it has too many columns.
+    /// The schema after a push adds or widens columns, or `None` if it is unchanged. Fails at the column limit.
     pub(super) fn grown(
         &self,
         state: &State,
@@ -108,7 +108,7 @@ impl KnownSchema {
     ) -> Result<Option<Self>, Refusal> {
         let mut grown = None;
         for (from, column) in pushed.schema.columns.iter().enumerate() {
-            // Nearly all pushes have the columns that the table has, in its order, and a row's values are of their types.
+            // Fast path: nearly all pushes match the table's column order and types.
             let at_same = self.schema.columns.get(from).filter(|known| known.name == column.name);
             if at_same.is_some_and(|known| known.data_type == column.data_type) && self.facts[from].has_type {
                 continue;
@@ -157,7 +157,7 @@ impl KnownSchema {
 }
 
 impl State {
-    /// The values of a column that will be there beside those of a push: not those that it replaces.
+    /// A column's stored values, including unfinished uploads, except those that the push replaces.
     fn values_beside(
         &self,
         pushed: &TableSnapshot,

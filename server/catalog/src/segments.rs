@@ -14,27 +14,27 @@ use unum_proto::model::{NodeKey, PackedRows, Row, RowRef, TableName};
 
 use crate::{Hashed, Snapshot, State, Table};
 
-/// Rows that came by one push.
+/// A segment: the rows from one push.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Piece {
-    /// As those of [`Snapshot`].
+    /// The rows, laid out as in [`Snapshot`].
     pub rows: PackedRows,
-    /// None: with the next piece that says it. Then these are rows of a part, and visible since the last one came.
+    /// `None` for a non-final part of an upload, which takes its times and revision from the final part.
     pub came: Option<Came>,
 }
 
-/// When rows came.
+/// When rows were collected, received and made visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Came {
     /// The node's wall clock when it read the rows, microseconds since the epoch.
     pub collected_at_us: i64,
-    /// The leader's wall clock when it took them in.
+    /// The leader's wall clock when it received them.
     pub received_at_us: i64,
     /// The revision since which they are visible.
     pub revision: u64,
 }
 
-/// Pieces of one node's table, in the order of their numbers.
+/// The consecutively numbered segments of one node's table.
 #[derive(Debug, Clone, Default)]
 pub struct Pieces {
     first: u64,
@@ -44,29 +44,29 @@ pub struct Pieces {
     kept: u64,
 }
 
-/// What is known of a table snapshot whose last part has not come.
+/// The progress of a multipart upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Begun {
     /// The epoch of its pushes.
     pub epoch: u64,
-    /// Parts that came.
+    /// The number of parts received.
     pub parts: u32,
     /// The number of its first piece.
     pub first: u64,
 }
 
-/// A table snapshot whose parts came to so many, and then to no more for long.
+/// A multipart upload that the leader found stalled.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abandoned {
-    /// Whose.
+    /// The uploading node.
     pub node: NodeKey,
-    /// Which.
+    /// The table being uploaded.
     pub table: TableName,
-    /// How far it was: one that went on since is not meant.
+    /// The observed progress. The upload is kept if it has advanced since.
     pub begun: Begun,
 }
 
-/// A table snapshot whose last part has not come: nobody sees it.
+/// An unfinished multipart upload, invisible to queries.
 #[derive(Debug, Clone)]
 pub struct Unfinished {
     pub(super) begun: Hashed<Begun>,
@@ -85,14 +85,14 @@ pub struct PackedRun<'a> {
 /// A decoded [`PackedRun`].
 #[derive(Debug, Clone, Copy)]
 pub struct Run<'a> {
-    /// As those of [`Snapshot`].
+    /// The rows, laid out as in [`Snapshot`].
     pub rows: &'a [Row],
-    /// When.
+    /// Their times and revision.
     pub came: Came,
 }
 
 impl Pieces {
-    /// None yet; the first one has this number.
+    /// An empty list whose numbering starts at `first`.
     pub(super) fn from(first: u64) -> Self {
         Self { first, ..Self::default() }
     }
@@ -102,12 +102,11 @@ impl Pieces {
         self.first + self.list.len() as u64
     }
 
-    /// The number of the first one.
+    /// The number of the first piece.
     pub(super) fn first(&self) -> u64 {
         self.first
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.list.len()
     }
@@ -116,22 +115,22 @@ impl Pieces {
         self.list.is_empty()
     }
 
-    /// How many rows they have.
+    /// The total number of rows.
     pub fn rows(&self) -> u64 {
         self.rows
     }
 
-    /// Bytes of their values.
+    /// The total size of the values.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Bytes that they take as they are kept.
+    /// The size in memory, including record and row overhead.
     pub fn kept_bytes(&self) -> u64 {
         self.kept
     }
 
-    /// Each with its number.
+    /// The pieces with their numbers.
     pub(super) fn numbered(&self) -> impl Iterator<Item = (u64, &Arc<Hashed<Piece>>)> {
         (self.first..).zip(&self.list)
     }
@@ -147,7 +146,7 @@ impl Pieces {
         self.list.push_back(piece);
     }
 
-    /// The first one leaves, with its number.
+    /// Removes the oldest piece and returns it with its number.
     pub(super) fn pop_first(&mut self) -> Option<(u64, Arc<Hashed<Piece>>)> {
         let piece = self.list.pop_front()?;
         self.rows -= piece.rows.len() as u64;
@@ -157,7 +156,7 @@ impl Pieces {
         Some((self.first - 1, piece))
     }
 
-    /// Another piece takes the place of the first one.
+    /// Replaces the oldest piece, keeping its number.
     pub(super) fn replace_first(&mut self, piece: Arc<Hashed<Piece>>) {
         self.pop_first();
         self.first -= 1;
@@ -167,7 +166,7 @@ impl Pieces {
         self.list.push_front(piece);
     }
 
-    /// How many of the first ones came together, and when.
+    /// The number of leading pieces that became visible together, and their times.
     pub(super) fn first_came(&self) -> Option<(usize, Came)> {
         self.list.iter().enumerate().find_map(|(at, piece)| Some((at + 1, piece.came?)))
     }
@@ -201,7 +200,7 @@ impl Snapshot {
         self.rows.len() == other.len() && self.rows.refs().zip(other.refs()).all(|(a, b)| a.values().eq(b.values()))
     }
 
-    /// When its rows came.
+    /// The times and revision of the rows.
     pub fn came(&self) -> Came {
         Came { collected_at_us: self.collected_at_us, received_at_us: self.received_at_us, revision: self.revision }
     }
@@ -254,7 +253,7 @@ impl Table {
 }
 
 impl State {
-    /// All tables whose last part has not come.
+    /// All unfinished multipart uploads.
     pub fn all_unfinished(&self) -> impl Iterator<Item = (&NodeKey, &TableName, &Unfinished)> {
         self.unfinished.iter().map(|((node, table), unfinished)| (node, table, unfinished.as_ref()))
     }
@@ -265,7 +264,7 @@ impl State {
         visible.or_else(|| self.unfinished(node, table)?.pieces.get(number))
     }
 
-    /// All pieces, those of unfinished tables included: of a node's table in the order of their numbers.
+    /// All pieces, including those of unfinished uploads, in ascending order within each node's table.
     pub(super) fn all_pieces(&self) -> impl Iterator<Item = (&NodeKey, &TableName, u64, &Arc<Hashed<Piece>>)> {
         let visible = self
             .tables
@@ -277,25 +276,25 @@ impl State {
             .flat_map(|(node, name, pieces)| pieces.numbered().map(move |(number, piece)| (node, name, number, piece)))
     }
 
-    /// What came so far of a node's table whose last part has not.
+    /// A node's unfinished upload of `table`, if any.
     pub fn unfinished(&self, node: &NodeKey, table: &TableName) -> Option<&Unfinished> {
         self.unfinished.get(&(node.clone(), table.clone())).map(Arc::as_ref)
     }
 }
 
 impl Unfinished {
-    /// Its pieces.
+    /// The parts received so far.
     pub fn pieces(&self) -> &Pieces {
         &self.pieces
     }
 
-    /// What is known of it.
+    /// The upload's progress.
     pub fn begun(&self) -> &Begun {
         &self.begun
     }
 }
 
-/// Pieces of a state that is being restored, before it is known which of them are of unfinished tables.
+/// Collects pieces during a restore, until they can be assigned to tables or unfinished uploads.
 #[derive(Debug, Default)]
 pub(super) struct RestoredPieces(BTreeMap<(NodeKey, TableName), BTreeMap<u64, Hashed<Piece>>>);
 
@@ -305,7 +304,7 @@ impl RestoredPieces {
         known.map_or(Ok(()), |_| Err(format!("duplicate table piece {number}")))
     }
 
-    /// The parts of an unfinished table. They came after all that is visible.
+    /// Splits off an unfinished upload's pieces, which are numbered after all visible ones.
     pub(super) fn unfinished(
         &mut self,
         of: (&NodeKey, &TableName),
@@ -320,7 +319,7 @@ impl RestoredPieces {
         }
     }
 
-    /// All others are the rows of snapshots that have none themselves.
+    /// Attaches the remaining pieces to their tables. Each needs a table snapshot without rows of its own.
     pub(super) fn put_into(self, tables: &mut BTreeMap<TableName, Table>) -> Result<(), String> {
         for (of, pieces) in self.0.into_iter().filter(|(_, pieces)| !pieces.is_empty()) {
             let pieces = in_order(&of, pieces)?;

@@ -14,7 +14,7 @@ use crate::segments::RestoredPieces;
 use crate::state_hash::Part;
 use crate::{Hashed, Record, RecordKey, RecordRef, State, Table, config, invariants};
 
-/// Puts a record among its like; says what it adds to the whole.
+/// Inserts a record and returns its contribution to the state hash and size.
 fn put<K: Ord + Clone, T>(
     records: &mut OrdMap<K, Arc<Hashed<T>>>,
     key: K,
@@ -108,10 +108,11 @@ impl State {
         of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_level_2)
     }
 
-    /// Builds a state again from its records. A table's rows come after its schema and after their node.
+    /// Rebuilds a state from its records. A table's rows must follow its schema and their node.
     ///
     /// # Errors
-    /// Says which record does not go with those before it.
+    ///
+    /// If a record is duplicated or inconsistent with the others.
     pub fn restore(revision: u64, records: impl IntoIterator<Item = (RecordKey, Record)>) -> Result<Self, String> {
         let mut state = Self { revision, ..Self::default() };
         let mut tables: BTreeMap<TableName, Table> = BTreeMap::new();

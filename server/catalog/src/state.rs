@@ -25,36 +25,36 @@ use crate::segments::{Pieces, Unfinished};
 use crate::state_hash::{Hashed, Part};
 use crate::unused::Unused;
 
-/// Everything that is replicated, at one revision: what nodes pushed, changes of their configuration, which changes were made.
+/// The whole replicated catalog at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     /// The index of the last applied log entry; 0 before the first.
     pub revision: u64,
-    /// What all records add up to: equal on all replicas at equal revision.
+    /// The hash and size of all records. Equal on all replicas at the same revision.
     pub(super) whole: Part,
-    /// All nodes by name, removed ones included: their epoch must not come back.
+    /// All nodes by name. Removed ones stay as tombstones, so that their old epochs are rejected.
     pub nodes: OrdMap<NodeKey, Arc<Hashed<Node>>>,
-    /// How many of them each address has.
+    /// Node counts by address.
     pub addresses: Addresses,
-    /// Who publishes under the names of nodes that somebody registered.
+    /// The lease on each registered node name.
     pub publishers: OrdMap<NodeKey, Arc<Hashed<Publisher>>>,
     /// All pushed tables by name.
     pub tables: OrdMap<TableName, Arc<Table>>,
-    /// Table snapshots whose last part has not come.
+    /// Unfinished multipart uploads.
     pub(super) unfinished: OrdMap<(NodeKey, TableName), Arc<Unfinished>>,
-    /// What of the tables is unused, and since when.
+    /// Since when tables and columns have been unused.
     pub unused: OrdMap<TableName, Arc<Hashed<Unused>>>,
-    /// Changes of the nodes' configuration, and its past.
+    /// Configuration changes, desired values and past values.
     pub config: Config,
     /// From level 2 on, additions to the targets in `config`.
     pub(super) target_details: OrdMap<(ChangeId, Setting), Arc<Hashed<TargetDetails>>>,
-    /// Which other changes were made.
+    /// The idempotency keys of recent catalog changes.
     pub change_keys: ChangeKeys,
     /// Users and roles.
     pub accounts: OrdMap<UserName, Arc<Hashed<Account>>>,
-    /// Whose certificates count no more if they were made until then, by the leader's wall clock, microseconds since the epoch.
+    /// Revocation cutoffs: certificates issued up to this time (microseconds, leader's clock) are invalid.
     pub revoked: OrdMap<Who, Arc<Hashed<i64>>>,
-    /// Tokens by which agents get certificates.
+    /// Enrollment tokens.
     pub tokens: OrdMap<TokenHash, Arc<Hashed<EnrolmentGrant>>>,
     /// The feature level; absent at level 1.
     pub(super) level: Option<Hashed<Level>>,
@@ -70,24 +70,24 @@ pub struct State {
     pub(super) rules: Rules,
 }
 
-/// What the catalog thinks of a node. Replicated, never computed by a reader.
+/// A node's liveness. It is replicated, never computed by a reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeStatus {
-    /// It pushes.
+    /// The node has pushed within its TTL.
     Up,
-    /// It was silent for its TTL.
+    /// The node has not pushed for one TTL.
     Stale,
-    /// It was silent for three times its TTL. Its last rows stay, marked.
+    /// The node has not pushed for three TTLs. Its last rows remain, with this status.
     Down,
-    /// It was removed by hand. Its rows are gone, and only a new epoch brings it back.
+    /// An operator removed the node and its rows. It can return only with a new epoch.
     Removed,
 }
 
-/// A node that was silent for so many TTLs is down.
+/// The number of TTLs without a push after which a node is down.
 pub const TTLS_UNTIL_DOWN: u32 = 3;
 
 impl NodeStatus {
-    /// As SQL shows it.
+    /// The name used in SQL.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -101,25 +101,25 @@ impl NodeStatus {
 /// A node of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// What it last said of itself.
+    /// The description from its last push.
     pub description: NodeDescription,
     /// Whether it still pushes.
     pub status: NodeStatus,
-    /// Its incarnation.
+    /// The epoch of its last push, which identifies the publisher's lease.
     pub epoch: u64,
-    /// The last applied push of that incarnation.
+    /// The sequence number of that push within the epoch.
     pub sequence: u64,
-    /// The content of that push.
+    /// The content hash of that push, used to recognize retries.
     pub content_hash: u64,
     /// The leader's wall clock at that push, microseconds since the epoch.
     pub received_at_us: i64,
     /// The revision of that push.
     pub revision: u64,
-    /// The leader's wall clock when the status became what it is.
+    /// The leader's wall clock at the last status change.
     pub status_since_us: i64,
     /// Tables left out of that push whose reason is stored as text. [`State::refusals_of`] returns all.
     pub refused: Vec<TableRefusal>,
-    /// Its tables whose rows were pushed again as they were, by name. Without any a node is written as before there was this.
+    /// The tables last declared unchanged, sorted by name. Omitted when empty, to keep the older encoding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub repeated: Vec<Repeated>,
 }
@@ -141,57 +141,57 @@ impl Node {
     }
 }
 
-/// When a node last said that its rows of a table are those that there are.
+/// When a node last confirmed that its rows of a table are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated {
     /// The table.
     pub table: TableName,
     /// The node's wall clock when it read them again, microseconds since the epoch.
     pub collected_at_us: i64,
-    /// The leader's wall clock when it was told.
+    /// The leader's wall clock when it received the confirmation.
     pub received_at_us: i64,
 }
 
 /// A pushed table over all nodes.
 #[derive(Debug, Clone)]
 pub struct Table {
-    /// Its columns.
+    /// The union of all nodes' columns.
     pub schema: Arc<Hashed<KnownSchema>>,
     /// The rows by the node that pushed them.
     pub snapshots: OrdMap<NodeKey, Arc<Hashed<Snapshot>>>,
-    /// The rows of nodes whose snapshot has none because they came by more than one push.
+    /// Each node's segments, if its rows arrived in several pushes. Its table snapshot is then empty.
     pub(super) pieces: OrdMap<NodeKey, Pieces>,
-    /// The table as Arrow, as far as somebody asked.
+    /// The lazily built Arrow cache.
     pub(super) columnar: Chunks,
 }
 
 /// One node's rows of one table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// In the column order of the table's schema; a row may be shorter than a schema that has grown since, and have values
-    /// of types that a column had before it became wider.
+    /// The rows, in the schema's column order. A row may omit trailing columns, and its values may have narrower types
+    /// than their columns.
     pub rows: PackedRows,
     /// The node's wall clock when it read the rows, microseconds since the epoch.
     pub collected_at_us: i64,
-    /// The leader's wall clock when it took them in.
+    /// The leader's wall clock when it received them.
     pub received_at_us: i64,
     /// The revision since which they are visible.
     pub revision: u64,
 }
 
-/// Nodes that one catalog holds. Ten times the largest cluster Unum is measured with.
+/// The maximum number of nodes: ten times the largest benchmarked fleet.
 pub const NODES_MAX: usize = 100_000;
 
-/// Tables that one catalog holds: every one is listed in every planning. What no node has rows in makes room for another.
+/// The maximum number of tables, because query planning lists them all. At the limit, unused tables are evicted.
 pub const TABLES_MAX: usize = 1_000;
 
-/// Pushes that the rows of one table on one node came by.
+/// The maximum number of segments in one node's append-only table.
 pub(crate) const PIECES_MAX: usize = 100_000;
 
-/// Tables of one node whose last part has not come.
+/// The maximum number of unfinished uploads per node.
 pub(crate) const UNFINISHED_MAX: usize = limits::PUSH_TABLES_MAX;
 
-/// Tables that one node has rows in. A push has fewer, and they add up: only DROP TABLE takes one away again.
+/// The maximum number of tables per node. Tables accumulate across pushes until they are dropped.
 pub(crate) const TABLES_PER_NODE_MAX: usize = 256;
 
 impl Table {
@@ -201,7 +201,7 @@ impl Table {
         Self { schema: Arc::new(schema), snapshots, pieces, columnar: Chunks::default() }
     }
 
-    /// The same with the rows of some nodes only.
+    /// A copy with only the rows of the nodes that match `is_one`.
     #[must_use]
     pub fn of_nodes(&self, is_one: impl Fn(&NodeKey) -> bool) -> Self {
         let snapshots = self.snapshots.iter().filter(|(node, _)| is_one(node));
@@ -212,13 +212,13 @@ impl Table {
         Self { schema: Arc::clone(&self.schema), snapshots, pieces, columnar }
     }
 
-    /// Rows over all nodes.
+    /// The number of rows across all nodes.
     pub fn rows(&self) -> usize {
         let own = self.snapshots.values().map(|snapshot| snapshot.rows.len()).sum::<usize>();
         own + self.pieces.values().map(|pieces| pieces.rows() as usize).sum::<usize>()
     }
 
-    /// Bytes of the values of these rows.
+    /// The total size of all values.
     pub fn bytes(&self) -> u64 {
         let own = self.snapshots.values().map(|snapshot| snapshot.rows.value_bytes()).sum::<u64>();
         own + self.pieces.values().map(Pieces::bytes).sum::<u64>()
@@ -241,12 +241,12 @@ impl State {
         self.whole.hash
     }
 
-    /// Bytes of all that it has, as it is kept.
+    /// The estimated size in memory: the encoded records plus a fixed overhead per row.
     pub fn bytes(&self) -> u64 {
         self.whole.bytes
     }
 
-    /// Puts a node in its place, or takes it away; gives the one that was there.
+    /// Inserts or deletes a node and updates the address index. Returns the previous record.
     pub(super) fn set_node(&mut self, key: &NodeKey, node: Option<Arc<Hashed<Node>>>) -> Option<Arc<Hashed<Node>>> {
         let before = match &node {
             Some(node) => self.nodes.insert(key.clone(), Arc::clone(node)),
@@ -261,7 +261,7 @@ impl State {
         table.snapshots.keys().filter_map(|key| self.nodes.get(key).map(|node| node.value()))
     }
 
-    /// A bug that is planted: rows that an older state had and this one has not stay.
+    /// Fault injection: restores table snapshots that `older` has and this state lacks.
     #[doc(hidden)]
     pub fn keep_rows_of(&mut self, older: &Self) {
         for (name, of_older) in &older.tables {
@@ -277,5 +277,5 @@ impl State {
     }
 }
 
-// A push has to fit where it is kept.
+// The largest row must fit in a push.
 const _: () = assert!(limits::ROW_BYTES_MAX < limits::PUSH_BYTES_MAX);

@@ -10,15 +10,15 @@ use serde::Serialize;
 use unum_proto::model::PackedRows;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
-/// What a row takes in memory besides its values.
+/// The memory overhead charged per row.
 pub const ROW_BYTES: u64 = 24;
 
-/// What records add to the whole: to the state hash, and to the bytes that the state has as it is kept.
+/// The contribution of one or more records to the state's hash and size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Part {
-    /// Of their names and values.
+    /// The wrapping sum of the records' hashes.
     pub hash: u64,
-    /// The same, encoded.
+    /// Their encoded size plus row overhead.
     pub bytes: u64,
 }
 
@@ -36,7 +36,7 @@ impl SubAssign for Part {
     }
 }
 
-/// A record of the state, and what it adds to the whole.
+/// A record with its precomputed hash and size.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Hashed<T> {
     value: T,
@@ -44,7 +44,7 @@ pub struct Hashed<T> {
 }
 
 impl<T: Serialize> Hashed<T> {
-    /// A record whose kind and value are what its hash is made of.
+    /// Hashes a record whose value contains its own key.
     pub(super) fn new(kind: u8, value: T) -> Self {
         Self { part: part_of(kind, &value), value }
     }
@@ -67,7 +67,7 @@ impl<T: Serialize> Hashed<T> {
         Self { part: Part { hash: hasher.digest(), bytes }, value }
     }
 
-    /// A record whose value does not have its name.
+    /// Hashes a record together with its separate key.
     pub(super) fn named(kind: u8, name: impl Serialize, value: T) -> Self {
         Self { part: part_of(kind, &(name, &value)), value }
     }
@@ -81,7 +81,7 @@ impl<T: prost::Message> Hashed<T> {
 }
 
 impl<T> Hashed<T> {
-    /// What it adds to the whole.
+    /// The record's contribution to the state's hash and size.
     pub fn part(&self) -> Part {
         self.part
     }
@@ -100,7 +100,7 @@ impl<T> Deref for Hashed<T> {
     }
 }
 
-/// What a record of this kind adds to the whole.
+/// Computes a record's hash and size from its kind and postcard encoding.
 pub(super) fn part_of<T: Serialize>(kind: u8, record: &T) -> Part {
     let bytes = postcard::to_extend(record, vec![kind]).expect("model types always encode");
     Part { hash: xxh3_64(&bytes), bytes: bytes.len() as u64 }

@@ -13,9 +13,9 @@ use crate::{State, Table};
 /// Since when a table, or some of its columns, are unused: the leader's wall clock, microseconds since the epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unused {
-    /// Since when no node has rows in it.
+    /// When the table was first found to have no publishing node.
     pub table_since_us: Option<i64>,
-    /// Since when these columns have no value.
+    /// When each column was first found to be entirely NULL.
     pub columns_since_us: BTreeMap<ColumnName, i64>,
 }
 
@@ -24,13 +24,13 @@ pub struct Unused {
 pub struct Place {
     /// The table.
     pub table: TableName,
-    /// The column; none is the table itself.
+    /// The column, or `None` for the whole table.
     pub column: Option<ColumnName>,
 }
 
 impl Table {
-    /// Whether nobody has anything there: no node has rows in the table, or no row a value in the column. A column of a
-    /// table without rows is not looked at.
+    /// With a column, whether it is entirely NULL in a table that some node publishes. Without one, whether no node
+    /// publishes the table.
     pub fn is_unused(&self, column: Option<&ColumnName>) -> bool {
         let Some(column) = column else { return self.snapshots.is_empty() };
         let Some(position) = self.schema.position(column.as_str()) else { return false };
@@ -39,7 +39,7 @@ impl Table {
 }
 
 impl State {
-    /// Since when a place is unused, as far as that was seen.
+    /// When a sweep first found the table or column unused.
     pub fn unused_since_us(&self, table: &TableName, column: Option<&ColumnName>) -> Option<i64> {
         let unused = self.unused.get(table)?;
         match column {

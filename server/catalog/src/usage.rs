@@ -7,14 +7,14 @@ use unum_proto::model::{NodeKey, TableName};
 
 use crate::{State, Table};
 
-/// What somebody holds.
+/// The quota usage of one or more nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Held {
-    /// Tables with rows of a node, counted once a node.
+    /// The number of tables, counted once per node.
     pub tables: u64,
-    /// Rows.
+    /// The number of rows.
     pub rows: u64,
-    /// Their bytes, as they are kept.
+    /// Their estimated size in memory.
     pub bytes: u64,
 }
 
@@ -27,7 +27,7 @@ impl AddAssign for Held {
 }
 
 impl Table {
-    /// What a node holds of it; nothing where it has no rows in it.
+    /// A node's usage in this table; zero if it has not pushed the table.
     pub fn held_by(&self, node: &NodeKey) -> Held {
         let Some(snapshot) = self.snapshots.get(node) else { return Held::default() };
         let (rows, bytes) = self.pieces.get(node).map_or((0, 0), |pieces| (pieces.rows(), pieces.kept_bytes()));
@@ -36,25 +36,25 @@ impl Table {
 }
 
 impl State {
-    /// What a node holds of a table.
+    /// A node's usage in one table.
     pub fn held_of(&self, table: &TableName, node: &NodeKey) -> Held {
         self.tables.get(table).map_or_else(Held::default, |table| table.held_by(node))
     }
 
-    /// What a node holds.
+    /// A node's usage across all tables.
     pub fn held_by(&self, node: &NodeKey) -> Held {
         let mut held = Held::default();
         self.tables.values().for_each(|table| held += table.held_by(node));
         held
     }
 
-    /// Bytes of parts of a node's tables whose last one has not come.
+    /// The size of a node's unfinished uploads.
     pub fn unfinished_bytes(&self, node: &NodeKey) -> u64 {
         let own = self.unfinished.iter().filter(|((owner, _), _)| owner == node);
         own.map(|(_, unfinished)| unfinished.pieces().kept_bytes()).sum()
     }
 
-    /// What each node holds that holds anything.
+    /// The usage of every node that has a table.
     pub fn held(&self) -> BTreeMap<&NodeKey, Held> {
         let mut all = BTreeMap::<_, Held>::new();
         for table in self.tables.values() {
@@ -63,7 +63,7 @@ impl State {
         all
     }
 
-    /// Columns of all tables, and the bytes of their names, types and comments.
+    /// The total number of columns and the encoded size of all schemas.
     pub fn schema_size(&self) -> (usize, u64) {
         let one = |(columns, bytes), table: &std::sync::Arc<Table>| {
             (columns + table.schema.columns.len(), bytes + table.schema.part().bytes)

@@ -41,7 +41,7 @@ impl Cluster {
     fn apply(&mut self, command: Command) -> Outcome {
         let before = self.state.clone();
         let outcome = self.state.apply(before.revision + 1, command.clone()).outcome;
-        // Deterministic, and nothing of it is outside the records.
+        // Replaying on a restored state must give the same result: no state may live outside the records.
         let restored = restored(&before);
         assert_eq!(restored.whole, before.whole);
         let mut replayed = restored;
@@ -120,7 +120,7 @@ impl Cluster {
     }
 }
 
-/// The state as a store would give it back.
+/// Rebuilds the state from its records.
 fn restored(state: &State) -> State {
     let records = state.records().map(|(key, record)| (key, record.to_owned()));
     State::restore(state.revision, records).unwrap()
@@ -336,7 +336,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
         assert_eq!(key.open(&node(id), "db.password", sealed).unwrap(), "hush");
         cluster.report(id, first, "db.password", ConfigOutcome::Applied, 1);
     }
-    // What nobody can read is no drift, and can be wanted again.
+    // A masked secret never counts as drift, and a rollback can restore its sealed value.
     cluster.push(1, "warn", "4");
     assert_eq!(cluster.states(first), ["applied", "applied"]);
     let second = cluster.set("db.password", "unum_sealed_", &[1]).unwrap();
@@ -347,7 +347,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
     assert_eq!((wanted[0].change, keys[0].open(&node(1), "db.password", sealed).unwrap()), (back, "hush".to_owned()));
     cluster.report(1, back, "db.password", ConfigOutcome::Applied, 1);
 
-    // One that was set before there were keys does not come back as it was.
+    // A plaintext secret cannot be restored once the node has a sealing key.
     for value in ["bare", "other"] {
         let set = cluster.set("db.password", value, &[3]).unwrap();
         cluster.report(3, set, "db.password", ConfigOutcome::Applied, 1);

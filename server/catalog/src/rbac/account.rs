@@ -11,29 +11,29 @@ use super::privilege::{KINDS, Privilege, Scope, Tables};
 /// A user or a role.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Which of the two.
+    /// Whether it is a user or a role.
     pub kind: Kind,
-    /// What it may do, without what its roles may.
+    /// Directly granted privileges, excluding those inherited from roles.
     pub privileges: BTreeSet<Privilege>,
-    /// Its roles.
+    /// Directly granted roles.
     pub roles: BTreeSet<UserName>,
-    /// What its password is known by, if it has one.
+    /// The password hash, if a password is set.
     pub password: Option<Verifier>,
-    /// The revision at which it was made, or its password changed: what was given to it before counts no more.
+    /// The revision of its creation or last password change. Earlier logins are no longer valid.
     pub since: u64,
 }
 
-/// What an account is.
+/// The kind of an account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
-    /// Somebody.
+    /// An account that can log in.
     User,
-    /// What several have in common. Nobody is one.
+    /// A named set of grants. It cannot log in.
     Role,
 }
 
 impl Kind {
-    /// As SQL says it.
+    /// The name used in SQL.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -42,14 +42,14 @@ impl Kind {
     }
 }
 
-/// A role that is there from the start, and stays as it is.
+/// A predefined, immutable role.
 #[derive(Debug)]
 pub struct BuiltIn {
-    /// Its name.
+    /// The role's name.
     pub name: &'static str,
-    /// What it is for.
+    /// A description for users.
     pub about: &'static str,
-    /// What it may do.
+    /// Returns the role's privileges.
     pub privileges: fn() -> Vec<Privilege>,
 }
 
@@ -57,7 +57,7 @@ fn reads() -> Vec<Privilege> {
     vec![Privilege::Select(Tables::All)]
 }
 
-/// All of them.
+/// The built-in roles.
 pub static BUILT_IN: [BuiltIn; 4] = [
     BuiltIn { name: "reader", about: "Reads pushed tables, except statements and settings", privileges: reads },
     BuiltIn {
@@ -77,13 +77,10 @@ pub static BUILT_IN: [BuiltIn; 4] = [
     BuiltIn { name: "admin", about: "Has all privileges", privileges: || Privilege::all().to_vec() },
 ];
 
-/// Words that stand in the place of a name in GRANT, or in SET ROLE.
+/// Keywords that `GRANT` or `SET ROLE` accepts in place of a name.
 const WORDS: [&str; 7] = ["all", "none", "default", "usage", "proxy", "public", "current_user"];
 
-/// Whether an account may have a name.
-///
-/// # Errors
-/// Says what else has it.
+/// Rejects reserved account names: `root`, built-in roles, keywords and privilege names.
 pub(super) fn check_name(name: &UserName) -> Result<(), String> {
     let is = |other: &str| name.as_str().eq_ignore_ascii_case(other);
     if is(ROOT) {

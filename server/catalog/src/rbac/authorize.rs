@@ -15,10 +15,7 @@ use crate::config::{ConfigWish, Setting};
 use crate::{Command, State, history, kills, rules, views};
 
 impl State {
-    /// Whether that user may have the command applied now.
-    ///
-    /// # Errors
-    /// Says what it needs.
+    /// Authorizes `command` for `user` in the current state. The error names the missing privilege.
     pub(crate) fn permit(&self, user: &UserName, roles: &ActiveRoles, command: &Command) -> Result<(), Denied> {
         let rights = self.rights_of(user, roles)?;
         match command {
@@ -48,7 +45,7 @@ impl State {
                 ConfigWish::Rollback { of } => configure(&rights, self.nodes_of_change(*of)),
             },
             Command::StepConfig { change, .. } => configure(&rights, self.nodes_of_change(*change)),
-            // Nobody asks for these: they are what the leader finds out, and what nodes say.
+            // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
             | Command::DeltaPushes { .. }
             | Command::Silences { .. }
@@ -67,13 +64,13 @@ impl State {
         }
     }
 
-    /// The nodes whose settings a change is about, each as often as it sets something there.
+    /// The node of each target of a change. Nodes can repeat.
     fn nodes_of_change(&self, change: ChangeId) -> impl Iterator<Item = &NodeKey> {
         let targets = self.config.targets.get(&change).into_iter().flatten();
         targets.map(|(Setting { node, .. }, _)| node)
     }
 
-    /// Whoever makes users makes none who may do more than he does, and does not become one.
+    /// Prevents privilege escalation: users may change or grant only accounts and privileges that their own cover.
     fn permit_account(&self, user: &UserName, rights: &Rights, change: &AccountChange) -> Result<(), Denied> {
         if matches!(change, AccountChange::SetPassword { name, .. } if name == user) {
             return Ok(());
@@ -88,7 +85,7 @@ impl State {
                 )));
             }
         }
-        // What a role may do later its holders may do then: so who lacks one gives it to nobody, who might be himself.
+        // A role may gain privileges later, so only its holders may grant it. Others could grant it to themselves.
         if let Some(own) = rights.privileges().and(self.accounts.get(user)) {
             let own = self.all_roles(own.roles.iter());
             let is_own =
@@ -105,10 +102,10 @@ impl State {
     }
 }
 
-/// Whether somebody configures all of these nodes; and any, if there are none.
+/// Requires `CONFIG` on all of `nodes`, or on any scope if `nodes` is empty.
 fn configure<'a>(rights: &Rights, mut nodes: impl Iterator<Item = &'a NodeKey>) -> Result<(), Denied> {
     let (scope, what) = match nodes.find(|node| !rights.configures(node)) {
-        // By its type: that there is such a node may be news.
+        // Name only the type, so that the error does not reveal the node's id.
         Some(node) => (Scope::Type(node.node_type.clone()), format!("configure nodes of type {}", node.node_type)),
         None if rights.configures_any() => return Ok(()),
         None => (Scope::All, "configure nodes".to_owned()),

@@ -12,75 +12,75 @@ use super::privilege::{Privilege, Tables};
 use crate::apply::Transition;
 use crate::{Hashed, State};
 
-/// Users and roles of one catalog.
+/// The maximum number of users and roles.
 pub(super) const ACCOUNTS_MAX: usize = 10_000;
 
-/// What one account has, its roles counted in.
+/// The maximum number of privileges and roles granted directly to one account.
 pub(super) const GRANTS_MAX: usize = 1_000;
 
-/// What all roles have: whoever has one may have them all, and all of it is looked at for each of his statements.
+/// The maximum number of grants to all roles together. One user can inherit them all, and every statement scans them.
 pub(super) const ROLE_GRANTS_MAX: usize = 5_000;
 
-/// What all accounts have.
+/// The maximum number of grants to all accounts together.
 pub(super) const ALL_GRANTS_MAX: usize = 100_000;
 
-/// What happens to users and roles.
+/// A change to users, roles or their grants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccountChange {
-    /// They are made, with nothing granted.
+    /// Creates accounts without any grants.
     Create {
-        /// Which.
+        /// The accounts to create.
         names: Vec<UserName>,
-        /// What they are.
+        /// Whether they are users or roles.
         kind: Kind,
-        /// Whether they may be there.
+        /// Whether to skip existing accounts.
         if_not_exists: bool,
-        /// What the password of a user is known by.
+        /// The new users' password hash.
         password: Option<Verifier>,
     },
-    /// They go, and so does whatever they were granted, or were a role of.
+    /// Drops accounts with their grants. Dropped roles are revoked from their holders.
     Drop {
-        /// Which.
+        /// The accounts to drop.
         names: Vec<UserName>,
-        /// What they are.
+        /// Whether they are users or roles.
         kind: Kind,
-        /// Whether they may be unknown.
+        /// Whether to ignore missing accounts.
         if_exists: bool,
     },
-    /// A user has another password.
+    /// Changes a user's password.
     SetPassword {
-        /// Who.
+        /// The user.
         name: UserName,
-        /// What it is known by.
+        /// The new password hash.
         password: Verifier,
     },
-    /// They may do more.
+    /// Grants privileges and roles.
     Grant {
-        /// What.
+        /// The privileges and roles to add.
         granted: Granted,
-        /// Who.
+        /// The accounts that receive them.
         to: Vec<UserName>,
     },
-    /// They may do less.
+    /// Revokes privileges and roles.
     Revoke {
-        /// What, and all that is included in it.
+        /// The privileges and roles to remove. A privilege also removes the narrower ones that it includes.
         granted: Granted,
-        /// Who.
+        /// The accounts that lose them.
         from: Vec<UserName>,
     },
 }
 
-/// What is given or taken away.
+/// The subject of a `GRANT` or `REVOKE` statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Granted {
-    /// Privileges.
+    /// The privileges listed in the statement.
     pub privileges: BTreeSet<Privilege>,
-    /// Roles.
+    /// The roles listed in the statement.
     pub roles: BTreeSet<UserName>,
 }
 
 impl AccountChange {
-    /// Whom it is about.
+    /// The accounts that the change affects.
     pub fn accounts(&self) -> &[UserName] {
         match self {
             Self::Create { names, .. } | Self::Drop { names, .. } => names,
@@ -90,7 +90,7 @@ impl AccountChange {
         }
     }
 
-    /// What it gives or takes away.
+    /// The privileges and roles of a grant or revocation.
     pub fn granted(&self) -> Option<&Granted> {
         match self {
             Self::Grant { granted, .. } | Self::Revoke { granted, .. } => Some(granted),
@@ -98,14 +98,14 @@ impl AccountChange {
         }
     }
 
-    /// Whether a password was typed for it.
+    /// Whether the statement contained a password.
     pub fn has_password(&self) -> bool {
         matches!(self, Self::Create { password: Some(_), .. } | Self::SetPassword { .. })
     }
 }
 
 impl Privilege {
-    /// Whether taking this away takes the other one away.
+    /// Whether revoking this privilege also revokes `other`.
     fn takes(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Select(Tables::All), Self::Select(_)) => true,
@@ -123,7 +123,7 @@ impl State {
         self.accounts.get(name).map(|account| account.value()).filter(|account| account.kind == kind)
     }
 
-    /// A user or role to be changed.
+    /// Looks up an account to modify. Fails if it is unknown or built in.
     fn known(&self, name: &UserName) -> Result<&Account, String> {
         check_name(name)?;
         let known = self.accounts.get(name).map(|account| account.value());
@@ -134,9 +134,9 @@ impl State {
 }
 
 impl Transition<'_> {
-    /// Changes users and roles; says whether anything was changed. An error says why nothing was.
+    /// Applies an account change atomically, and returns whether it had any effect.
     pub(crate) fn change_accounts(&mut self, change: AccountChange) -> Result<bool, String> {
-        // All that can refuse comes before all that changes.
+        // Validate all accounts before storing any.
         let changed = match change {
             AccountChange::Create { names, kind, if_not_exists, password } => {
                 self.created(names, kind, if_not_exists, password)?
@@ -180,7 +180,7 @@ impl Transition<'_> {
                 }
             }
         }
-        // Who makes a role may grant it.
+        // The creator receives a new role, because only its holders may grant it.
         if kind == Kind::Role
             && let Some((user, account)) = self.by.as_ref().and_then(|user| self.state.accounts.get_key_value(user))
         {
@@ -257,7 +257,7 @@ impl Transition<'_> {
         Ok(changed)
     }
 
-    /// Whether there is room for that, all of it counted as new.
+    /// Checks the cluster-wide grant limits, conservatively counting every requested grant as new.
     fn check_room(&self, granted: &Granted, to: &BTreeSet<UserName>) -> Result<(), String> {
         let new = granted.privileges.len() + granted.roles.len();
         let (mut all, mut of_roles) = (0, 0);
@@ -318,7 +318,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Applied as a replica does, from its bytes; and a restored state goes on as this one.
+    /// Applies a change as user `by` through the log encoding, and checks that the state survives a restore.
     fn ask(state: &mut State, by: &str, change: AccountChange) -> Result<Changed, String> {
         let revision = state.revision + 1;
         let change =
@@ -424,19 +424,19 @@ mod tests {
         ] {
             assert_eq!(ask(&mut state, by, change.clone()), Ok(Changed::Made), "{change:?}");
         }
-        // The settings of some nodes are no reason to show others a column of all of them.
+        // `CONFIG` on some nodes does not allow granting a column of all nodes' settings.
         let of_tikv = Privilege::Config(Scope::Type("tikv".parse().unwrap()));
         ask(&mut state, "root", grant(&[of_tikv], &[], "ann")).unwrap();
         let value = Tables::Column(TableName::of_record("config").unwrap(), "value".parse().unwrap());
         let refused = ask(&mut state, "ann", grant(&[Privilege::Select(value)], &[], "eve")).unwrap_err();
         assert!(refused.contains("without holding it"), "{refused}");
-        // It may come to do more.
+        // The role has no privileges yet, but may gain some.
         let early = ask(&mut state, "ann", grant(&[], &["dba"], "eve")).unwrap_err();
         assert!(early.contains("without holding it"), "{early}");
         assert_eq!(ask(&mut state, "bob", grant(&[], &["admin"], "ann")), Ok(Changed::Made));
     }
 
-    /// Whoever asks again after a lost answer hears that it was done, also if he could not do it any more.
+    /// A retry after a lost reply must succeed, even if the change removed the user's own privileges.
     #[test]
     fn who_has_taken_a_right_from_himself_hears_so() {
         let mut state = State::default();

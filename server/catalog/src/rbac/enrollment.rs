@@ -16,41 +16,41 @@ use super::rights::{ActiveRoles, Denied, Rights};
 use crate::apply::Transition;
 use crate::{Hashed, State};
 
-/// Tokens that there may be at a time …
+/// The maximum number of unexpired tokens.
 pub(super) const TOKENS_MAX: usize = 10_000;
 
-/// … of one user.
+/// The maximum number of tokens per creator.
 pub(super) const OF_USER_MAX: usize = 1_000;
 
-/// How often one may be good: its uses are written down.
+/// The maximum number of uses per token. Each use is stored in the token's record.
 pub(super) const USES_MAX: u32 = 1_000;
 
 /// The hash of a token's secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TokenHash(pub [u8; 32]);
 
-/// What a token is good for.
+/// An enrollment token's scope, limits and past uses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnrolmentGrant {
-    /// Who may get a certificate by it.
+    /// The identities that may enroll.
     pub whom: Newcomers,
-    /// How often.
+    /// The number of remaining uses.
     pub uses: u32,
-    /// The leader's wall clock until which it is good, microseconds since the epoch.
+    /// The expiry time on the leader's clock, in microseconds since the Unix epoch.
     pub until_us: i64,
-    /// The user who made it, where users show who they are.
+    /// The token's creator, if authentication is enabled.
     pub by: Option<UserName>,
-    /// By whom it was used, and when: a hash of who and key.
+    /// The time of each use, by the hash of the enrolled identity and its key.
     pub used: BTreeMap<TokenHash, i64>,
 }
 
 impl State {
-    /// Whoever makes a token gives away what he has: to speak for those nodes, or all that there is.
+    /// A token's creator must hold the access that it confers: `PUSH` for its nodes, or everything for a replica.
     pub(super) fn permit_token(&self, user: &UserName, rights: &Rights, grant: &EnrolmentGrant) -> Result<(), Denied> {
         match nodes_of(&grant.whom) {
             Some(nodes) => rights.need(&Privilege::Push(nodes), "create enrollment tokens for these nodes"),
             None if may_give(rights, &grant.whom) => Ok(()),
-            // It has the whole catalog, and signs for nodes.
+            // A replica holds the whole catalog and can sign node certificates.
             None => Err(Denied(format!(
                 "{user} may not create enrollment tokens for replicas; this requires the admin role (see \
                  docs/SECURITY.md)"
@@ -59,7 +59,7 @@ impl State {
     }
 }
 
-/// For which nodes somebody speaks with such a certificate; none of a replica, which is trusted with everything.
+/// The nodes that a token can enroll, or `None` for a replica token, which confers full trust.
 fn nodes_of(whom: &Newcomers) -> Option<Scope> {
     match whom {
         Newcomers::Nodes => Some(Scope::All),
@@ -77,7 +77,7 @@ fn may_give(rights: &Rights, whom: &Newcomers) -> bool {
 }
 
 impl Transition<'_> {
-    /// A token is there. Those that are too old go.
+    /// Stores a new token and deletes expired ones.
     pub(crate) fn create_token(&mut self, hash: TokenHash, grant: EnrolmentGrant) -> Result<bool, String> {
         let old = self.state.tokens.iter().filter(|(_, token)| token.until_us <= self.at_us);
         let old: Vec<TokenHash> = old.map(|(hash, _)| *hash).collect();
@@ -102,7 +102,7 @@ impl Transition<'_> {
         Ok(true)
     }
 
-    /// A token is used for somebody, by whoever has that hash of him and his key; says whether it is another use.
+    /// Redeems a token for `who`. `by` is the hash of that identity and its key. Returns false for a retry.
     pub(crate) fn use_token(&mut self, hash: TokenHash, who: &Who, by: TokenHash) -> Result<bool, String> {
         let no_token =
             || "the token is used up, expired or unknown; create a new one with `unum token create`".to_owned();
@@ -136,7 +136,7 @@ impl Transition<'_> {
         Ok(true)
     }
 
-    /// No token is good any more.
+    /// Deletes all tokens, and returns whether there were any.
     pub(crate) fn revoke_tokens(&mut self) -> bool {
         let all: Vec<TokenHash> = self.state.tokens.keys().copied().collect();
         all.iter().for_each(|hash| self.put_token(*hash, None));
@@ -200,7 +200,7 @@ mod tests {
         );
         assert_eq!(ask(4, "6", used(1, "tikv", 2)), Ok(Changed::Made));
         assert!(ask(5, "7", used(1, "tikv", 3)).unwrap_err().contains("used up"));
-        // Whose certificates were revoked comes back by a use of his own.
+        // After a revocation, enrolling with the same key needs a new use.
         let of = Who::Node(NodeKey::parse("tikv", "1").unwrap());
         ask(6, "revoked", CatalogChange::RevokeCertificates { of }).unwrap();
         assert!(ask(7, "8", used(1, "tikv", 1)).unwrap_err().contains("used up"));

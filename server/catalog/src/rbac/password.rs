@@ -11,30 +11,30 @@ use sha_crypt::{Sha256Params, sha256_crypt_b64};
 use sha1::{Digest, Sha1};
 use unum_proto::model::Invalid;
 
-/// How MySQL's clients call what most passwords are known by …
+/// The name of the default MySQL authentication plugin.
 pub const SHA2: &str = "caching_sha2_password";
-/// … and what old clients know alone.
+/// The name of the legacy plugin, the only one that old clients support.
 pub const NATIVE: &str = "mysql_native_password";
 
 /// Rounds of SHA-256: those of `caching_sha2_password`.
 const ROUNDS: usize = 5_000;
 
-/// Characters of a salt.
+/// The length of a salt.
 pub const SALT_CHARS: usize = 16;
 
-/// Bytes of a password: one that is longer would take longer to be looked at than it is worth.
+/// The maximum password length, which bounds the cost of hashing.
 pub const PASSWORD_BYTES_MAX: usize = 256;
 
-/// What a password is known by.
+/// A password hash.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verifier {
     /// `$5$salt$hash`.
     Sha2(String),
-    /// SHA-1 of SHA-1 of it.
+    /// `SHA1(SHA1(password))`.
     Native([u8; 20]),
 }
 
-/// Nothing of it: it goes to logs and errors.
+/// Omits the hash, because this output reaches logs and errors.
 impl fmt::Debug for Verifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.method())
@@ -42,25 +42,27 @@ impl fmt::Debug for Verifier {
 }
 
 impl Verifier {
-    /// What a password is known by; the salt is [`SALT_CHARS`] characters of `[A-Za-z0-9]` that nobody can guess.
+    /// Hashes a password for `caching_sha2_password`. `salt` must be [`SALT_CHARS`] random characters of `[A-Za-z0-9]`.
     ///
     /// # Errors
-    /// When nobody should have such a password.
+    ///
+    /// If the password is empty or too long.
     pub fn sha2(password: &str, salt: &str) -> Result<Self, Invalid> {
         check(password)?;
         Ok(Self::Sha2(format!("$5${salt}${}", crypt(password, salt))))
     }
 
-    /// The same for clients that know no other.
+    /// Hashes a password for `mysql_native_password`.
     ///
     /// # Errors
-    /// As of [`Verifier::sha2`].
+    ///
+    /// As for [`Verifier::sha2`].
     pub fn native(password: &str) -> Result<Self, Invalid> {
         check(password)?;
         Ok(Self::Native(Sha1::digest(Sha1::digest(password)).into()))
     }
 
-    /// Whether it is that password. It takes some milliseconds.
+    /// Whether `password` matches. Can take several milliseconds of CPU time.
     pub fn is_of(&self, password: &str) -> bool {
         if check(password).is_err() {
             return false;
@@ -74,7 +76,7 @@ impl Verifier {
         }
     }
 
-    /// How MySQL's clients call it.
+    /// The name of the MySQL authentication plugin.
     pub fn method(&self) -> &'static str {
         match self {
             Self::Sha2(_) => SHA2,
@@ -102,7 +104,7 @@ fn crypt(password: &str, salt: &str) -> String {
     sha256_crypt_b64(password.as_bytes(), salt.as_bytes(), &rounds).expect("base 64 is text")
 }
 
-/// Whether both are the same, in the same time wherever they differ.
+/// Compares in constant time for inputs of equal length.
 pub fn is_same(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }

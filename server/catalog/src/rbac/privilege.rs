@@ -5,54 +5,54 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{CLUSTER_PREFIX, ColumnName, NodeKey, NodeName, RESERVED_TABLES, TableName};
 
-/// Something that somebody may do. The order of the variants is a disk format.
+/// A grantable privilege. The order of the variants is a disk format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Privilege {
     /// Read tables.
     Select(Tables),
     /// See and change the configuration of nodes.
     Config(Scope),
-    /// Push in the name of nodes.
+    /// Push on behalf of nodes.
     Push(Scope),
-    /// See the statements of others.
+    /// View other users' statements.
     Process,
-    /// End them.
+    /// Kill other users' statements and sessions of monitored databases.
     ConnectionAdmin,
-    /// Change the members of the group, and who leads.
+    /// Change the cluster's membership and leader, and finalize upgrades.
     ReplicationAdmin,
-    /// Take nodes and what they pushed out of the catalog.
+    /// Drop nodes, tables and columns, and manage views, rules and the history.
     NodeAdmin,
-    /// Save all that there is.
+    /// Back up the whole catalog and export the history.
     Backup,
-    /// Make users and roles, and grant what one has oneself.
+    /// Manage users and roles, and grant the privileges that the grantor holds.
     UserAdmin,
-    /// Read who changed what.
+    /// Read the audit log.
     Audit,
 }
 
-/// Some tables.
+/// The scope of a `SELECT` privilege.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Tables {
-    /// Every one, but for those that show the statements, settings or changes of others.
+    /// All tables except those that expose other users' statements, settings or the audit log.
     All,
-    /// This one, whatever it shows: by its name where the server makes it, or as nodes push it.
+    /// One table, even if `All` excludes it. Pushed tables are named without the `cluster_` prefix.
     Named(TableName),
-    /// One column of a table that nodes push, and whose rows they are.
+    /// One column of a pushed table, plus the provenance of its rows.
     Column(TableName, ColumnName),
 }
 
-/// Some nodes.
+/// The nodes to which a privilege applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scope {
-    /// Every one.
+    /// All nodes.
     All,
-    /// Those of a type.
+    /// The nodes of one type.
     Type(NodeName),
-    /// One.
+    /// A single node.
     Node(NodeKey),
 }
 
-/// Each kind by its name in SQL: what it is granted on, and what it allows.
+/// Each privilege's SQL name, object kind and description.
 pub const KINDS: [(&str, &str, &str); 10] = [
     (
         "SELECT",
@@ -71,7 +71,7 @@ pub const KINDS: [(&str, &str, &str); 10] = [
 ];
 
 impl Privilege {
-    /// All of them, with all that they can be on.
+    /// Every privilege, with its widest scope.
     pub fn all() -> [Self; 10] {
         [
             Self::Select(Tables::All),
@@ -104,7 +104,7 @@ impl Privilege {
         KINDS[position].0
     }
 
-    /// What it is on, as GRANT takes it; empty for what is on nothing.
+    /// The privilege's object in `GRANT` syntax; empty for a global privilege.
     pub fn object(&self) -> String {
         match self {
             Self::Select(tables) => tables.to_string(),
@@ -114,7 +114,7 @@ impl Privilege {
     }
 }
 
-/// As GRANT takes it.
+/// Uses `GRANT` syntax.
 impl fmt::Display for Privilege {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -126,7 +126,7 @@ impl fmt::Display for Privilege {
     }
 }
 
-/// A table by the name that it is granted by.
+/// Displays a table's name as in `GRANT`, with the `cluster_` prefix for pushed tables.
 struct Shown<'a>(&'a TableName);
 
 impl fmt::Display for Shown<'_> {
@@ -157,7 +157,7 @@ impl fmt::Display for Scope {
 }
 
 impl Scope {
-    /// Whether a node is one of them.
+    /// Whether the scope includes `node`.
     pub fn has(&self, node: &NodeKey) -> bool {
         match self {
             Self::All => true,
@@ -166,7 +166,7 @@ impl Scope {
         }
     }
 
-    /// Whether all those are among them.
+    /// Whether this scope includes all of `other`.
     pub fn includes(&self, other: &Self) -> bool {
         match other {
             Self::All => *self == Self::All,

@@ -9,16 +9,17 @@ use super::rights::{Denied, Rights};
 use crate::apply::Transition;
 use crate::{Hashed, State};
 
-/// Those whose certificates were revoked.
+/// The maximum number of identities with revoked certificates.
 pub(super) const REVOKED_MAX: usize = 100_000;
 
 impl State {
-    /// Whether a certificate that was made for somebody at that time, in microseconds since the epoch, was revoked since.
+    /// Whether a certificate issued to `who` at `made_at_us` (microseconds since the Unix epoch) has been revoked.
     pub fn is_revoked(&self, who: &Who, made_at_us: i64) -> bool {
         self.revoked.get(who).is_some_and(|until_us| made_at_us <= *until_us.value())
     }
 
-    /// Whether somebody may revoke the certificates of others: whoever answers for them.
+    /// Requires the admin privilege for the kind of identity. For a user, the caller's privileges must also cover
+    /// theirs.
     pub(super) fn permit_revoking(&self, user: &UserName, rights: &Rights, of: &Who) -> Result<(), Denied> {
         let (privilege, what) = match of {
             Who::Replica(_) => (Privilege::ReplicationAdmin, "revoke the certificates of replicas"),
@@ -49,7 +50,7 @@ impl Transition<'_> {
         names.iter().try_for_each(|name| self.revoke_certificates(Who::User((*name).clone())).map(drop))
     }
 
-    /// What was made for somebody until now counts no more; says whether there is anything new in that.
+    /// Revokes all certificates issued to `of` so far. The cutoff never moves backward.
     pub(crate) fn revoke_certificates(&mut self, of: Who) -> Result<bool, String> {
         let before = self.state.revoked.get(&of).cloned();
         if before.is_none() && self.state.revoked.len() >= REVOKED_MAX {

@@ -10,10 +10,10 @@ use super::account::{Account, BUILT_IN, Kind};
 use super::privilege::{Privilege, Scope, Tables};
 use crate::State;
 
-/// Who changed what.
+/// The name of the audit log table.
 pub const AUDIT_TABLE: &str = "audit_log";
 
-/// Tables that show what others ask, or asked.
+/// Tables that expose other users' current or past statements.
 const STATEMENTS: [&str; 8] = [
     "processlist",
     "slow_query",
@@ -28,42 +28,42 @@ const STATEMENTS: [&str; 8] = [
 /// Tables that show how nodes are configured.
 const SETTINGS: [&str; 5] = [CONFIG_TABLE, "config_changes", "config_change_nodes", "config_history", "config_drift"];
 
-/// The role whose holders may do everything, whatever comes to be granted later.
+/// The role that has every privilege, including those added later.
 const ADMIN: &str = "admin";
 
-/// Somebody may not do that, and why.
+/// An authorization failure, with its message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Denied(pub String);
 
-/// Which of his roles somebody makes use of.
+/// The roles that a session has enabled.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ActiveRoles {
-    /// All that he has.
+    /// All granted roles.
     #[default]
     All,
-    /// These, as far as he has them.
+    /// Only these roles, if they are granted.
     Only(BTreeSet<UserName>),
 }
 
-/// How much of a table somebody sees.
+/// How much of a table a user may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seen {
-    /// All of it.
+    /// All rows and columns.
     All,
-    /// What is of nodes whose configuration he may see.
+    /// The rows of nodes on which the user has `CONFIG`.
     Configured,
-    /// Some columns, where nodes push the table: [`Rights::sees`] says which.
+    /// The columns of a pushed table that [`Rights::sees`] allows.
     Columns,
-    /// Nothing: to him it is not there.
+    /// Nothing; the table is hidden.
     Nothing,
 }
 
-/// What somebody may do.
+/// A principal's effective privileges.
 #[derive(Debug, Clone)]
 pub struct Rights(Option<Arc<Granted>>);
 
-/// Of somebody who may not do everything.
+/// The name and privileges of a principal without full access.
 #[derive(Debug)]
 struct Granted {
     who: String,
@@ -71,24 +71,24 @@ struct Granted {
 }
 
 impl Rights {
-    /// Of whoever may do everything.
+    /// Unrestricted access.
     pub const EVERYTHING: Self = Self(None);
 
     fn of(who: String, privileges: BTreeSet<Privilege>) -> Self {
         Self(Some(Arc::new(Granted { who, privileges })))
     }
 
-    /// What they consist of; none of whoever may do everything.
+    /// The individual privileges, or `None` for unrestricted access.
     pub fn privileges(&self) -> Option<&BTreeSet<Privilege>> {
         self.0.as_ref().map(|granted| &granted.privileges)
     }
 
-    /// Whether this is among them.
+    /// Whether `privilege` is held, either directly or through a broader one.
     pub fn has(&self, privilege: &Privilege) -> bool {
         let Some(granted) = &self.0 else { return true };
         match privilege {
             Privilege::Select(Tables::Named(table)) => self.seen(table.as_str()) == Seen::All,
-            // Whoever sees the settings of some nodes has no column of all of them to give away.
+            // `CONFIG` on some nodes does not imply a column privilege, which covers all nodes.
             Privilege::Select(Tables::Column(table, _)) => {
                 self.seen(table.as_str()) == Seen::All || granted.privileges.contains(privilege)
             }
@@ -104,10 +104,11 @@ impl Rights {
         self.0.as_ref().is_none_or(|granted| granted.privileges.iter().any(is))
     }
 
-    /// The same, or why somebody who lacks it may not do `what`.
+    /// Requires `privilege` for the action that `what` describes.
     ///
     /// # Errors
-    /// Says what it needs.
+    ///
+    /// Names the action and the missing privilege.
     pub fn need(&self, privilege: &Privilege, what: &str) -> Result<(), Denied> {
         match &self.0 {
             Some(granted) if !self.has(privilege) => {
@@ -117,7 +118,7 @@ impl Rights {
         }
     }
 
-    /// How much of a table he sees: of one that the server makes itself by its name, of others as they are pushed.
+    /// How much of `table` may be read. Pushed tables are named without the `cluster_` prefix.
     pub fn seen(&self, table: &str) -> Seen {
         let Some(Granted { privileges, .. }) = self.0.as_deref() else { return Seen::All };
         let of_table =
@@ -144,7 +145,7 @@ impl Rights {
         }
     }
 
-    /// Whether he sees that column of a table that nodes push.
+    /// Whether a column of a pushed table may be read.
     pub fn sees(&self, table: &str, column: &str) -> bool {
         let is_it = |own: &Privilege| matches!(own, Privilege::Select(Tables::Column(of, own)) if of.as_str() == table && own.as_str() == column);
         match self.seen(table) {
@@ -154,7 +155,7 @@ impl Rights {
         }
     }
 
-    /// Why a table is not there for him, and what would change that.
+    /// The error for reading a hidden table, which names the required privileges.
     pub fn unseen(&self, table: &str, shown_as: &str) -> Denied {
         let who = self.0.as_ref().map_or("nobody", |granted| granted.who.as_str());
         let needs = match table {
@@ -166,20 +167,21 @@ impl Rights {
         Denied(format!("{who} may not read {shown_as}; this requires {needs}"))
     }
 
-    /// Whether he may see and change how a node is configured.
+    /// Whether `CONFIG` is held on `node`.
     pub fn configures(&self, node: &NodeKey) -> bool {
         self.of_scopes(|own| matches!(own, Privilege::Config(scope) if scope.has(node)))
     }
 
-    /// Whether there are any nodes that he configures.
+    /// Whether `CONFIG` is held on any scope.
     pub fn configures_any(&self) -> bool {
         self.of_scopes(|own| matches!(own, Privilege::Config(_)))
     }
 
-    /// Whether he may push in a node's name.
+    /// Requires `PUSH` on `node`.
     ///
     /// # Errors
-    /// Says that he may not.
+    ///
+    /// If the privilege is missing.
     pub fn speaks_for(&self, node: &NodeKey) -> Result<(), Denied> {
         match &self.0 {
             Some(granted) if !self.of_scopes(|own| matches!(own, Privilege::Push(scope) if scope.has(node))) => {
@@ -189,7 +191,7 @@ impl Rights {
         }
     }
 
-    /// Whether whoever has the others could do nothing more by having these.
+    /// Whether these rights include all of `others`.
     pub fn cover(&self, others: &Self) -> bool {
         match (&self.0, &others.0) {
             (None, _) => true,
@@ -209,10 +211,11 @@ impl ActiveRoles {
 }
 
 impl State {
-    /// What somebody may do who has shown who he is, by these of his roles.
+    /// The effective privileges of an authenticated principal with the `active` roles.
     ///
     /// # Errors
-    /// When it is a user that there is not, or not any more.
+    ///
+    /// If the user does not exist, or the password has changed since login.
     pub fn rights(&self, who: &Principal, active: &ActiveRoles) -> Result<Rights, Denied> {
         let own = |node: NodeKey| {
             Ok(Rights::of(format!("the certificate of {node}"), [Privilege::Push(Scope::Node(node))].into()))
@@ -221,7 +224,7 @@ impl State {
             Principal::Anybody => Ok(Rights::EVERYTHING),
             Principal::Known(Who::User(name)) => self.rights_of(name, active),
             Principal::LoggedIn { user, since } => {
-                // Of a password that came later this state says so; one from before the log-in knows no better.
+                // Only a newer password invalidates the login. A lagging replica may still have an older one.
                 if self.accounts.get(user).is_some_and(|account| account.since > *since) {
                     return Err(Denied(format!("the password of {user} has changed; log in again")));
                 }
@@ -232,10 +235,11 @@ impl State {
         }
     }
 
-    /// Whether somebody has the roles that he is to make use of.
+    /// Checks that all `active` roles are granted to the user.
     ///
     /// # Errors
-    /// Names one that he has not.
+    ///
+    /// Names a role that is not granted.
     pub fn has_roles(&self, who: &Principal, active: &ActiveRoles) -> Result<(), Denied> {
         let (Some(user), ActiveRoles::Only(roles)) = (who.user(), active) else { return Ok(()) };
         let own = self.accounts.get(user).map(|account| &account.roles);
@@ -245,7 +249,7 @@ impl State {
         }
     }
 
-    /// The same of a user.
+    /// The effective privileges of a user with the `active` roles.
     pub(crate) fn rights_of(&self, name: &UserName, active: &ActiveRoles) -> Result<Rights, Denied> {
         if name.as_str() == ROOT {
             return Ok(Rights::EVERYTHING);
@@ -256,7 +260,7 @@ impl State {
         }
     }
 
-    /// What a user or a role may do; none if there is no such.
+    /// The effective privileges of any user or role, or `None` if it does not exist.
     pub(super) fn rights_of_any(&self, name: &UserName) -> Option<Rights> {
         if name.as_str() == ROOT || name.as_str() == ADMIN {
             return Some(Rights::EVERYTHING);
@@ -282,7 +286,7 @@ impl State {
         Rights::of(name.to_string(), privileges)
     }
 
-    /// Those roles, theirs, and so on: each once.
+    /// The transitive closure of `roles`.
     pub(super) fn all_roles<'a>(&'a self, roles: impl Iterator<Item = &'a UserName>) -> BTreeSet<&'a UserName> {
         let mut next: Vec<&UserName> = roles.collect();
         let mut all: BTreeSet<&UserName> = next.iter().copied().collect();
