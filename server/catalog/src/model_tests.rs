@@ -307,7 +307,7 @@ fn restored(state: &State) -> State {
 
 proptest! {
     #[test]
-    fn the_state_is_what_the_model_says_and_goes_on_from_its_parts(steps in steps(), cut in any::<prop::sample::Index>()) {
+    fn state_matches_the_model_before_and_after_a_restore(steps in steps(), cut in any::<prop::sample::Index>()) {
         let cut = cut.index(steps.len());
         let mut state = State::default();
         let mut copy = None;

@@ -623,7 +623,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_whose_name_was_reserved_since_is_read() {
+    fn stored_table_with_a_now_reserved_name_is_decoded() {
         let node = NodeKey::parse("tikv", "1").unwrap();
         let key = RecordKey::Snapshot(node, TableName::of_record("nodes").unwrap());
         let snapshot = Snapshot { rows: PackedRows::default(), collected_at_us: 1, received_at_us: 2, revision: 3 };
@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_and_schemas_of_the_version_before_are_read() {
+    fn version_1_nodes_and_schemas_are_decoded() {
         let key = NodeKey::parse("tikv", "1").unwrap();
         let description = NodeDescription::new(key.clone());
         let before = (&description, NodeStatus::Stale, 5u64, 6u64, 7u64, 8i64, 9u64, 10i64);
@@ -648,7 +648,7 @@ mod tests {
 
     /// The state hash covers these bytes, so changing them would make existing data directories fail to open.
     #[test]
-    fn a_node_is_written_as_before_tables_could_be_unchanged() {
+    fn node_without_unchanged_tables_keeps_its_old_encoding() {
         let key = NodeKey::parse("tikv", "1").unwrap();
         let refused = vec![TableRefusal::new("t", "why")];
         let before = (NodeDescription::new(key.clone()), NodeStatus::Up, 5u64, 6u64, 7u64, 8i64, 9u64, 10i64, refused);
@@ -660,7 +660,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_told_with_its_key() {
+    fn invalid_record_error_gives_the_key_and_cause() {
         for (key, bytes, part) in [
             (&b"k/1"[..], &[VERSION, 1, b'x'][..], "record k/1 does not decode: its key has no revision"),
             (b"y/1", &[VERSION], "unknown record kind"),

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bad_value_can_come_first() {
+    fn column_narrows_even_if_its_first_value_was_a_string() {
         let mut db = Catalog::at(FeatureLevel::V2);
         assert_eq!(db.push("b", "N/A"), Text);
         assert_eq!(db.0.tables.values().next().unwrap().schema.widened_to_text().count(), 0);

@@ -138,7 +138,7 @@ fn pair(key: &str, value: &str) -> (String, String) {
 }
 
 #[test]
-fn a_change_reaches_its_nodes_and_each_step_is_kept() {
+fn change_reaches_its_nodes_and_records_their_outcomes() {
     let mut cluster = Cluster::new();
     let change = cluster.set("log.level", "info", &[1, 2]).unwrap();
     assert_eq!((cluster.wanted(1), cluster.wanted(3)), (vec![pair("log.level", "info")], vec![]));
@@ -155,7 +155,7 @@ fn a_change_reaches_its_nodes_and_each_step_is_kept() {
 }
 
 #[test]
-fn what_cannot_be_changes_nothing() {
+fn rejected_change_leaves_the_state_unchanged() {
     let mut cluster = Cluster::new();
     let open = cluster.set("pool.size", "8", &[1]).unwrap();
     let revision = cluster.state.revision;
@@ -192,7 +192,7 @@ fn what_cannot_be_changes_nothing() {
 }
 
 #[test]
-fn a_retry_is_the_same_change_and_one_of_two_wins() {
+fn retries_are_deduplicated_and_if_revision_detects_conflicts() {
     let mut cluster = Cluster::new();
     let wish = cluster.wish("log.level", "info", &[1]);
     let first = cluster.propose("k", wish.clone()).unwrap();
@@ -212,7 +212,7 @@ fn a_retry_is_the_same_change_and_one_of_two_wins() {
 }
 
 #[test]
-fn canaries_go_first_and_the_others_when_resumed_or_never() {
+fn nodes_after_the_canaries_wait_until_resumed_or_cancelled() {
     for resume in [true, false] {
         let mut cluster = Cluster::new();
         let ConfigWish::Set { assignments, seen, .. } = cluster.wish("log.level", "info", &[1, 2, 3]) else {
@@ -240,7 +240,7 @@ fn canaries_go_first_and_the_others_when_resumed_or_never() {
 }
 
 #[test]
-fn a_rollback_sets_what_was_and_cancels_the_rest() {
+fn rollback_restores_old_values_and_cancels_open_targets() {
     let mut cluster = Cluster::new();
     let change = cluster.set("pool.size", "8", &[1, 2]).unwrap();
     cluster.report(1, change, "pool.size", ConfigOutcome::Applied, 1);
@@ -258,7 +258,7 @@ fn a_rollback_sets_what_was_and_cancels_the_rest() {
 }
 
 #[test]
-fn what_is_enforced_is_set_again_and_a_restart_is_noticed() {
+fn enforced_drift_is_reapplied_and_a_restart_completes_a_target() {
     let mut cluster = Cluster::new();
     let ConfigWish::Set { assignments, seen, .. } = cluster.wish("pool.size", "8", &[1, 2]) else { unreachable!() };
     let wish = ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
@@ -276,7 +276,7 @@ fn what_is_enforced_is_set_again_and_a_restart_is_noticed() {
 }
 
 #[test]
-fn a_rejected_value_is_not_wanted_any_more_and_a_removed_node_wants_nothing() {
+fn rejection_and_node_removal_clear_the_desired_value() {
     let mut cluster = Cluster::new();
     let change = cluster.set("log.level", "info", &[1, 2]).unwrap();
     cluster.report(1, change, "log.level", ConfigOutcome::Rejected("no".into()), 1);
@@ -287,7 +287,7 @@ fn a_rejected_value_is_not_wanted_any_more_and_a_removed_node_wants_nothing() {
 }
 
 #[test]
-fn the_past_is_bounded() {
+fn value_history_is_limited_per_key() {
     let mut cluster = Cluster::new();
     for value in 0..2 * SPANS_PER_KEY_MAX {
         cluster.push(1, "warn", &(100 + value).to_string());
@@ -397,7 +397,7 @@ impl Cluster {
 }
 
 #[test]
-fn level_1_knows_neither_databases_nor_details() {
+fn level_1_ignores_database_rules_and_rejects_detailed_reports() {
     let mut cluster = Cluster::database(FeatureLevel::V1);
     assert!(refusal(cluster.set("timeout", "1000", &[1])).contains("not a valid duration"));
     let change = cluster.set("timeout", "5000ms", &[1]).unwrap();

@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_granted_something_may_do_it_and_no_more() {
+    fn grants_and_roles_determine_table_visibility() {
         let mut state = State::default();
         let slow = Privilege::Select(Tables::Named(TableName::of_record("slow_query").unwrap()));
         ask(&mut state, "root", create(Kind::User, &["ann", "bob"])).unwrap();
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn who_makes_users_does_not_become_more_than_he_is() {
+    fn user_admin_cannot_escalate_privileges() {
         let mut state = State::default();
         ask(&mut state, "root", create(Kind::User, &["ann", "bob", "eve"])).unwrap();
         ask(&mut state, "root", grant(&[Privilege::UserAdmin], &["reader"], "ann")).unwrap();
@@ -438,7 +438,7 @@ mod tests {
 
     /// A retry after a lost reply must succeed, even if the change removed the user's own privileges.
     #[test]
-    fn who_has_taken_a_right_from_himself_hears_so() {
+    fn retry_succeeds_after_a_user_drops_their_own_account() {
         let mut state = State::default();
         ask(&mut state, "", create(Kind::User, &["ann"])).unwrap();
         ask(&mut state, "", grant(&[], &["admin"], "ann")).unwrap();
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_and_changes_nothing() {
+    fn invalid_account_changes_are_rejected_without_effect() {
         let mut state = State::default();
         ask(&mut state, "", create(Kind::Role, &["a", "b"])).unwrap();
         ask(&mut state, "", grant(&[], &["a"], "b")).unwrap();

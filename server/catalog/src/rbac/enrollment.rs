@@ -163,7 +163,7 @@ mod tests {
     use crate::{Command, Outcome};
 
     #[test]
-    fn a_token_is_good_as_often_as_it_says_for_its_nodes_and_in_its_time() {
+    fn token_enforces_its_scope_use_limit_and_expiry() {
         let mut state = State::default();
         let mut ask = |at_us: i64, key: &str, change: CatalogChange| {
             let revision = state.revision + 1;

@@ -115,7 +115,7 @@ mod tests {
 
     /// `openssl passwd -5 -salt abcdefghijklmnop hunter2`, and MariaDB's `SELECT PASSWORD('hunter2')`.
     #[test]
-    fn verifiers_are_those_that_others_make() {
+    fn password_hashes_match_openssl_and_mariadb() {
         let sha2 = Verifier::sha2("hunter2", "abcdefghijklmnop").unwrap();
         assert_eq!(sha2, Verifier::Sha2("$5$abcdefghijklmnop$/xm2M1oTvGc2fCTR8/zBr3MgGwgm.aL3PLXlM2aQy86".into()));
         let native = Verifier::native("hunter2").unwrap();

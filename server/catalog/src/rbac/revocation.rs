@@ -76,7 +76,7 @@ mod tests {
     use crate::{Command, Outcome};
 
     #[test]
-    fn what_was_made_before_counts_no_more_and_what_comes_after_does() {
+    fn revocation_affects_only_earlier_certificates() {
         let (mut state, who) = (State::default(), "node/tikv/tikv_1".parse::<Who>().unwrap());
         let change = CatalogChange::RevokeCertificates { of: who.clone() };
         let command = Command::Change { at_us: 1_000, change_key: "k".into(), change };

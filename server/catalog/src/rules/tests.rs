@@ -147,7 +147,7 @@ fn findings_follow_their_life_cycle() {
 }
 
 #[test]
-fn a_finding_has_its_start_its_proof_and_its_end() {
+fn finding_records_its_timestamps_and_firing_sample() {
     let mut catalog = Catalog::with_rule(60);
     catalog.run(".xxx..xx");
     let (rules, history) = (catalog.state.rules(), catalog.state.history());
