@@ -26,7 +26,7 @@ pub enum Bug {
     DropDedup,
     /// A push of an older epoch is taken.
     AcceptOldEpoch,
-    /// A forwarded push is attributed to the forwarding replica.
+    /// A forwarded push is attributed to the leader instead of its node.
     StampRelay,
     /// In every fifth push of a node, only the first table is applied.
     HalfPush,
