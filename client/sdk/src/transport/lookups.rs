@@ -1,8 +1,8 @@
 //! The fast path for point lookups, multiplexed over one stream per endpoint.
 //!
 //! A separate RPC would cost several times as much as the lookup itself. Only the replica can tell whether a statement
-//! is a lookup. If it declines one, the client falls back to `Execute`, and temporarily does so for all statements of
-//! the same shape.
+//! is a lookup. If it declines one, the client falls back to `Execute`. If the statement is not a lookup, the client
+//! temporarily does so for all statements of the same shape; `unplanned` handles those that lack only a cached plan.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
@@ -27,6 +27,7 @@ use unum_proto::wire::{FoundRows, LookUpReply, LookUpRequest, QueryRequest, Sent
 use super::arrow_result::{Schemas, columns_of};
 use super::channel::Channel;
 use super::raw_result::{RawResult, Rows};
+use super::unplanned::{Next, Planning, Unplanned};
 
 /// Bytes of a statement that may be a lookup: a replica takes no longer one for one.
 const SQL_BYTES_MAX: usize = 1024;
@@ -34,8 +35,11 @@ const SQL_BYTES_MAX: usize = 1024;
 /// How long statements like one that was sent back are asked by Execute, and all at a replica that knows no lookups.
 const SENT_BACK_FOR: Duration = Duration::from_secs(10);
 
-/// The same where the replica did not know yet what they are, and will once it has run one.
-const UNKNOWN_FOR: Duration = Duration::from_secs(1);
+/// How long a caller waits for another's `Execute` to cache the plan, before it sends its own.
+const PLAN_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Lookups per statement: one before the plan is cached, and one after.
+const ATTEMPTS_MAX: usize = 2;
 
 /// Kinds of statements that are remembered for it.
 const KINDS_MAX: usize = 1024;
@@ -52,60 +56,82 @@ struct Shared {
     stream: Mutex<Option<Requests>>,
     /// Until when kinds of statements are not asked here; 0 is all of them.
     sent_back: Mutex<HashMap<u64, Instant>>,
+    unplanned: Mutex<Unplanned>,
 }
 
 /// What a replica has to say of a statement.
 pub(super) enum Answer {
     Found(Box<RawResult>),
-    /// It is to be asked by Execute.
-    SentBack,
+    /// The caller must use `Execute`.
+    SentBack(Option<Planning>),
     Failed(Status),
 }
 
 impl Lookups {
-    /// Asks a statement, if it may be a lookup.
+    /// Runs a statement as a lookup, if it may be one.
     pub(super) async fn ask(&self, channel: &Channel, schemas: &Schemas, query: &Query, time: Duration) -> Answer {
-        let kind = kind(&query.sql);
-        if !may_be_one(&query.sql) || self.is_sent_back(0) || self.is_sent_back(kind) {
-            return Answer::SentBack;
+        let (kind, started, unplanned) = (kind(&query.sql), Instant::now(), &self.0.unplanned);
+        if !may_be_one(&query.sql) || self.is_sent_back(0) || self.is_sent_back(kind) || lock(unplanned).take_skip(kind)
+        {
+            return Answer::SentBack(None);
         }
-        // Of no use to what changes nothing.
-        let timeout_ms = u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1);
-        let request = QueryRequest { change_key: String::new(), timeout_ms, ..query.into() };
-        // What is too long for a message would end the stream for everybody.
-        if request.encoded_len() > LOOKUP_BYTES_MAX {
-            return Answer::SentBack;
-        }
-        let reply = match self.stream(channel, schemas).ask(request).await {
-            Ok(reply) => reply,
-            Err(status) if status.code() == Code::Unimplemented => {
-                self.send_back(0, SENT_BACK_FOR);
-                return Answer::SentBack;
+        let left = || time.saturating_sub(started.elapsed());
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(answer) = self.try_once(channel, schemas, query, kind, left()).await {
+                lock(unplanned).forget(kind);
+                return answer;
             }
-            Err(status) => return Answer::Failed(status),
-        };
-        match reply {
-            Reply::Found(found, columns) => {
+            let mut planned = match lock(unplanned).record_miss(kind) {
+                Next::Execute(planning) => return Answer::SentBack(planning),
+                Next::Retry(planned) => planned,
+            };
+            // Most of the caller's time remains for its own `Execute`.
+            if tokio::time::timeout(PLAN_WAIT_MAX.min(left() / 4), planned.changed()).await.is_err() {
+                break;
+            }
+        }
+        Answer::SentBack(None)
+    }
+
+    /// Returns `None` if the replica has no cached plan for the statement.
+    async fn try_once(
+        &self,
+        channel: &Channel,
+        schemas: &Schemas,
+        query: &Query,
+        kind: u64,
+        time: Duration,
+    ) -> Option<Answer> {
+        let timeout_ms = u32::try_from(time.as_micros().div_ceil(1000)).unwrap_or(u32::MAX).max(1);
+        // A read needs no change key.
+        let request = QueryRequest { change_key: String::new(), timeout_ms, ..query.into() };
+        // An oversized message would end the stream for all callers.
+        if request.encoded_len() > LOOKUP_BYTES_MAX {
+            return Some(Answer::SentBack(None));
+        }
+        Some(match self.stream(channel, schemas).ask(request).await {
+            Ok(Reply::Found(found, columns)) => {
                 let result = columns.read(*found).map(Box::new);
                 result.map_or_else(|what| Answer::Failed(Status::internal(what)), Answer::Found)
             }
-            Reply::SentBack(why) => {
-                self.send_back(kind, if why == SentBack::OfAnotherKind { SENT_BACK_FOR } else { UNKNOWN_FOR });
-                Answer::SentBack
-            }
-        }
+            Ok(Reply::SentBack(SentBack::OfAnotherKind)) => self.send_back(kind),
+            Ok(Reply::SentBack(_)) => return None,
+            Err(status) if status.code() == Code::Unimplemented => self.send_back(0),
+            Err(status) => Answer::Failed(status),
+        })
     }
 
     fn is_sent_back(&self, kind: u64) -> bool {
         lock(&self.0.sent_back).get(&kind).is_some_and(|until| Instant::now() < *until)
     }
 
-    fn send_back(&self, kind: u64, time: Duration) {
+    fn send_back(&self, kind: u64) -> Answer {
         let mut sent_back = lock(&self.0.sent_back);
         if sent_back.len() >= KINDS_MAX {
             sent_back.clear();
         }
-        sent_back.insert(kind, Instant::now() + time);
+        sent_back.insert(kind, Instant::now() + SENT_BACK_FOR);
+        Answer::SentBack(None)
     }
 
     /// The stream that there is, or a new one.

@@ -19,6 +19,7 @@ mod publish;
 mod query;
 mod raw_result;
 mod status;
+mod unplanned;
 mod watch;
 mod wrong_port;
 

@@ -98,18 +98,19 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
         |time: Duration| Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()));
     let answer = match lookup {
         Some(answer) => tokio::time::timeout(time.share + GRACE, answer).await.map_err(|_| late(time.share))?,
-        None => Answer::SentBack,
+        None => Answer::SentBack(None),
     };
-    match answer {
+    let planning = match answer {
         Answer::Found(result) => return Ok(*result),
         Answer::Failed(status) => return Err(failed(endpoint, &status, number)),
-        Answer::SentBack => {}
-    }
+        Answer::SentBack(planning) => planning,
+    };
     let left = |time: Duration| time.saturating_sub(started.elapsed()).max(TIME_MIN);
     let memory_bytes_max = time.after_death.then_some(MEMORY_AFTER_DEATH);
     let query = Query { timeout: left(time.rest), memory_bytes_max, ..query.clone() };
     let begun =
         tokio::time::timeout(left(time.share) + GRACE, begin(endpoint, QueryRequest::from(&query), number)).await;
+    drop(planning);
     let replies = begun.unwrap_or_else(|_| Err(late(time.share)))?;
     // WAIT asks for more time than its caller gives it; no other statement may.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
