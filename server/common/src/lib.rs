@@ -6,6 +6,7 @@
 //! This crate is independent of tables, statements and protocols. Only `fault_injection` refers to higher layers, to
 //! name the bugs that it injects.
 
+pub mod background;
 pub mod clock;
 pub mod disk;
 pub mod fair_share;

@@ -8,9 +8,6 @@ pub fn record() {
     use metrics::{counter, gauge};
     let Ok(process) = procfs::process::Process::myself() else { return };
     if let Ok(stat) = process.stat() {
-        let ticks = (stat.utime + stat.stime) as f64;
-        // A counter of this exporter is a whole number, and a second is too coarse for one.
-        gauge!("process_cpu_seconds_total").set(ticks / procfs::ticks_per_second() as f64);
         gauge!("process_resident_memory_bytes").set((stat.rss * procfs::page_size()) as f64);
         gauge!("process_threads").set(stat.num_threads as f64);
     }
@@ -28,6 +25,15 @@ pub fn record() {
 /// Sets nothing: only Linux tells.
 #[cfg(not(target_os = "linux"))]
 pub fn record() {}
+
+/// The CPU time of this process, in seconds. Only Linux reports it.
+pub fn cpu_seconds() -> Option<f64> {
+    #[cfg(target_os = "linux")]
+    if let Ok(stat) = procfs::process::Process::myself().and_then(|process| process.stat()) {
+        return Some((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64);
+    }
+    None
+}
 
 /// The most files that a process is to have open: more than connections that it could serve.
 const FILES_MAX: u64 = 1 << 20;

@@ -36,8 +36,8 @@ const LONG_PATIENCE: Duration = Duration::from_millis(500);
 /// Between two looks whether all threads have ended.
 const END_POLL: Duration = Duration::from_millis(10);
 
-/// What the system makes of threads of long tasks: a tenth of the others' share of a processor that both want.
-const LONG_NICE: i32 = 10;
+/// The nice value of long tasks: a tenth of a normal thread's share of a contended core.
+pub(crate) const LONG_NICE: i32 = 10;
 
 /// How large each lane of a crew is.
 #[derive(Debug, Clone, Copy)]

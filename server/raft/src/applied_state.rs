@@ -5,10 +5,15 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use unum_catalog::State;
+use unum_common::background::{Background, Priority};
 
 use crate::health::progress::ProgressTable;
 use crate::pending_samples::PendingSamples;
 use crate::types::StoredMembership;
+
+/// The catalog size from which background jobs have low priority. Below it, a sample takes under 0.1 s of CPU time: too
+/// little to stall Raft, so low priority would only delay it on a busy host.
+const LOW_PRIORITY_BYTES_MIN: u64 = 8 * 1024 * 1024;
 
 /// The latest applied state, with change notifications.
 #[derive(Debug)]
@@ -19,6 +24,7 @@ pub(crate) struct AppliedState {
     membership: ArcSwap<StoredMembership>,
     progress: ProgressTable,
     samples: PendingSamples,
+    background: Background,
 }
 
 impl AppliedState {
@@ -34,6 +40,7 @@ impl AppliedState {
             membership: ArcSwap::from_pointee(membership),
             progress,
             samples: PendingSamples::default(),
+            background: Background::default(),
         }
     }
 
@@ -55,6 +62,12 @@ impl AppliedState {
     /// The applied samples that have not been written yet. A sample is queued before its state is published.
     pub(crate) fn samples(&self) -> &PendingSamples {
         &self.samples
+    }
+
+    /// The replica's background queue, with the priority for the catalog's current size.
+    pub(crate) fn background(&self) -> Background {
+        let is_large = self.state().bytes() >= LOW_PRIORITY_BYTES_MIN;
+        self.background.with_priority(if is_large { Priority::Low } else { Priority::Normal })
     }
 
     /// Returns once entry `index` is applied here.

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use unum_catalog::State;
+use unum_common::background::Background;
 use unum_common::fault_injection::{Bug, planted};
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Address, ClusterId, ReplicaId};
@@ -298,6 +299,11 @@ impl Group {
     /// The applied samples that the history writer has not finished.
     pub fn pending_samples(&self) -> &PendingSamples {
         self.newest.samples()
+    }
+
+    /// The queue for CPU-heavy jobs. Call this for each job, because the priority follows the catalog's size.
+    pub fn background(&self) -> Background {
+        self.newest.background()
     }
 
     /// The group as it is decided: a change has been made when the group would keep it without any of its members. Where this replica knows no

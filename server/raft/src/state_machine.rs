@@ -174,6 +174,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
             saved: self.saved.clone(),
             samples: self.newest.samples().clone(),
+            background: self.newest.background(),
             scratch: self.scratch.clone(),
         }
     }

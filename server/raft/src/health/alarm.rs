@@ -61,11 +61,13 @@ pub enum AlarmKind {
     ClockOffset,
     /// A member of the cluster that `unumd recover` replaced has made contact recently.
     OldClusterRunning,
+    /// A recent sample was still unwritten when the next one was due: the seconds that it had waited.
+    HistoryBehind,
 }
 
 impl AlarmKind {
     /// All of them.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -91,6 +93,7 @@ impl AlarmKind {
         Self::NotificationsDiffer,
         Self::ClockOffset,
         Self::OldClusterRunning,
+        Self::HistoryBehind,
     ];
 
     /// As SQL shows it, and `docs/MONITORING.md` has it.
@@ -121,6 +124,7 @@ impl AlarmKind {
             Self::NotificationsDiffer => "notifications_differ",
             Self::ClockOffset => "clock_offset",
             Self::OldClusterRunning => "old_cluster_running",
+            Self::HistoryBehind => "history_behind",
         }
     }
 
@@ -225,6 +229,11 @@ impl fmt::Display for Alarm {
                 f,
                 "the last {value} history samples were not written because the disk is nearly full or failing; free \
                  disk space or check the log"
+            ),
+            AlarmKind::HistoryBehind => write!(
+                f,
+                "a history sample was still unwritten after {value} s, so samples are late or skipped; give this \
+                 replica more CPU or a faster disk, or raise the sample interval"
             ),
             AlarmKind::HistoryIncomplete => write!(
                 f,

@@ -3,6 +3,7 @@
 //! Both thresholds count bytes as well as entries, because an entry ranges from a few bytes to half a megabyte.
 //! openraft's policies count only entries, so they are disabled and this loop triggers snapshots and purges.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,39 +18,51 @@ use crate::snapshot::log_pin::LogPins;
 use crate::snapshot::store::SavedSnapshot;
 use crate::state_machine::Raft;
 
-/// Between two looks. At 128 KiB an entry and a thousand entries a second this is a small part of the bounds.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the thresholds are checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A catalog of size is not written whole for every few megabytes of log: the log may be this many raft snapshots long. A start applies
-/// that much again.
-const SNAPSHOTS_OF_LOG: u64 = 2;
+/// The log may grow to this multiple of the snapshot's size, which limits the share of writes that snapshots cause.
+/// Startup replays that much log.
+const SNAPSHOTS_OF_LOG: u64 = 5;
 
-/// A catalog that has so many bytes less than half of what its raft snapshot has is written again: what was removed gives back its disk.
+/// Each snapshot is due at a random percentage of the thresholds. All replicas have the same log, and would otherwise
+/// build theirs at the same time. It never exceeds 100, because the settings bound the time until a purge is erased.
+const STAGGER_PERCENT: RangeInclusive<u64> = 80..=100;
+
+/// A snapshot is rebuilt to reclaim disk space when its state exceeds twice the current catalog by this much.
 const SHRUNK_BYTES: u64 = 1024 * 1024;
 
-/// The log grows so far while a raft snapshot is sent over a narrow link; then that one has to begin anew.
+/// The log that is retained for a snapshot transfer. Beyond it, the transfer restarts with a newer snapshot.
 const SENDING_LOG_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Entries stay in memory for this long at least, and twice as long at the most.
+/// Entries leave the cache after one to two of these periods.
 const WARM_FOR: Duration = Duration::from_secs(60);
 
-/// Entries that are purged at a time. Removing one takes the store up to a millisecond, and every push waits for the store.
+/// Entries that are purged in one step. Each takes the store up to a millisecond, during which pushes wait.
 const PURGE_ENTRIES_MAX: u64 = 16;
 
-/// Between two such steps: more than any load adds.
+/// The pause between purge steps.
 const PURGE_PAUSE: Duration = Duration::from_millis(10);
 
-/// The bounds.
+/// The thresholds of log compaction.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// A raft snapshot is built after so many entries …
+    /// The number of new entries that triggers a Raft snapshot.
     pub snapshot_entries: u64,
-    /// … or so many bytes of entries.
+    /// The size of new entries that triggers one, unless the snapshot is large.
     pub snapshot_bytes: u64,
-    /// Entries that stay in the log behind it, for followers that are a little late …
+    /// The maximum number of entries that are retained for lagging followers.
     pub kept_entries: u64,
-    /// … and their bytes.
+    /// Their maximum size.
     pub kept_bytes: u64,
+}
+
+impl Bounds {
+    /// The log since a snapshot of `encoded_bytes`, as a percentage of the nearer threshold.
+    fn percent_reached(&self, entries: u64, bytes: u64, encoded_bytes: u64) -> u64 {
+        let bytes_max = self.snapshot_bytes.max(SNAPSHOTS_OF_LOG * encoded_bytes);
+        (100 * entries / self.snapshot_entries.max(1)).max(100 * bytes / bytes_max.max(1))
+    }
 }
 
 /// openraft silently ignores a snapshot trigger during another build, so it is repeated after this time.
@@ -66,10 +79,11 @@ pub(crate) async fn run(
     // The applied index at the last trigger, and its time.
     let mut asked: Option<(u64, Instant)> = None;
     let mut cooled = Instant::now();
+    let mut due_percent = rand::random_range(STAGGER_PERCENT);
     loop {
         match std::mem::take(&mut purges_on) {
             true => tokio::time::sleep(PURGE_PAUSE).await,
-            false => ticker::next(LOOK_INTERVAL).await,
+            false => ticker::next(POLL_INTERVAL).await,
         }
         if cooled.elapsed() >= WARM_FOR {
             log.cool();
@@ -88,17 +102,16 @@ pub(crate) async fn run(
         let (encoded, had) =
             saved.newest().map_or((0, 0), |newest| (newest.content.bytes(), newest.content.state_bytes()));
         let has_shrunk = had > 2 * newest.state().bytes() + SHRUNK_BYTES;
-        let bytes_due = bounds.snapshot_bytes.max(SNAPSHOTS_OF_LOG * encoded);
-        let due = entries >= bounds.snapshot_entries || bytes >= bytes_due || has_shrunk;
-        // One that is sent would be for nothing if the log after it went, or a newer one took its place.
+        let due = bounds.percent_reached(entries, bytes, encoded) >= due_percent || has_shrunk;
+        // A transfer needs its snapshot and the log after it.
         if sending.oldest().is_some_and(|last| log.bytes_after(last) > SENDING_LOG_BYTES_MAX) {
             sending.give_up();
         }
         let sent = sending.oldest();
-        // While one is built another is not begun.
         let is_building = asked.is_some_and(|(index, at)| Some(index) > snapshot && at.elapsed() < TRIGGER_RETRY);
         if due && !is_building && sent.is_none() {
             asked = Some((applied, Instant::now()));
+            due_percent = rand::random_range(STAGGER_PERCENT);
             metrics::counter!("unum_raft_snapshots_asked_total").increment(1);
             if raft.trigger().snapshot().await.is_err() {
                 return;
@@ -113,6 +126,29 @@ pub(crate) async fn run(
             if raft.trigger().purge_log(step).await.is_err() {
                 return;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshots_are_staggered_within_the_documented_thresholds() {
+        let bounds = Bounds { snapshot_entries: 20_000, snapshot_bytes: 32 << 20, kept_entries: 0, kept_bytes: 0 };
+        for (entries, log_mib, snapshot_mib, may_be_due, must_be_due) in [
+            (15_999, 25, 1, false, false),
+            (16_000, 1, 1, true, false),
+            (20_000, 1, 100, true, true),
+            (1, 32, 1, true, true),
+            (1, 399, 100, false, false),
+            (1, 400, 100, true, false),
+            (1, 500, 100, true, true),
+        ] {
+            let percent = bounds.percent_reached(entries, log_mib << 20, snapshot_mib << 20);
+            let due = (percent >= *STAGGER_PERCENT.start(), percent >= *STAGGER_PERCENT.end());
+            assert_eq!(due, (may_be_due, must_be_due), "{entries} entries, {log_mib} MiB");
         }
     }
 }

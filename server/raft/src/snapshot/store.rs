@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::State;
+use unum_common::background::Background;
 use unum_common::fault_injection::{Bug, planted};
 use unum_storage::{Batch, Durability, Error, Store, Tree, format, keys};
 
@@ -26,6 +27,9 @@ const PIECE_BYTES: usize = 64 * 1024;
 
 /// How long saving a snapshot waits for the history samples that it covers.
 const SAMPLES_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long encoding waits for other background jobs. A hung history directory must not stop log compaction.
+const QUEUE_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Where a replica keeps its newest raft snapshot. Clones keep the same one.
 #[derive(Debug, Clone)]
@@ -104,10 +108,16 @@ impl SavedSnapshot {
 
     /// Removes the pieces of a slot from that one on. They go from the end, so that there is no gap if the power does before.
     async fn remove(&self, slot: u8, from: u32) -> Result<(), Error> {
-        let mut end = from;
-        while self.store.contains(Tree::Catalog, &keys::saved_piece(slot, end))? {
-            end += 1;
-        }
+        let store = self.store.clone();
+        // This reads a page of every piece from the disk.
+        let end = tokio::task::spawn_blocking(move || {
+            let mut end = from;
+            while store.contains(Tree::Catalog, &keys::saved_piece(slot, end))? {
+                end += 1;
+            }
+            Ok::<_, Error>(end)
+        });
+        let end = end.await.map_err(|e| Error::Io(format!("cannot list the chunks of a raft snapshot: {e}")))??;
         for number in (from..end).rev() {
             let mut batch = Batch::default();
             batch.remove(keys::saved_piece(slot, number));
@@ -139,13 +149,14 @@ fn read(store: &Store, saved: &Saved, scratch: &Path) -> Result<RaftSnapshot, Er
     Ok(RaftSnapshot { meta: saved.meta.clone(), content: Arc::new(content) })
 }
 
-/// Builds a raft snapshot of one state, on a thread that may take its time, and keeps it.
+/// Encodes a state in the background, and saves it as the latest Raft snapshot.
 #[derive(Debug)]
 pub(crate) struct Builder {
     pub(crate) state: State,
     pub(crate) meta: SnapshotMeta,
     pub(crate) saved: SavedSnapshot,
     pub(crate) samples: PendingSamples,
+    pub(crate) background: Background,
     pub(crate) scratch: PathBuf,
 }
 
@@ -156,7 +167,7 @@ impl openraft::RaftSnapshotBuilder<TypeConfig> for Builder {
         // Readers have newer ones by now: it goes as soon as it is written.
         let (state, scratch) = (std::mem::take(&mut self.state), self.scratch.clone());
         let revision = state.revision;
-        let content = tokio::task::spawn_blocking(move || Content::of(&state, &scratch));
+        let content = self.background.run_within(QUEUE_WAIT_MAX, move |_| Content::of(&state, &scratch));
         let content = content.await.map_err(io::Error::other)??;
         let snapshot = RaftSnapshot { meta: self.meta.clone(), content: Arc::new(content) };
         if tokio::time::timeout(SAMPLES_WAIT_MAX, self.samples.wait_through(revision)).await.is_err() {

@@ -391,6 +391,7 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::NotificationsDiffer, wire::alarm::Kind::NotificationsDiffer),
     (AlarmKind::ClockOffset, wire::alarm::Kind::ClockOffset),
     (AlarmKind::OldClusterRunning, wire::alarm::Kind::OldClusterRunning),
+    (AlarmKind::HistoryBehind, wire::alarm::Kind::HistoryBehind),
 ];
 
 impl From<Alarm> for wire::Alarm {
