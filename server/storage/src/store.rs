@@ -14,8 +14,8 @@ use crate::engine::{Anew, Engine, Error, Pairs, Tree};
 use crate::write_latency::WriteLatency;
 use crate::{Batch, record};
 
-/// Writes that wait for the thread. Raft has a few appends and applies in flight; more means that the disk is
-/// slower than the callers, who then wait.
+/// The capacity of the write queue. Raft has only a few writes in flight, so a full queue means that the disk is too
+/// slow, and callers then wait.
 const QUEUED_WRITES_MAX: usize = 256;
 
 /// Writes that share one sync.
@@ -25,13 +25,13 @@ const WRITES_PER_SYNC_MAX: usize = 64;
 /// flushing the drive's cache, so a long unsynced run could overwrite the only durable copy of a relocated page.
 const UNSYNCED_BYTES_MAX: usize = 256 * 1024;
 
-/// Bytes that are copied between two rounds, while the store is written anew: writes wait for so much.
+/// The minimum size of a defragmentation step. Steps run between group commits and delay queued writes.
 const COPIED_BYTES: usize = 64 * 1024;
 
-/// A round of writes that takes longer is told in the log. Stalls of less are no news.
+/// Group commits that take at least this long are logged.
 const SLOW_ROUND: Duration = Duration::from_millis(500);
 
-/// Called on the writer thread when the write is as durable as was asked; must be quick.
+/// Called on the writer thread when a write reaches the requested durability or fails. Must not block.
 type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
 struct Job {
@@ -41,16 +41,17 @@ struct Job {
     done: Done,
 }
 
-/// What a write waits for, and what is said about it outside the store.
+/// When a write is synced, and how it moves the high-water mark. The mark must never be ahead of the durable data, so
+/// it is raised after a write and lowered before one.
 #[derive(Debug)]
 pub enum Durability {
-    /// Nothing: it is durable with the next write that is synced.
+    /// Do not wait for a sync. The write becomes durable with the next one.
     Later,
-    /// It is on the medium.
+    /// Sync before acknowledging.
     Synced,
-    /// It is on the medium; then the high-water mark is raised to this.
+    /// Sync, then raise the high-water mark to this value.
     Raising(Vec<u8>),
-    /// The high-water mark is lowered to this, on the medium, before the write takes something away.
+    /// Durably lower the high-water mark to this value, then write and sync. For writes that remove data.
     Lowering(Vec<u8>),
 }
 
@@ -69,11 +70,11 @@ struct Writer {
     shared: Arc<Shared>,
 }
 
-/// What the thread and its handles know of each other besides.
+/// State shared between the writer thread and its handles.
 #[derive(Debug)]
 struct Shared {
     pace: WriteLatency,
-    /// Who waits until the store is written anew.
+    /// Callers waiting for defragmentation to finish.
     anew: Mutex<Vec<oneshot::Sender<bool>>>,
 }
 
@@ -82,19 +83,19 @@ impl Shared {
         self.anew.lock()
     }
 
-    /// Writes the store anew for a while, if somebody wants that; whether it goes on.
+    /// Runs one defragmentation step if requested. Returns whether more steps are needed.
     fn write_anew(&self, engine: &dyn Engine, written: usize) -> Result<bool, Error> {
         if self.anew().is_empty() {
             return Ok(false);
         }
-        // More than is written meanwhile, or it would never end.
+        // Copy faster than new data arrives, or the copy would never finish.
         let is_done = match engine.write_anew(COPIED_BYTES.max(2 * written))? {
             Anew::GoesOn => return Ok(true),
             Anew::Done => true,
             Anew::GivenUp => false,
         };
         for waits in self.anew().drain(..) {
-            // Who has gone away need not know.
+            // The caller may have been cancelled.
             let _ = waits.send(is_done);
         }
         Ok(false)
@@ -131,11 +132,11 @@ impl Store {
         self.submit(tree, batch, Durability::Later, Box::new(log_failure)).await
     }
 
-    /// Writes, and returns when the write is as durable as that.
+    /// Writes a batch and waits for the requested durability.
     pub async fn write_as(&self, tree: Tree, batch: Batch, durability: Durability) -> Result<(), Error> {
         let (done, answer) = oneshot::channel();
         let done: Done = Box::new(move |result| {
-            // A caller that has gone away needs no answer.
+            // The caller may have been cancelled.
             let _ = done.send(result);
         });
         self.submit(tree, batch, durability, done).await?;
@@ -148,32 +149,32 @@ impl Store {
         jobs.send(Job { tree, batch, durability, done }).await.map_err(|_| stopped())
     }
 
-    /// Everything that was written before is on the medium, the high-water mark too.
+    /// Syncs all earlier writes and the high-water mark.
     pub async fn close(&self) -> Result<(), Error> {
         self.write_as(Tree::Meta, Batch::default(), Durability::Synced).await?;
         self.engine.sync_high_water()
     }
 
-    /// Writes all that is there anew, between other writes, and gives back what the old store took of the disk. False when that was given up.
+    /// Defragments the store to reclaim disk space, while writes continue. Returns false if the attempt was abandoned.
     pub async fn write_anew(&self) -> Result<bool, Error> {
         let (done, answer) = oneshot::channel();
         self.writer.shared.anew().push(done);
-        // The thread may wait for something to write.
+        // Wake the writer thread with an empty write.
         self.write(Tree::Meta, Batch::default()).await?;
         answer.await.map_err(|_| stopped())
     }
 
-    /// What it takes of the disk. May wait for the disk.
+    /// The disk space in use. May block on I/O.
     pub fn disk_bytes(&self) -> u64 {
         self.engine.disk_bytes()
     }
 
-    /// The longest round of writes since this was asked last; none if there was none.
+    /// The duration of the longest group commit since the previous call, if there was one.
     pub fn longest_round(&self) -> Option<Duration> {
         self.writer.shared.pace.look()
     }
 
-    /// Writes a high-water mark, on the medium when it returns.
+    /// Writes and syncs the high-water mark.
     pub fn set_high_water(&self, mark: &[u8]) -> Result<(), Error> {
         self.engine.set_high_water(mark, true)
     }
@@ -193,7 +194,7 @@ impl Store {
         Ok(true)
     }
 
-    /// The record of a key. Sees every write whose completion was seen.
+    /// Reads a record. All acknowledged writes are visible.
     pub fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let parts = self.engine.scan(tree, &record::part_key(key, 0), &record::end_key(key))?;
         Ok(record::join(parts)?.pop().map(|(_, value)| value))
@@ -255,14 +256,14 @@ fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
         }
         (written_bytes, unsynced_bytes) = (round.bytes, round.unsynced_bytes);
         if failed.is_some() {
-            // Nobody is to wait for what will not be.
+            // Fail the callers waiting for defragmentation, which can no longer finish.
             shared.anew().clear();
         }
         shared.pace.end();
     }
 }
 
-/// Takes what there is to write; waits until there is something, if it is told to. False when there will never be.
+/// Moves queued jobs to `pending`, blocking for the first if `waits`. Returns false once the queue is closed and empty.
 fn next(jobs: &mut mpsc::Receiver<Job>, pending: &mut Vec<Job>, waits: bool) -> bool {
     if waits {
         return jobs.blocking_recv_many(pending, WRITES_PER_SYNC_MAX) > 0;
@@ -277,7 +278,7 @@ fn next(jobs: &mut mpsc::Receiver<Job>, pending: &mut Vec<Job>, waits: bool) -> 
     true
 }
 
-/// What a round of writes took, and a word in the log when everybody waits for it.
+/// Records the latency of a group commit, and warns if it was slow.
 fn measure(write: Duration, sync: Duration, writes: usize) {
     metrics::histogram!("unum_storage_write_seconds").record(write);
     metrics::histogram!("unum_storage_sync_seconds").record(sync);
@@ -287,12 +288,12 @@ fn measure(write: Duration, sync: Duration, writes: usize) {
     }
 }
 
-/// Writes that share one sync.
+/// One group commit: writes that share a sync.
 struct Round<'a> {
     engine: &'a dyn Engine,
     unsynced: bool,
     mark: Option<Vec<u8>>,
-    /// What it wrote.
+    /// Bytes written in this round.
     bytes: usize,
     /// Bytes written or freed since the last sync, including in earlier rounds.
     unsynced_bytes: usize,
@@ -308,7 +309,7 @@ impl Round<'_> {
                 self.mark = Some(mark);
             }
             Durability::Lowering(mark) => {
-                // It must not speak of what is not on the medium yet.
+                // Sync first: even the lowered mark may cover earlier writes that are not durable yet.
                 self.engine.sync()?;
                 self.engine.set_high_water(&mark, true)?;
                 self.unsynced = true;
@@ -353,7 +354,7 @@ mod tests {
     enum Step {
         Put(u8, usize),
         RemoveRange(u8, u8),
-        /// While the others go on.
+        /// Defragments concurrently with the following steps.
         WriteAnew,
     }
 
@@ -366,7 +367,7 @@ mod tests {
         proptest::collection::vec(proptest::collection::vec(step, 1..5), 1..12)
     }
 
-    /// Some begin with all of another: `writer_1` and `writer_13` are two nodes.
+    /// Some keys are prefixes of others, like the node names `writer_1` and `writer_13`.
     const KEYS: [&[u8]; 8] = [b"k", b"k ", b"k0", b"k1", b"k10", b"k13", b"k1~", b"l"];
 
     fn key(k: u8) -> Vec<u8> {
@@ -425,7 +426,7 @@ mod tests {
     #[tokio::test]
     async fn sled_opens_again_with_what_was_synced() {
         let dir = tempfile::tempdir().unwrap();
-        // Often enough to meet the moment in which sled still holds its lock.
+        // Repeat to hit the race in which sled still holds its lock.
         for round in 0..40u8 {
             let store = Store::start(Arc::new(SledEngine::open(dir.path()).unwrap())).unwrap();
             let before = round.checked_sub(1).map(|r| vec![r; 9_000]);

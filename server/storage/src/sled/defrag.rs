@@ -8,17 +8,17 @@ use std::path::PathBuf;
 use super::db::SledDb;
 use crate::engine::{Error, Pairs, Tree, Write};
 
-/// In this order.
+/// The order in which trees are copied.
 const TREES: [Tree; 3] = [Tree::Log, Tree::Catalog, Tree::Meta];
 
-/// Bytes between two syncs: the last one, for which all wait, has little left to do.
+/// Syncing this often keeps the final sync short, which matters because it blocks all writes.
 const UNSYNCED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A store that does not have all yet.
+/// The replacement store and the progress of the copy.
 #[derive(Debug)]
 pub(super) struct Defragmenter {
     pub opened: SledDb,
-    /// The tree that is copied, by its place in [`TREES`], and the last key that was: all up to there is here.
+    /// The cursor: an index into [`TREES`], and the last key copied from that tree.
     at: (usize, Option<Vec<u8>>),
     unsynced_bytes: usize,
 }
@@ -34,19 +34,19 @@ impl Defragmenter {
         place < *at || (place == *at && last.as_deref().is_some_and(|last| key <= last))
     }
 
-    /// What was written to the store in use.
+    /// Mirrors those writes to the active store whose keys the cursor has already passed.
     pub(super) fn follow(&self, tree: Tree, writes: &[Write]) -> Result<(), Error> {
         let here: Vec<_> = writes.iter().filter(|(key, _)| self.has(tree, key)).cloned().collect();
         if here.is_empty() { Ok(()) } else { self.opened.write(tree, here) }
     }
 
-    /// What comes next of the store in use; none when it has all.
+    /// Reads the next pairs to copy. Returns `None` once all trees are copied.
     pub(super) fn wants(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
         let (at, last) = &self.at;
         TREES.get(*at).map(|tree| from.after(*tree, last.as_deref(), bytes)).transpose()
     }
 
-    /// Takes that.
+    /// Writes the pairs from `wants` and advances the cursor. An empty list moves it to the next tree.
     pub(super) fn take(&mut self, pairs: Pairs) -> Result<(), Error> {
         let (at, _) = self.at;
         let Some((last, _)) = pairs.last() else {

@@ -24,34 +24,34 @@ use self::defrag::Defragmenter;
 use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
 use crate::high_water::HighWaterFile;
 
-/// Between two looks whether anybody still reads a store that was replaced.
+/// How often to check whether a replaced store still has readers.
 const READ_POLL: Duration = Duration::from_millis(5);
 
 /// Trees in a directory.
 #[derive(Debug)]
 pub struct SledEngine {
     dir: PathBuf,
-    /// What is read and written.
+    /// The active store.
     current: ArcSwap<SledDb>,
-    /// What will take its place.
+    /// The replacement that defragmentation is building.
     successor: Mutex<Next>,
     high_water: HighWaterFile,
 }
 
-/// The store that is written anew.
+/// The state of defragmentation.
 #[derive(Debug, Default)]
 enum Next {
-    /// There is none.
+    /// Not running.
     #[default]
     None,
-    /// It does not have all yet.
+    /// Copying is in progress.
     Copied(Box<Defragmenter>),
-    /// It was given up, and nobody has heard so.
+    /// A mirrored write failed. The next step reports the failure.
     GivenUp,
 }
 
 impl SledEngine {
-    /// Whether a directory has no store yet, whatever else is in it: a file system has its own.
+    /// Whether `dir` has no store yet. Ignores other entries, such as `lost+found`.
     pub fn is_new(dir: &Path) -> Result<bool, Error> {
         current::is_none(dir)
     }
@@ -67,11 +67,11 @@ impl SledEngine {
     }
 
     fn successor(&self) -> MutexGuard<'_, Next> {
-        // One that a panic left behind is given up at the next start.
+        // If a panic interrupts a copy, the next startup deletes it.
         self.successor.lock()
     }
 
-    /// Copies some more; whether something is left. What goes wrong there is no loss.
+    /// Copies about `bytes` and returns whether more remains. A failure leaves the active store intact.
     fn copy(&self, new: &mut Defragmenter, bytes: usize) -> Result<bool, Error> {
         if let Some(pairs) = new.wants(&self.current.load(), bytes)? {
             return new.take(pairs).map(|()| true);
@@ -83,7 +83,7 @@ impl SledEngine {
     }
 }
 
-/// Removes a store, as soon as nobody reads it any more.
+/// Deletes a store in the background once its last reader has finished.
 fn remove(mut store: Arc<SledDb>) {
     let remove = move || loop {
         match Arc::try_unwrap(store) {
@@ -92,7 +92,7 @@ fn remove(mut store: Arc<SledDb>) {
         }
         std::thread::sleep(READ_POLL);
     };
-    // The next start removes what is left.
+    // If this fails, the next startup deletes the store.
     let removing = std::thread::Builder::new().name("unum-old-store".into()).spawn(move || {
         if let Err(error) = remove() {
             tracing::warn!(%error, "cannot remove an obsolete store after compaction");
@@ -152,7 +152,8 @@ impl Engine for SledEngine {
                 Ok(Anew::GoesOn)
             }
             Ok(false) => {
-                // If this fails it is not known which one a start will find. Both have the same now, but not after the next write.
+                // A failure here is fatal: a restart could pick either store, and the next write would make them
+                // differ.
                 current::take_over(&self.dir)?;
                 remove(self.current.swap(Arc::new(new.opened)));
                 Ok(Anew::Done)
