@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sled_opens_again_with_what_was_synced() {
+    async fn synced_writes_survive_reopening() {
         let dir = tempfile::tempdir().unwrap();
         // Repeat to hit the race in which sled still holds its lock.
         for round in 0..40u8 {

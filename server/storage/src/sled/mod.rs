@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_half_made_snapshot_is_removed_before_it_is_taken_for_the_newest() {
+    fn open_removes_incomplete_page_table_snapshots() {
         let dir = tempfile::tempdir().unwrap();
         let write = |engine: &SledEngine, value: &[u8]| {
             engine.write(Tree::Meta, vec![(b"k".to_vec(), Some(value.to_vec()))]).unwrap();
