@@ -43,38 +43,38 @@ use crate::transport::roster::Roster;
 use crate::transport::{Channels, Network, PeerClient, Peers, roster};
 use crate::types::{Metrics, ReadIndex};
 
-/// How a replica takes part. The defaults stand in `config`.
+/// A replica's Raft options. The server's `config` module has the defaults.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The first voters with their addresses, where this replica founded the group; none where another one did.
+    /// The initial voters and their addresses if this replica bootstrapped the cluster, otherwise empty.
     pub founders: BTreeMap<ReplicaId, String>,
-    /// Its times.
+    /// Heartbeat and election timing.
     pub timing: Timing,
-    /// When a raft snapshot is built, and how much log stays behind it.
+    /// When to build a Raft snapshot, and how much log to retain.
     pub compaction: Tunable<compaction::Bounds>,
-    /// Where files are that nobody needs after the process: raft snapshots.
+    /// The directory for temporary Raft snapshot files.
     pub scratch: PathBuf,
-    /// Its own address as the others reach it, if it is to be told to the group.
+    /// The address to announce to peers, if any.
     pub advertise: Option<Address>,
-    /// Where its directory is, if it was copied there.
+    /// The data directory's new file system identity, if it is a copy.
     pub copied_to: Option<Place>,
-    /// What replicas show each other, if they do.
+    /// The certificates for mutual TLS between replicas, if enabled.
     pub certificates: Option<Certificates>,
-    /// The members as far as it was told of them. They count until its own log names some.
+    /// The members learned when joining or bootstrapping, used until the log has a membership.
     pub told_of: Vec<roster::Member>,
 }
 
 /// See [`Group::silent_after`].
 const SILENT_AFTER: Duration = Duration::from_secs(3);
 
-/// Raft's times. The same on all replicas.
+/// Heartbeat and election timing. Must be the same on all replicas.
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
-    /// Between two heartbeats of the leader.
+    /// The interval between the leader's heartbeats.
     pub heartbeat_interval: Duration,
-    /// A follower stands for election this long after its leader's lease at the earliest …
+    /// The minimum time that a follower waits after the leader's lease expires before it campaigns.
     pub election_timeout_min: Duration,
-    /// … and this long at the latest. It is the length of the lease, too.
+    /// The maximum of that wait, and also the duration of the leader's lease.
     pub election_timeout_max: Duration,
 }
 
@@ -86,20 +86,20 @@ impl Options {
             heartbeat_interval: ms(self.timing.heartbeat_interval),
             election_timeout_min: ms(self.timing.election_timeout_min),
             election_timeout_max: ms(self.timing.election_timeout_max),
-            // `compaction` asks for both.
+            // `compaction` triggers both snapshots and purges.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             // Without pre-vote a replica that comes back from a partition deposes a healthy leader.
             enable_pre_vote: Some(true),
-            // Without the probe a leader that lost its majority keeps the others from electing one. Lease and longest
-            // election are the least that openraft allows.
+            // Without the probe, a leader that lost its quorum prevents a new election. openraft's minimum is the lease
+            // plus the maximum election timeout.
             quorum_loss_probe_interval: Some(2 * ms(self.timing.election_timeout_max)),
-            // A leader that led on after a restart could have acknowledged more than what it finds applied, and answer
-            // reads without it: docs/design/raft.md.
+            // A leader that resumed its term after a restart could serve reads that miss writes it had acknowledged.
+            // See docs/design/raft.md.
             enable_leader_restore: Some(false),
-            // Else `come_back` lets it, when it knows what this replica had.
+            // Otherwise `come_back` enables elections after checking for a rolled-back data directory.
             enable_elect: founds,
-            // A directory from the past lacks what its replica had: it gets that again, and votes as if it were there.
+            // A rolled-back follower has lost acknowledged entries. Resend them; `VoteGuard` keeps its votes safe.
             allow_log_reversion: Some(true),
             ..openraft::Config::default()
         };
@@ -107,10 +107,10 @@ impl Options {
     }
 }
 
-/// The loops that have to be run for a group, by name. Each runs as long as the replica.
+/// Named background tasks that the caller must run for the lifetime of the replica.
 pub type Tasks = Vec<(&'static str, futures::future::BoxFuture<'static, ()>)>;
 
-/// Where readers find the newest state that this replica applied.
+/// A handle for reading this replica's latest applied state.
 #[derive(Debug, Clone)]
 pub struct StateReader(Arc<AppliedState>);
 
@@ -125,7 +125,7 @@ impl StateReader {
 #[derive(Clone)]
 pub struct Group {
     identity: Identity,
-    /// A leader that no majority acknowledged for longer than this counts as one without a quorum.
+    /// A leader is considered to have lost its quorum after this long without acknowledgement.
     pub(super) quorum_within: Duration,
     pub(super) raft: Raft,
     pub(super) peers: Peers,
@@ -143,7 +143,7 @@ pub struct Group {
     pub(super) advertise: Arc<Mutex<Option<Address>>>,
     pub(super) alarms: Alarms,
     pub(super) room: Capacity,
-    /// A member's address is being changed.
+    /// Allows one automatic address update at a time.
     pub(super) moves: Arc<Semaphore>,
     inbound: Inbound,
 }
@@ -175,13 +175,13 @@ impl Group {
             sending.clone(),
             logged_terms.clone(),
         );
-        // Who founds the group has nothing that others could remember.
+        // A replica that is bootstrapping the cluster has no earlier state to lose.
         let founds = !options.founders.is_empty() && log_store.is_new();
         let config = Arc::new(options.raft_config(cluster_id, founds)?);
         let raft = Raft::new(replica, config, network, log_store, state_machine)
             .await
             .map_err(|e| StartError::Raft(e.to_string()))?;
-        // Raft answers when it knows its members.
+        // This also waits until Raft has loaded its membership.
         let is_initialized = raft.is_initialized().await.map_err(|e| StartError::Raft(e.to_string()))?;
         if !is_initialized && !options.founders.is_empty() {
             initialize(&raft, &options.founders).await?;
@@ -254,7 +254,7 @@ impl Group {
         self.identity.replica
     }
 
-    /// The cluster that it is in.
+    /// The id of this replica's cluster.
     pub fn cluster_id(&self) -> ClusterId {
         self.identity.cluster_id
     }
@@ -264,12 +264,12 @@ impl Group {
         &self.inbound
     }
 
-    /// The link to other replicas, whoever leads first of all.
+    /// The client for RPCs to other replicas.
     pub fn peer_client(&self) -> &PeerClient {
         &self.peer_client
     }
 
-    /// The first log entry that is kept, or will be.
+    /// The first log index that has not been purged.
     pub fn first_log(&self) -> u64 {
         self.raft.metrics().borrow_watched().purged.map_or(0, |purged| purged.index() + 1)
     }
@@ -279,14 +279,14 @@ impl Group {
         self.log.bytes()
     }
 
-    /// Bytes that it needs of its store: of the log entries that are kept, and of two raft snapshots, for the next one is written beside the
-    /// newest. None while one is written.
+    /// The storage needed for the retained log and two Raft snapshots, because the next snapshot is written before the
+    /// current one is deleted. Returns `None` while a snapshot is being written.
     pub fn needed_bytes(&self) -> Option<u64> {
         let snapshot = self.saved.newest().map_or(0, |newest| newest.content.bytes());
         (!self.saved.is_written()).then(|| self.log.bytes() + 2 * snapshot)
     }
 
-    /// Bytes of the entries after one of the log, and the last one.
+    /// Returns the size in bytes of the entries after `index`, and the last log index.
     pub fn logged_after(&self, index: u64) -> (u64, u64) {
         (self.log.bytes_after(index), self.log.end().saturating_sub(1))
     }
@@ -306,8 +306,8 @@ impl Group {
         self.newest.background()
     }
 
-    /// The group as it is decided: a change has been made when the group would keep it without any of its members. Where this replica knows no
-    /// leader, as its log has it.
+    /// The committed membership, so a change shows only once it would survive the loss of a member. Falls back to the
+    /// latest membership in the log if no leader is known.
     pub fn members(&self) -> Members {
         let (progress, leader) = (self.all_progress(), self.heard_leader());
         let metrics = self.raft.metrics();
@@ -322,7 +322,7 @@ impl Group {
         }
     }
 
-    /// The group as it will be when all that is in this replica's log is decided.
+    /// The latest membership in the log, which may be uncommitted.
     pub(super) fn members_to_be(&self) -> Members {
         let progress = self.all_progress();
         let metrics = self.raft.metrics();
@@ -343,12 +343,12 @@ impl Group {
         self.roster.votes(replica).is_some()
     }
 
-    /// Whether a replica was a member, and is none any more. Only a leader's log is sure to have whoever came last.
+    /// Whether `replica` is a former member. Reliable only on the leader; other logs may lack recent additions.
     pub fn has_left(&self, replica: ReplicaId) -> bool {
         self.peers.knows(replica) && !self.is_member(replica)
     }
 
-    /// An operator's endpoint says that these are members: they may speak to this replica, whatever its log knows.
+    /// Accepts messages from `members`, learned from an operator-specified endpoint, even if the log lacks them.
     pub fn told_of(&self, members: Vec<roster::Member>) {
         for member in &members {
             self.channels.hinted(member.to());
@@ -361,7 +361,7 @@ impl Group {
         self.raft.metrics().borrow_watched().state == ServerState::Leader
     }
 
-    /// An error for what only the leader does, if this replica does not lead.
+    /// Fails with `NotLeader` unless this replica is the leader.
     pub fn must_lead(&self) -> Result<(), ProposeError> {
         match self.leads() {
             true => Ok(()),
@@ -369,12 +369,12 @@ impl Group {
         }
     }
 
-    /// What a replica that does not lead says to what only the leader does.
+    /// The `NotLeader` error, with the current leader as a hint.
     pub fn not_leader(&self) -> ProposeError {
         ProposeError::NotLeader { replica: self.replica(), leader: self.leader().map(|leader| leader.replica) }
     }
 
-    /// Waits until `look` finds something in Raft's metrics; none when the time is over, or Raft has ended.
+    /// Waits until `look` returns a value for Raft's metrics. Returns `None` on timeout or if Raft has stopped.
     pub(super) async fn wait_for<T>(&self, time: Duration, look: impl Fn(&Metrics) -> Option<T>) -> Option<T> {
         let mut metrics = self.raft.metrics();
         let found = async {
@@ -388,18 +388,18 @@ impl Group {
         tokio::time::timeout(time, found).await.ok().flatten()
     }
 
-    /// Returns when this replica knows a leader other than that one. It may not: whoever waits has a deadline.
+    /// Waits for a leader other than `than`. May never return, so the caller needs a deadline.
     pub async fn another_leads(&self, than: ReplicaId) {
         let mut leaders = self.raft.server_metrics();
         while leaders.borrow_and_update().current_leader.is_none_or(|leader| leader == than) {
             if leaders.changed().await.is_err() {
-                // Raft has ended: nobody leads any more.
+                // Raft has stopped, so no new leader will be reported.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Who leads, if he can be heard: Raft remembers the last one for as long as it elects no other.
+    /// The leader, if it was recently in contact. Raft itself reports the last leader until another is elected.
     pub fn heard_leader(&self) -> Option<ReplicaId> {
         let leader = self.leader()?.replica;
         let is_heard = match leader == self.replica() {
@@ -409,18 +409,18 @@ impl Group {
         is_heard.then_some(leader)
     }
 
-    /// Who says nothing for this time is not heard: many heartbeats, and longer than a pause.
+    /// The time without contact after which a peer is unreachable. It spans many heartbeats to tolerate pauses.
     pub(super) fn silent_after(&self) -> Duration {
         SILENT_AFTER.max(2 * self.quorum_within)
     }
 
-    /// Who leads and where, as far as this replica knows.
+    /// The last known leader and its address.
     pub fn leader(&self) -> Option<Leader> {
         read_index::leader(&self.raft.metrics().borrow_watched())
     }
 
-    /// Where what only the leader does has to go. Asked once for one decision: who leads can change between two looks, and
-    /// a replica must not hand something on to itself.
+    /// Where to send a leader-only request. Call it once per request: the leader can change between calls, and a
+    /// replica must not forward to itself.
     pub fn route(&self) -> Route {
         match self.leader() {
             Some(leader) if leader.replica == self.replica() => Route::Here,
@@ -429,7 +429,7 @@ impl Group {
         }
     }
 
-    /// The state that a linearizable read beginning now may use: everything acknowledged before is in it.
+    /// Returns a state for a linearizable read: it includes every write acknowledged before this call.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<Arc<State>, BarrierError> {
         if planted(Bug::SkipBarrier) {
             return Ok(self.newest.state());
@@ -439,8 +439,8 @@ impl Group {
         self.wait_for_revision(index, deadline).await
     }
 
-    /// A state that has everything that was acknowledged longer than `staleness` ago: one that a recent round vouches
-    /// for, or one behind a new round.
+    /// Returns a state that includes every write acknowledged more than `staleness` ago. Reuses the last ReadIndex
+    /// round if it is recent enough.
     pub async fn read_bounded(&self, staleness: Duration, deadline: Instant) -> Result<Arc<State>, BarrierError> {
         let state = self.read_stale()?;
         match self.barrier.last_round() {
@@ -449,7 +449,7 @@ impl Group {
         }
     }
 
-    /// The newest state here, however old it is: one that the group has had.
+    /// Returns the local state, however stale. Fails if this replica's log has diverged from the cluster's.
     pub fn read_stale(&self) -> Result<Arc<State>, BarrierError> {
         self.must_be_of_the_group()?;
         Ok(self.newest.state())
@@ -473,13 +473,13 @@ impl Group {
         })
     }
 
-    /// Changes whenever something else is wanted of the configuration of some node.
+    /// Signals changes to any node's desired configuration.
     pub fn config_updates(&self) -> watch::Receiver<()> {
         self.newest.config_updates()
     }
 
-    /// On the leader: the index that a reader at replica `asker`, whose stored vote was of `term` when it asked, must have
-    /// applied. A majority confirms it.
+    /// On the leader: returns the read index for replica `asker`, whose stored vote has `term`. Skips the quorum round
+    /// trip if the two replicas form a quorum.
     pub async fn read_index_for(&self, asker: ReplicaId, term: Option<u64>) -> Result<ReadIndex, ProposeError> {
         let confirmed = match term {
             Some(term) => follower_fast_path::read_index(&self.raft, self.replica(), asker, term).await,
@@ -493,7 +493,7 @@ impl Group {
         }
     }
 
-    /// On the leader: the index that a reader elsewhere must have applied, confirmed with a majority.
+    /// On the leader: confirms leadership with a quorum and returns the read index.
     pub async fn confirm_read_index(&self) -> Result<ReadIndex, ProposeError> {
         let linearizer =
             cancel_safe::call(&self.raft, |raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await });
@@ -506,7 +506,7 @@ impl Group {
         Ok((*linearizer.read_log_id().log_id()).into())
     }
 
-    /// Whether this replica leads and a majority has said so within the longest election.
+    /// Whether this replica is the leader and a quorum acknowledged it within two election timeouts.
     pub fn leads_with_majority(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -521,8 +521,7 @@ impl Group {
         matches!(tokio::time::timeout(time, self.raft.is_initialized()).await, Ok(Ok(_)))
     }
 
-    /// Returns when Raft has stopped by itself, or the group does not want this replica, with why: the process must
-    /// not go on.
+    /// Waits until Raft fails or this replica is evicted, and returns the cause. The process must then exit.
     pub async fn failed(&self) -> Failure {
         tokio::select! {
             why = self.raft_stopped() => Failure::Raft(why),
@@ -531,7 +530,7 @@ impl Group {
     }
 
     async fn raft_stopped(&self) -> String {
-        // These change with the leader only, where the others do at each message; all end with Raft's task.
+        // Server metrics change rarely, unlike the full metrics. Both channels close when Raft's task exits.
         let mut leaders = self.raft.server_metrics();
         while leaders.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
@@ -548,7 +547,7 @@ impl Group {
     }
 }
 
-/// Opens what the store holds, on a thread of its own: it reads everything, and sled may panic over a broken file.
+/// Loads and verifies the store on a blocking thread, which also contains a sled panic on a damaged file.
 pub(super) async fn open(
     me: ReplicaId,
     own_store: StoreId,
@@ -570,7 +569,7 @@ pub(super) async fn open(
     Ok(opened.map_err(|e| unum_storage::Error::Corrupt(format!("cannot read the store: {e}")))??)
 }
 
-/// Makes the group on the first start after it was founded.
+/// Writes the initial membership on the first start after bootstrap.
 async fn initialize(raft: &Raft, members: &BTreeMap<ReplicaId, String>) -> Result<(), StartError> {
     let nodes: BTreeMap<ReplicaId, BasicNode> =
         members.iter().map(|(id, addr)| (*id, BasicNode { addr: addr.clone() })).collect();

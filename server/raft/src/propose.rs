@@ -40,7 +40,7 @@ impl Group {
         }
     }
 
-    /// On the leader: takes a command that another replica was asked, at this replica's clock; returns the outcome's bytes.
+    /// On the leader: stamps a forwarded command with the local time, commits it and returns the encoded outcome.
     pub async fn propose_encoded(&self, command: &[u8]) -> Result<Vec<u8>, ProposeError> {
         self.must_lead()?;
         let command = Command::decode(command).map_err(|e| ProposeError::Refused(e.to_string()))?;

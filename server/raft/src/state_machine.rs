@@ -29,16 +29,16 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     store: Store,
-    /// Whose wanted settings the next start needs before it has applied anything.
+    /// This replica's node. Its desired settings are stored separately, because startup needs them before replay.
     own_node: NodeKey,
-    /// The revision of which they are written: a start applies older ones again.
+    /// The revision of the stored settings, which keeps log replay from overwriting them with older ones.
     wanted_at: u64,
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
     newest: Arc<AppliedState>,
     saved: SavedSnapshot,
-    /// Where the files of raft snapshots are.
+    /// The directory for temporary snapshot files.
     scratch: PathBuf,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct StateMachine {
 const ENTRIES_PER_RUN_MAX: usize = 64;
 
 impl StateMachine {
-    /// The state of the raft snapshot that the store of this replica has. Files of raft snapshots are in `scratch`.
+    /// Restores the state from the stored Raft snapshot, if any. Temporary snapshot files go in `scratch`.
     pub(crate) fn open(me: ReplicaId, store: Store, scratch: PathBuf) -> Result<Self, unum_storage::Error> {
         let saved = SavedSnapshot::open(store.clone(), &scratch)?;
         let (state, SnapshotMeta { last_log_id: applied, last_membership: membership }) = match saved.newest() {
@@ -61,7 +61,6 @@ impl StateMachine {
         Ok(Self { store, own_node, wanted_at, state, applied, membership, newest, saved, scratch })
     }
 
-    /// Where the newest raft snapshot is kept.
     pub(crate) fn saved(&self) -> SavedSnapshot {
         self.saved.clone()
     }
@@ -71,12 +70,11 @@ impl StateMachine {
         self.applied
     }
 
-    /// Where readers find the newest state.
     pub(crate) fn newest(&self) -> Arc<AppliedState> {
         Arc::clone(&self.newest)
     }
 
-    /// Says what came of the entry, and whether something else is wanted of some node's configuration.
+    /// Applies one entry. Returns its outcome, and whether any node's desired configuration changed.
     fn apply_payload(
         &mut self,
         log_id: LogId,
@@ -107,7 +105,7 @@ impl StateMachine {
         Ok(Default::default())
     }
 
-    /// Writes what is wanted of this replica's own settings: queued when it returns, and before all that is written after.
+    /// Queues a write of this replica's desired settings. It becomes durable with the next sync.
     async fn write_wanted(&mut self) -> io::Result<()> {
         let revision = self.state.revision;
         if revision <= self.wanted_at {
@@ -120,7 +118,7 @@ impl StateMachine {
     }
 }
 
-/// What was wanted of this replica's own settings when it last ran.
+/// This replica's desired settings, as stored when it last ran.
 pub fn wanted_settings(store: &Store) -> Result<Vec<(String, String)>, unum_storage::Error> {
     read_wanted(store).map(|wanted| wanted.settings)
 }
@@ -161,7 +159,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 responder.send(reply);
             }
             if is_full {
-                // A start applies thousands.
+                // Let other tasks run: startup replays thousands of entries.
                 tokio::task::yield_now().await;
             }
         }
@@ -190,12 +188,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.membership = meta.last_membership.clone();
         self.newest.decided(self.membership.clone());
         self.state = state;
-        // Before what is synced: a start has it with the raft snapshot, or a newer one.
+        // Queue the settings first, so that the snapshot's sync also makes them durable.
         self.write_wanted().await?;
         let installed = RaftSnapshot { meta: meta.clone(), content: snapshot.content };
         self.saved.keep(installed).await.map_err(io::Error::other)?;
         metrics::counter!("unum_raft_snapshots_installed_total").increment(1);
-        // What differs is not known: whoever watches looks again.
+        // Any configuration may have changed, so notify the watchers.
         self.newest.publish(self.state.clone(), true);
         Ok(())
     }
@@ -236,7 +234,7 @@ mod tests {
     }
 
     async fn apply(machine: &mut StateMachine, indexes: RangeInclusive<u64>) {
-        // Each in a run of its own, as they come under light load.
+        // One entry per batch, as under light load.
         for index in indexes {
             machine.apply(stream::iter([Ok((entry(index), None))])).await.unwrap();
         }

@@ -11,7 +11,7 @@ use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 use crate::group::{Group, Options, Timing};
 use crate::log::compaction::Bounds;
 
-/// Its tasks do not run: nobody publishes, reports or compacts.
+/// Starts a single-replica group without its background tasks, such as progress reports and compaction.
 pub async fn group_of_one() -> Group {
     let bounds = Bounds { snapshot_entries: 100, snapshot_bytes: 1 << 20, kept_entries: 100, kept_bytes: 1 << 20 };
     let options = Options {

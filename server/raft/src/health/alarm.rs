@@ -8,28 +8,28 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// What can be wrong.
+/// The condition that an alarm reports. Each variant also documents the alarm's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AlarmKind {
-    /// The disk has less room than its reserve. The value is the bytes that are free.
+    /// Free disk space is below the reserve. Value: free bytes.
     DiskFull,
-    /// Writes take long, and have for a while: the milliseconds of the longest.
+    /// Disk writes are persistently slow. Value: the longest write, in milliseconds.
     SlowDisk,
-    /// The catalog has nearly all bytes that it may have: how many it has.
+    /// The catalog is close to its quota. Value: its size in bytes.
     CatalogFull,
-    /// The leader does not hear a member: which one.
+    /// The leader cannot reach a member. Value: the member's id.
     Silent,
-    /// Nobody is heard that leads with a majority: for so many seconds.
+    /// No leader with a quorum is reachable. Value: the duration in seconds.
     NoLeader,
-    /// The directory has less than its replica had: the entries that it lacks at the least.
+    /// The data directory was rolled back. Value: the minimum number of lost entries.
     FromThePast,
-    /// The directory was copied: the voters that have not said yet what it had.
+    /// The data directory was copied. Value: the number of voters yet to report this replica's last log position.
     Copied,
-    /// The group went on without what is committed here: so many revisions.
+    /// The cluster continued without entries that this replica committed. Value: their number.
     LeftBehind,
-    /// Whoever reaches the replica may do anything.
+    /// Authentication is disabled.
     Insecure,
-    /// Its certificates end soon, and nobody speaks with it then: in so many hours.
+    /// A certificate of this replica expires soon. Value: the remaining hours.
     CertificateEnds,
     /// Two processes recently ran as one replica: its id.
     DuplicateReplica,
@@ -96,7 +96,7 @@ impl AlarmKind {
         Self::HistoryBehind,
     ];
 
-    /// As SQL shows it, and `docs/MONITORING.md` has it.
+    /// The name used in SQL and in `docs/MONITORING.md`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::DiskFull => "disk_full",
@@ -144,22 +144,22 @@ impl AlarmKind {
     }
 }
 
-/// Something that is wrong, and how much of it.
+/// An active health problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Alarm {
-    /// What.
+    /// The condition.
     pub kind: AlarmKind,
-    /// How much, as the kind has it.
+    /// A measurement or id, depending on the kind.
     pub value: u64,
 }
 
 impl Alarm {
-    /// Whether a replica that has it should not be asked to lead.
+    /// Whether this alarm makes a replica unsuitable as the target of a leadership transfer.
     pub fn keeps_from_leading(&self) -> bool {
         self.is_of_disk() || matches!(self.kind, AlarmKind::FromThePast | AlarmKind::Copied | AlarmKind::LeftBehind)
     }
 
-    /// Whether a leader that has it should let another one lead.
+    /// Whether this is a disk alarm, on which a leader should transfer leadership.
     pub fn is_of_disk(&self) -> bool {
         matches!(self.kind, AlarmKind::DiskFull | AlarmKind::SlowDisk)
     }
@@ -296,7 +296,7 @@ impl fmt::Display for Alarm {
     }
 }
 
-/// What is wrong with this replica. Clones share it.
+/// The alarms raised by this replica. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Alarms {
     raised: Arc<Mutex<BTreeSet<Alarm>>>,
@@ -304,14 +304,13 @@ pub(crate) struct Alarms {
 }
 
 impl Alarms {
-    /// There are those of this kind from now on, and no others.
+    /// Replaces all alarms of `kind` with one per value.
     pub(crate) fn set(&self, kind: AlarmKind, values: impl IntoIterator<Item = u64>) {
         let mut alarms = self.lock();
         alarms.retain(|alarm| alarm.kind != kind);
         alarms.extend(values.into_iter().map(|value| Alarm { kind, value }));
     }
 
-    /// All that there are.
     pub(crate) fn all(&self) -> Vec<Alarm> {
         self.lock().iter().copied().collect()
     }

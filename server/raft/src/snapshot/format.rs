@@ -22,16 +22,16 @@ const fn version_of(level: FeatureLevel) -> u8 {
     2 + level.get() as u8
 }
 
-/// zstd's level for a whole state: it is written and sent seldom.
+/// Snapshots are written rarely, so they can afford this compression level.
 const ZSTD_LEVEL: i32 = 3;
 
-/// A key or a record has fewer bytes: a table of one push, as its values are kept, and the widest schema.
+/// The size limit of a key or record. It exceeds the largest pushed table and the widest schema.
 const PART_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A state takes so much of the memory that this process may use at the most: what is sent as one could be made to be more.
+/// A received snapshot may expand to the memory limit divided by this, which guards against decompression bombs.
 const MEMORY_SHARE: u64 = 2;
 
-/// The bytes of a state, and which state it is.
+/// A serialized state with its Raft metadata.
 #[derive(Debug, Clone)]
 pub struct RaftSnapshot {
     /// Log id and membership of the state.
@@ -40,28 +40,28 @@ pub struct RaftSnapshot {
     pub content: Arc<Content>,
 }
 
-/// A state in a file that has no name: it is gone with whoever reads it last.
+/// A serialized state in an anonymous file, which is deleted when its last handle is closed.
 #[derive(Debug)]
 pub struct Content {
-    /// Drawn for these bytes: another file may have the same state in other ones.
+    /// Random, because two files can encode the same state with different bytes.
     id: u64,
     file: ScratchFile,
     bytes: u64,
-    /// What the state takes in memory, as it counts it.
+    /// The state's estimated size in memory.
     state_bytes: u64,
     level: FeatureLevel,
-    /// What the file has, from when it was read until it is installed.
+    /// The decoded state, cached between validation and installation.
     read: Mutex<Option<State>>,
 }
 
-/// What comes before the records: of each its key and its bytes.
+/// Precedes the records, each of which is a length-prefixed key and value.
 #[derive(Serialize, Deserialize)]
 struct Header {
     revision: u64,
     state_hash: u64,
 }
 
-/// Bytes of a state that another replica may send.
+/// The maximum decompressed size of a received snapshot.
 fn bytes_max() -> u64 {
     memory::limit_bytes() / MEMORY_SHARE
 }
@@ -71,14 +71,14 @@ fn invalid(why: impl std::fmt::Display) -> io::Error {
 }
 
 impl Content {
-    /// An empty file.
+    /// Creates an empty anonymous file in `dir`.
     pub fn create(dir: &Path) -> io::Result<ScratchFile> {
         ScratchFile::create(dir).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot create a raft snapshot file in {}: {error}", dir.display()))
         })
     }
 
-    /// Writes a state.
+    /// Serializes `state` to an anonymous file in `dir`.
     pub fn of(state: &State, dir: &Path) -> io::Result<Self> {
         let file = BufWriter::new(Self::create(dir)?);
         let file = encode(state, file)?.into_inner().map_err(io::IntoInnerError::into_error)?;
@@ -86,9 +86,10 @@ impl Content {
         Ok(Self { id: rand::random(), bytes, state_bytes, level: state.level(), file, read: Mutex::default() })
     }
 
-    /// The state that comes from somewhere else, by a file in `dir`.
+    /// Decodes a state from a reader, using a temporary file in `dir`.
     ///
     /// # Errors
+    ///
     /// See [`Content::read`].
     pub fn state_from(from: &mut impl Read, revision: u64, dir: &Path) -> io::Result<State> {
         let mut file = Self::create(dir)?;
@@ -96,19 +97,21 @@ impl Content {
         Self::read(file, revision, u64::MAX)?.state()
     }
 
-    /// Reads what another replica wrote.
+    /// Validates a snapshot received from a peer.
     ///
     /// # Errors
-    /// See [`Content::read`]; and when it would take too much memory.
+    ///
+    /// As for [`Content::read`], with a size limit derived from this replica's memory.
     pub fn received(file: ScratchFile, revision: u64) -> io::Result<Self> {
         Self::read(file, revision, bytes_max())
     }
 
-    /// Reads every record of what was written: a state at `revision` that has the hash which its writer's had.
+    /// Decodes a snapshot file and verifies its revision and state hash.
     ///
     /// # Errors
-    /// [`io::ErrorKind::Unsupported`] for what a newer version wrote; another kind when it is not what was written, or has more than
-    /// `bytes_max` bytes.
+    ///
+    /// [`io::ErrorKind::Unsupported`] for an unknown format version. Another kind if the file is damaged or expands to
+    /// more than `bytes_max`.
     pub fn read(file: ScratchFile, revision: u64, bytes_max: u64) -> io::Result<Self> {
         let bytes = file.bytes()?;
         let mut content =
@@ -122,7 +125,7 @@ impl Content {
         Ok(content)
     }
 
-    /// The state.
+    /// Takes the cached state, or decodes the file again.
     pub fn state(&self) -> io::Result<State> {
         let read = self.read.lock().take();
         read.map_or_else(|| self.decode(u64::MAX), Ok)
@@ -132,7 +135,7 @@ impl Content {
         decode(BufReader::new(FromStart { content: self, at: 0 }), bytes_max)
     }
 
-    /// What tells these bytes from all others.
+    /// Identifies this file when a transfer resumes.
     pub fn id(&self) -> u64 {
         self.id
     }
@@ -142,7 +145,7 @@ impl Content {
         self.bytes
     }
 
-    /// Bytes of the state, as it counts them.
+    /// The state's estimated size in memory.
     pub fn state_bytes(&self) -> u64 {
         self.state_bytes
     }
@@ -152,7 +155,7 @@ impl Content {
         self.level
     }
 
-    /// So many of its bytes, or fewer at its end.
+    /// Reads `bytes` bytes at offset `at`, or fewer at the end of the file.
     pub fn read_at(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut read = vec![0; bytes.min(usize::try_from(self.bytes.saturating_sub(at)).unwrap_or(usize::MAX))];
         self.file.read_exact_at(&mut read, at)?;
@@ -160,7 +163,7 @@ impl Content {
     }
 }
 
-/// Reads a file from its beginning, whoever else does.
+/// A reader with its own offset, so that several can share the file.
 struct FromStart<'a> {
     content: &'a Content,
     at: u64,
@@ -174,13 +177,13 @@ impl Read for FromStart<'_> {
     }
 }
 
-/// Writes a state; gives back where.
+/// Serializes `state` and returns the writer.
 pub(crate) fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
     to.write_all(&[version_of(state.level())])?;
     let mut encoder = zstd::stream::write::Encoder::new(to, ZSTD_LEVEL)?;
     let header = Header { revision: state.revision, state_hash: state.hash() };
     encoder.write_all(&postcard::to_stdvec(&header).map_err(io::Error::other)?)?;
-    // Each record goes in as one piece: a compressor that is fed byte by byte, or flushed after each, is many times slower.
+    // Write whole records: feeding the compressor single bytes, or flushing it often, is many times slower.
     let mut pair = Vec::new();
     for (key, record) in state.records() {
         let (key, record) = (key.bytes(), record.bytes(&key));
@@ -194,7 +197,7 @@ pub(crate) fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
     encoder.finish()
 }
 
-/// Reads what [`encode`] wrote: one record at a time, and no more than so many bytes of them.
+/// Decodes the output of [`encode`] one record at a time, up to `bytes_max` decompressed bytes.
 pub(crate) fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State> {
     let mut version = [0];
     from.read_exact(&mut version).map_err(|_| invalid("the file is empty"))?;
@@ -231,7 +234,7 @@ pub(crate) fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State
     }
 }
 
-/// The parts of a stream, as postcard writes numbers and bytes.
+/// A size-limited reader of postcard varints and byte strings.
 struct Parts<R> {
     plain: BufReader<R>,
     left: u64,
@@ -266,7 +269,7 @@ impl<R: Read> Parts<R> {
             return Err(invalid(format!("a record of {bytes} bytes; the limit is {PART_BYTES_MAX}")));
         }
         self.take(bytes)?;
-        // As much memory as there are bytes, and not as much as is said.
+        // Do not preallocate: the declared length is untrusted.
         let mut part = Vec::new();
         (&mut self.plain).take(bytes).read_to_end(&mut part)?;
         match part.len() as u64 == bytes {
@@ -285,11 +288,11 @@ impl<R: Read> Parts<R> {
     }
 }
 
-/// openraft's shape of a raft snapshot.
+/// openraft's snapshot type.
 pub(crate) type Shipped = openraft::alias::SnapshotOf<TypeConfig, RaftSnapshot>;
 
 impl RaftSnapshot {
-    /// As openraft carries it.
+    /// Converts to openraft's snapshot type.
     pub fn ship(self) -> Shipped {
         Shipped { meta: self.meta.clone(), snapshot: self }
     }
@@ -352,7 +355,7 @@ mod tests {
         assert!(error.contains("has the hash"), "{error}");
     }
 
-    /// A few bytes can say that they are many.
+    /// A small input can declare, or decompress to, a huge size.
     #[test]
     fn what_would_take_too_much_memory_is_refused_while_it_is_read() {
         let compressed = |plain: &[u8]| {

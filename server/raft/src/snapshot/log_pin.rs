@@ -8,10 +8,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How long the log stays after a transfer: it may go on, or the receiver asks for the rest now.
+/// How long a pin outlives its transfer, so that the receiver can resume or fetch the following entries.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
-/// One that ends sooner was refused, or so short that what always stays of the log is enough.
+/// A shorter transfer is unpinned at once: it was rejected, or normal log retention covers it.
 const SHORT: Duration = Duration::from_secs(2);
 
 /// The transfers of one replica. Clones share them.
@@ -26,7 +26,7 @@ struct Transfers {
 
 #[derive(Debug)]
 struct Of {
-    /// The last entry that is in it.
+    /// The last index included in the snapshot.
     last: u64,
     began: Instant,
     ended: Option<Instant>,
@@ -34,7 +34,7 @@ struct Of {
 }
 
 impl LogPins {
-    /// One begins whose last entry is that, to somebody who is there.
+    /// Pins the log after index `last`. Call it only once the receiver is known to be reachable.
     pub fn begin(&self, last: u64) -> Transfer {
         let given_up = CancellationToken::new();
         let mut transfers = self.lock();
@@ -44,7 +44,7 @@ impl LogPins {
         Transfer { sending: self.clone(), number, given_up }
     }
 
-    /// The entry after which the log is needed.
+    /// The lowest pinned index. Later entries must not be purged.
     pub fn oldest(&self) -> Option<u64> {
         self.oldest_at(Instant::now())
     }
@@ -63,7 +63,7 @@ impl LogPins {
         }
     }
 
-    /// Ends all of them: the log after them cannot stay.
+    /// Aborts all transfers and releases their pins.
     pub fn give_up(&self) {
         for of in std::mem::take(&mut self.lock().all).into_values() {
             of.given_up.cancel();
@@ -75,7 +75,7 @@ impl LogPins {
     }
 }
 
-/// One transfer, until it is dropped.
+/// A guard that pins the log for one transfer.
 #[derive(Debug)]
 pub struct Transfer {
     sending: LogPins,
@@ -84,7 +84,7 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    /// Returns when it has become useless.
+    /// Waits until the transfer is aborted.
     pub async fn given_up(&self) {
         self.given_up.cancelled().await;
     }

@@ -22,7 +22,7 @@ use crate::log::codec::Saved;
 use crate::pending_samples::PendingSamples;
 use crate::types::{SnapshotMeta, TypeConfig};
 
-/// Bytes of a piece. The log waits for one at the most.
+/// The chunk size. A log write waits for at most one chunk.
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// How long saving a snapshot waits for the history samples that it covers.
@@ -31,12 +31,12 @@ const SAMPLES_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long encoding waits for other background jobs. A hung history directory must not stop log compaction.
 const QUEUE_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Where a replica keeps its newest raft snapshot. Clones keep the same one.
+/// The latest persisted Raft snapshot. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct SavedSnapshot {
     store: Store,
     newest: Arc<Mutex<Option<Newest>>>,
-    /// Held while one is written: one that was built can meet one that another replica sent.
+    /// Serializes writes, because a locally built snapshot can race with a received one.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -47,7 +47,7 @@ struct Newest {
 }
 
 impl SavedSnapshot {
-    /// Reads the one that is kept, if there is one, into a file in `scratch`.
+    /// Loads the stored snapshot, if any, into a file in `scratch`.
     pub(crate) fn open(store: Store, scratch: &Path) -> Result<Self, Error> {
         let saved = store.get(Tree::Catalog, keys::SAVED)?.map(|bytes| codec::decode_saved(&bytes)).transpose()?;
         let newest = |saved: Saved| read(&store, &saved, scratch).map(|snapshot| Newest { slot: saved.slot, snapshot });
@@ -59,17 +59,16 @@ impl SavedSnapshot {
         self.newest.lock()
     }
 
-    /// The newest one.
     pub(crate) fn newest(&self) -> Option<RaftSnapshot> {
         self.lock().as_ref().map(|newest| newest.snapshot.clone())
     }
 
-    /// Whether one is being written.
+    /// Whether a snapshot is being written.
     pub(crate) fn is_written(&self) -> bool {
         self.writing.try_lock().is_err()
     }
 
-    /// Keeps this one, unless there is a newer one; returns when it is on the medium.
+    /// Persists `snapshot` if it is newer than the stored one. Returns once it is durable.
     pub(crate) async fn keep(&self, snapshot: RaftSnapshot) -> Result<(), Error> {
         let _writing = self.writing.lock().await;
         let slot = match &*self.lock() {
@@ -94,19 +93,19 @@ impl SavedSnapshot {
             let piece = piece.map_err(|e| Error::Io(format!("cannot read back a raft snapshot: {e}")))?;
             let mut batch = Batch::default();
             batch.put(keys::saved_piece(slot, number), piece);
-            // Not before the one before is written: what the log has to write goes between.
+            // Wait for each chunk, so that log writes can interleave.
             self.store.write_as(Tree::Catalog, batch, Durability::Later).await?;
         }
         let mut batch = Batch::default();
         batch.put(keys::SAVED.to_vec(), codec::encode_saved(&Saved { meta: snapshot.meta.clone(), slot, bytes }));
-        // What goes now makes room, in which sled writes at once: a loss of power must not find that without this.
+        // Sync the switch before deleting the old chunks, because sled reuses freed space immediately.
         self.store.write_as(Tree::Catalog, batch, Durability::Synced).await?;
-        // A longer one may have been there; and the former one is not needed any more.
+        // Remove leftovers of a longer snapshot in this slot, then the previous snapshot.
         self.remove(slot, pieces).await?;
         self.remove(1 - slot, 0).await
     }
 
-    /// Removes the pieces of a slot from that one on. They go from the end, so that there is no gap if the power does before.
+    /// Removes a slot's chunks starting at `from`. Deletes in reverse order so that a crash leaves no gap.
     async fn remove(&self, slot: u8, from: u32) -> Result<(), Error> {
         let store = self.store.clone();
         // This reads a page of every piece from the disk.
@@ -141,7 +140,7 @@ fn read(store: &Store, saved: &Saved, scratch: &Path) -> Result<RaftSnapshot, Er
         bytes += piece.len() as u64;
     }
     let revision = saved.meta.last_log_id.map_or(0, |log_id| log_id.index);
-    // It was in this replica's memory once.
+    // No size limit: this state has already been in this replica's memory.
     let content = Content::read(file, revision, u64::MAX).map_err(|error| match error.kind() {
         ErrorKind::Unsupported => Error::Refused(error.to_string()),
         _ => corrupt(error.to_string()),
@@ -164,7 +163,7 @@ impl openraft::RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = RaftSnapshot;
 
     async fn build_snapshot(&mut self) -> io::Result<Shipped> {
-        // Readers have newer ones by now: it goes as soon as it is written.
+        // Move the state out, so that its memory is freed as soon as it is serialized.
         let (state, scratch) = (std::mem::take(&mut self.state), self.scratch.clone());
         let revision = state.revision;
         let content = self.background.run_within(QUEUE_WAIT_MAX, move |_| Content::of(&state, &scratch));
@@ -208,7 +207,7 @@ mod tests {
             kept.keep(snapshot(revision, dir.path())).await.unwrap();
             assert_eq!(found(), Some((Some(log_id(1, newest)), newest)));
         }
-        // The next one goes into the other slot; the power went before its end, when it was longer than the one after it.
+        // Simulate a crash while a longer snapshot was being written to the inactive slot.
         for number in 0..3 {
             let mut batch = Batch::default();
             batch.put(keys::saved_piece(1, number), b"some of it".to_vec());
