@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_start_goes_on_from_the_newest_raft_snapshot() {
+    async fn restart_resumes_from_the_latest_raft_snapshot() {
         let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
         let mut machine = open(&store);
         apply(&mut machine, 1..=9).await;

@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_what_it_was_before_it_travelled() {
+    fn snapshot_round_trips() {
         let (state, read) = (state(), read(&written(&state())).unwrap());
         assert_eq!((read.revision, read.hash()), (state.revision, state.hash()));
         assert!(
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_is_no_state() {
+    fn truncated_snapshot_is_rejected() {
         let whole = written(&state());
         for length in 0..whole.len() {
             assert!(read(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());
@@ -357,7 +357,7 @@ mod tests {
 
     /// A small input can declare, or decompress to, a huge size.
     #[test]
-    fn what_would_take_too_much_memory_is_refused_while_it_is_read() {
+    fn oversized_snapshot_is_rejected_while_decoding() {
         let compressed = |plain: &[u8]| {
             [&[version_of(FeatureLevel::V1)][..], &zstd::stream::encode_all(plain, ZSTD_LEVEL).unwrap()].concat()
         };
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_received_is_read_once_and_sent_on_as_it_is() {
+    fn received_snapshot_keeps_its_state_and_bytes() {
         let (dir, state) = (tempfile::tempdir().unwrap(), state());
         let sent = Content::of(&state, dir.path()).unwrap();
         let mut file = Content::create(dir.path()).unwrap();

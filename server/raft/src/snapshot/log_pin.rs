@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_after_the_oldest_stays_for_a_while() {
+    fn oldest_pin_outlives_its_transfer_then_expires() {
         let sending = LogPins::default();
         let (first, second) = (sending.begin(7), sending.begin(9));
         assert_eq!(sending.oldest(), Some(7));

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_newest_is_found_again_and_one_that_was_not_finished_is_not() {
+    async fn reopening_loads_the_latest_complete_snapshot() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
         let open = || SavedSnapshot::open(store.clone(), dir.path());
