@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Sets the gauges and counters of the process. Where the platform does not tell, it sets none.
+/// Updates the process metrics, skipping those that `/proc` does not provide.
 #[cfg(target_os = "linux")]
 pub fn record() {
     use metrics::{counter, gauge};
@@ -16,13 +16,12 @@ pub fn record() {
         gauge!("process_max_fds").set(open_files_max() as f64);
     }
     if let Ok(io) = process.io() {
-        // As the kernel counts what goes to disks: blocks of its cache that were touched, many times a small write's own
-        // bytes where those blocks are large.
+        // The kernel counts whole dirtied cache pages, so with large pages this far exceeds the size of small writes.
         counter!("unum_disk_written_bytes_total").absolute(io.write_bytes);
     }
 }
 
-/// Sets nothing: only Linux tells.
+/// Does nothing: process metrics are available only on Linux.
 #[cfg(not(target_os = "linux"))]
 pub fn record() {}
 
@@ -35,49 +34,49 @@ pub fn cpu_seconds() -> Option<f64> {
     None
 }
 
-/// The most files that a process is to have open: more than connections that it could serve.
+/// The highest open file limit to request. It exceeds the number of connections that a replica can serve.
 const FILES_MAX: u64 = 1 << 20;
 
 /// The soft limit that macOS always accepts. It may reject a higher one even if the hard limit is infinite.
 const MACOS_OPEN_MAX: u64 = 10_240;
 
-/// Lets the process have as many files open as the system allows; says how many that are.
+/// Raises the soft open file limit toward the hard limit, and returns the result.
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(FILES_MAX).min(FILES_MAX);
     let raised = Rlimit { current: Some(most.max(limit.current.unwrap_or(most))), maximum: limit.maximum };
-    // Where that is refused, the limit is what it was.
+    // On failure, the previous limit stays in effect.
     if setrlimit(Resource::Nofile, raised).is_err() && cfg!(target_os = "macos") && open_files_max() < MACOS_OPEN_MAX {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(MACOS_OPEN_MAX.min(most)), ..raised });
     }
     open_files_max()
 }
 
-/// Files that the process may have open, connections included.
+/// The open file limit, which also covers sockets.
 pub fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(FILES_MAX).min(FILES_MAX)
 }
 
-/// What the process has in memory; none where the platform does not tell.
+/// The resident set size, or `None` without `/proc`.
 pub fn resident_bytes() -> Option<u64> {
     let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
     Some(pages.split(' ').nth(1)?.parse::<u64>().ok()? * page_bytes())
 }
 
-/// Pages that a thread of this process has taken so far, by its number at the system.
+/// The number of minor page faults of the thread with this kernel id.
 pub fn pages_taken_by(thread: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/self/task/{thread}/stat")).ok()?;
-    // Behind the name, which may have anything in it.
+    // Count fields from the end of the thread name, which may contain spaces and parentheses.
     stat.rsplit_once(") ")?.1.split(' ').nth(7)?.parse().ok()
 }
 
-/// Bytes of a page.
+/// The memory page size.
 #[cfg(target_os = "linux")]
 pub fn page_bytes() -> u64 {
     procfs::page_size()
 }
 
-/// Bytes of a page, as most have them.
+/// The most common memory page size.
 #[cfg(not(target_os = "linux"))]
 pub fn page_bytes() -> u64 {
     4096

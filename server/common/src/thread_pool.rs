@@ -24,33 +24,33 @@ use rustix::process::{Pid, setpriority_process};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// How long a task may have had threads before it is a long one.
+/// The total poll time after which a task moves to the long lane.
 const SHORT: Duration = Duration::from_millis(100);
 
-/// How long short tasks wait for the threads that there are, before another one is added …
+/// How long the short lane may make no progress before it gets another thread.
 const SHORT_PATIENCE: Duration = Duration::from_millis(25);
 
-/// … and long ones: they are in no hurry, and more threads than processors make none of them faster.
+/// The same for the long lane. Its tasks are not urgent, and more threads than CPUs would not speed them up.
 const LONG_PATIENCE: Duration = Duration::from_millis(500);
 
-/// Between two looks whether all threads have ended.
+/// How often shutdown checks whether all threads have exited.
 const END_POLL: Duration = Duration::from_millis(10);
 
 /// The nice value of long tasks: a tenth of a normal thread's share of a contended core.
 pub(crate) const LONG_NICE: i32 = 10;
 
-/// How large each lane of a crew is.
+/// The size of each lane of a pool.
 #[derive(Debug, Clone, Copy)]
 pub struct Size {
-    /// Threads that share the tasks.
+    /// The normal number of threads.
     pub threads: usize,
-    /// Threads at the most, those included that are held.
+    /// The maximum number of threads, including blocked ones.
     pub threads_max: usize,
-    /// Of each thread. What is not used costs nothing.
+    /// The stack size of each thread. Untouched pages use no memory.
     pub stack_bytes: usize,
 }
 
-/// Threads, and the tasks that they share. `J` is what a task is known by. Clones share them.
+/// A pool with one lane for short tasks and one for long ones. `J` labels each task. Clones share the pool.
 pub struct ThreadPool<J>(Arc<Inner<J>>);
 
 struct Inner<J> {
@@ -58,53 +58,53 @@ struct Inner<J> {
     size: Size,
     short: Lane<J>,
     long: Lane<J>,
-    /// Runs what tasks wait for.
+    /// The runtime that drives the tasks' timers.
     timers: tokio::runtime::Handle,
     closed: CancellationToken,
 }
 
-/// Tasks that have had as much time, and the threads that share them.
+/// A run queue and its threads.
 struct Lane<J> {
     queue: Mutex<Queue<J>>,
     work: Condvar,
-    /// Tasks wait, and all threads are at work.
+    /// Notified when tasks are queued and all threads are busy.
     crowded: Notify,
     patience: Duration,
     nice: i32,
 }
 
-/// What is known of a task.
+/// A task's metadata.
 struct Task<J> {
     job: J,
-    /// Microseconds that it has had a thread.
+    /// Its total poll time in microseconds.
     had_us: Arc<AtomicU64>,
 }
 
 struct Queue<J> {
     ready: VecDeque<Runnable<Task<J>>>,
     at_work: BTreeMap<u64, AtWork<J>>,
-    /// Threads that are slow now, which no system makes fast again: each ends when it comes back.
+    /// Deprioritized threads. Their priority cannot be raised again, so each exits after its current poll.
     slow: BTreeSet<u64>,
     threads: usize,
     idle: usize,
-    /// Turns that came to their end.
+    /// The number of completed polls.
     turns: u64,
     next: u64,
 }
 
-/// A thread that a task has.
+/// A task that is being polled.
 #[derive(Debug, Clone)]
 pub struct AtWork<J> {
-    /// What the task is known by.
+    /// The task's label.
     pub job: J,
-    /// Since when it has it.
+    /// When this poll started.
     pub since: Instant,
-    /// The thread, as the system knows it; none where it does not say.
+    /// The kernel's thread id, if available.
     pub thread: Option<i32>,
 }
 
 impl<J> Queue<J> {
-    /// Threads that have not come back for long have what processors others leave.
+    /// Lowers the priority of threads whose current poll has run for too long.
     fn slow_down(&mut self) {
         let Self { at_work, slow, .. } = self;
         for (number, one) in at_work.iter().filter(|(_, one)| one.since.elapsed() >= SHORT) {
@@ -115,7 +115,7 @@ impl<J> Queue<J> {
     }
 }
 
-/// Whether a thread of this process could be told so.
+/// Sets a thread's nice value, and returns whether that succeeded.
 fn set_nice(thread: i32, nice: i32) -> bool {
     Pid::from_raw(thread).is_some_and(|thread| setpriority_process(Some(thread), nice).is_ok())
 }
@@ -123,17 +123,17 @@ fn set_nice(thread: i32, nice: i32) -> bool {
 /// How a task ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// By itself.
+    /// It ran to completion.
     Done,
-    /// By a panic, with what it said.
+    /// It panicked with this message.
     Panicked(String),
-    /// The crew was closed before.
+    /// The pool was closed first.
     Closed,
 }
 
 type Outcome = Result<Option<()>, Box<dyn std::any::Any + Send>>;
 
-/// A task on its way. Dropping it ends the task where it next waits.
+/// A handle to a task. Dropping it cancels the task at its next await point.
 pub struct Job<J>(FallibleTask<Outcome, Task<J>>);
 
 impl<J> std::fmt::Debug for Job<J> {
@@ -155,10 +155,11 @@ impl<J> Clone for ThreadPool<J> {
 }
 
 impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
-    /// A crew whose threads have this name. They start when there is work.
+    /// Creates a pool whose threads are called `name`. Workers start on demand.
     ///
     /// # Errors
-    /// When the system gives no thread.
+    ///
+    /// If the timer thread cannot be started.
     pub fn new(name: &'static str, size: Size) -> std::io::Result<Self> {
         let timers = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let inner = Arc::new(Inner {
@@ -176,7 +177,7 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
         };
         let keep_time = move || {
             timers.block_on(watched);
-            // Whoever still works may want to know the time, and panics where nobody keeps it.
+            // Keep driving timers until all workers exit: using a timer after shutdown panics.
             while working.has_threads() {
                 timers.block_on(async { tokio::time::sleep(END_POLL).await });
             }
@@ -198,18 +199,18 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
         Job(task.fallible())
     }
 
-    /// The threads that tasks have.
+    /// The tasks that are being polled right now.
     pub fn at_work(&self) -> Vec<AtWork<J>> {
         let of = |lane: &Lane<J>| lane.lock().at_work.values().cloned().collect::<Vec<_>>();
         [of(&self.0.short), of(&self.0.long)].concat()
     }
 
-    /// Ends all tasks where they next wait. Nobody waits for a thread that is held.
+    /// Cancels all tasks at their next await point. Does not wait for blocked threads.
     pub fn close(&self) {
         self.0.closed.cancel();
         for lane in [&self.0.short, &self.0.long] {
             let left = std::mem::take(&mut lane.lock().ready);
-            // Outside of the lock: what is dropped may wake others.
+            // Drop outside the lock, because dropping a task may wake others.
             drop(left);
             lane.work.notify_all();
         }
@@ -253,10 +254,10 @@ impl<J> Inner<J> {
     }
 }
 
-/// Which lane of a crew.
+/// Selects a lane of a pool.
 type Which<J> = fn(&Inner<J>) -> &Lane<J>;
 
-/// A task that counts how long it has had a thread.
+/// Runs `task`, adding the duration of each poll to `had_us`.
 async fn measured<T>(mut task: Pin<Box<impl Future<Output = T>>>, had_us: Arc<AtomicU64>) -> T {
     poll_fn(|context| {
         let began = Instant::now();
@@ -276,13 +277,13 @@ fn schedule<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, runnable: R
     let which: Which<J> = if had < SHORT { Inner::short } else { Inner::long };
     let lane = which(inner);
     let mut queue = lane.lock();
-    // Who closes the crew takes what is ready after that, and nobody comes for what is put there later.
+    // Check again under the lock: a task queued after `close` has drained the queue would never run.
     if inner.closed.is_cancelled() {
         drop(queue);
         return drop(runnable);
     }
     queue.ready.push_back(runnable);
-    // Each that is idle takes one, and none of them has woken up yet.
+    // Notified threads count as idle until they wake, and each will take one queued task.
     if queue.ready.len() <= queue.idle {
         lane.work.notify_one();
     } else if queue.threads < inner.size.threads {
@@ -298,12 +299,12 @@ fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Wh
     let thread = std::thread::Builder::new().name(inner.name.to_owned()).stack_size(inner.size.stack_bytes);
     match thread.spawn(move || work(&own, which, number)) {
         Ok(_) => queue.threads += 1,
-        // The others go on; the next task that waits asks again.
+        // The existing threads keep running, and the next queued task retries.
         Err(error) => tracing::warn!(%error, name = inner.name, "cannot start a thread"),
     }
 }
 
-/// Adds a thread whenever tasks wait and none of the threads comes back.
+/// Adds a thread whenever tasks are queued and no poll has completed for a while.
 async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>) {
     let lane = which(inner);
     loop {
@@ -325,11 +326,11 @@ async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: W
     }
 }
 
-/// One thread: it takes tasks until there are others enough.
+/// A worker's loop. It exits when the pool closes, enough other threads are idle, or it was deprioritized.
 fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>, number: u64) {
     let (lane, thread) = (which(inner), own_thread_id());
     if let Some(own) = thread.filter(|_| lane.nice > 0) {
-        // Where it is refused, they share as all do.
+        // On failure, the thread keeps its normal priority.
         set_nice(own, lane.nice);
     }
     let mut queue = lane.lock();
@@ -338,7 +339,7 @@ fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>
             let (job, since) = (runnable.metadata().job.clone(), Instant::now());
             queue.at_work.insert(number, AtWork { job, since, thread });
             drop(queue);
-            // Inside of a runtime, so that what yields by tokio's budget has one: outside it would never come back.
+            // Poll inside a runtime, so that tokio's cooperative budget makes the task yield.
             inner.timers.block_on(async { runnable.run() });
             queue = lane.lock();
             queue.at_work.remove(&number);
@@ -362,14 +363,14 @@ fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>
     }
 }
 
-/// What the system calls this thread.
+/// The kernel's id of this thread.
 fn own_thread_id() -> Option<i32> {
     let own = std::fs::read_link("/proc/thread-self").ok()?;
     own.file_name()?.to_str()?.parse().ok()
 }
 
 impl<J> Job<J> {
-    /// Comes back when the task has ended, with how.
+    /// Waits for the task to end.
     pub async fn ended(&mut self) -> Ended {
         match (&mut self.0).await {
             Some(Ok(Some(()))) => Ended::Done,
@@ -480,7 +481,7 @@ mod tests {
         assert!(dropped.await.is_err());
     }
 
-    /// As a statement that computes when its replica stops, and sleeps then.
+    /// Simulates a query that is computing during shutdown and then sleeps.
     #[tokio::test]
     async fn who_waits_for_a_time_when_the_crew_has_ended_hears_of_its_end() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
@@ -495,7 +496,7 @@ mod tests {
         });
         begun.notified().await;
         crew.close();
-        // Long enough for whoever keeps the time to end with it.
+        // Give the timer thread time to exit prematurely.
         tokio::time::sleep(SHORT).await;
         go_on.store(true, Ordering::Relaxed);
         assert_eq!(sleeps.ended().await, Ended::Closed);
