@@ -398,7 +398,7 @@ mod tests {
     const SIZE: Size = Size { threads: 2, threads_max: 5, stack_bytes: 1 << 20 };
 
     #[tokio::test]
-    async fn a_task_that_holds_its_thread_holds_up_nobody_else() {
+    async fn blocking_task_does_not_stall_other_tasks() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let goes_on = Arc::new(AtomicBool::new(true));
         let hold = |job: u32| {
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_had_little_goes_first() {
+    async fn new_task_does_not_queue_behind_long_tasks() {
         let crew = ThreadPool::new("test", Size { threads: 1, threads_max: 1, ..SIZE }).unwrap();
         let (turns, begun) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
         let long = |_| {
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_and_the_end_of_the_crew_are_told() {
+    async fn panics_and_pool_closure_are_reported() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let panicked = crew.spawn((), async { panic!("planted") }).ended().await;
         assert_eq!(panicked, Ended::Panicked("planted".into()));
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_nobody_waits_for_ends() {
+    async fn dropping_a_job_cancels_its_task() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let (kept, dropped) = tokio::sync::oneshot::channel::<()>();
         let job = crew.spawn((), async move {
@@ -483,7 +483,7 @@ mod tests {
 
     /// Simulates a query that is computing during shutdown and then sleeps.
     #[tokio::test]
-    async fn who_waits_for_a_time_when_the_crew_has_ended_hears_of_its_end() {
+    async fn sleeping_after_the_pool_closes_does_not_panic() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let (begun, go_on) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
         let (begins, goes_on) = (Arc::clone(&begun), Arc::clone(&go_on));
