@@ -1,5 +1,6 @@
 //! The test harness: Unum clusters, third-party databases and clients, sandboxes and other host fixtures.
 
+pub mod alertmanager;
 pub mod cluster;
 pub mod databases;
 pub mod host;

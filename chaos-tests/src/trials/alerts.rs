@@ -4,7 +4,6 @@
 //! real Alertmanager.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -14,7 +13,8 @@ use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table};
 use super::trial::{Trial, cannot_run, case};
 use crate::counter::counter;
 use crate::findings::{HIGH_COUNTER, evaluate, rows};
-use crate::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until, until_in};
+use crate::harness::alertmanager::{Alertmanager, PROGRAM};
+use crate::harness::cluster::{Cluster, Process, Setup, binary, run, until, until_in};
 use crate::harness::host::{Mount, missing, tell};
 use crate::webhook_receiver::Receiver;
 
@@ -35,7 +35,6 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-const PROGRAM: &str = "prometheus-alertmanager";
 const NOTIFIED_WITHIN: Duration = Duration::from_secs(180);
 const TWO_DAYS_MINUTES: i32 = 2 * 24 * 60;
 
@@ -46,34 +45,26 @@ struct Operator {
     receiver: Receiver,
     /// The replicas' configuration file.
     config: String,
-    _alertmanager: Process,
-    dir: tempfile::TempDir,
+    _process: Process,
+    alertmanager: Alertmanager,
 }
 
 impl Operator {
     async fn start() -> anyhow::Result<Self> {
         cannot_run(missing(false, &[PROGRAM]))?;
-        let (receiver, dir, address) = (Receiver::start().await?, tempfile::tempdir()?, free_address()?);
+        let receiver = Receiver::start().await?;
         let routing = json!({
             "route": {"receiver": "all", "group_by": ["alertname"], "group_wait": "1s", "group_interval": "5s"},
             "receivers": [{"name": "all", "webhook_configs": [{"url": format!("{}/{ALERTMANAGER}", receiver.url)}]}],
         });
-        let path = dir.path().display();
-        std::fs::write(dir.path().join("config.yml"), routing.to_string())?;
-        std::fs::write(dir.path().join("token"), "token")?;
-        let args = [
-            format!("--config.file={path}/config.yml"),
-            format!("--storage.path={path}/data"),
-            format!("--web.listen-address={address}"),
-            "--cluster.listen-address=".to_owned(),
-        ];
-        let process = Process::spawn(Path::new(PROGRAM), &args, &dir.path().join("log"))?;
-        until("Alertmanager listens", async || tokio::net::TcpStream::connect(&address).await.ok()).await?;
-        let token = format!("bearer_token_file = '{path}/token'");
+        let alertmanager = Alertmanager::prepare(&routing)?;
+        let (process, address) = (alertmanager.start().await?, &alertmanager.address);
+        std::fs::write(alertmanager.path("token"), "token")?;
+        let token = format!("bearer_token_file = '{}'", alertmanager.path("token"));
         let config = format!("[alertmanager]\nurls = ['http://{address}']\n{token}\n")
             + &receiver.section("webhook", &token)
             + &receiver.section("heartbeat", "format = 'heartbeat'");
-        Ok(Self { receiver, config, _alertmanager: process, dir })
+        Ok(Self { receiver, config, _process: process, alertmanager })
     }
 
     /// Waits until each route has delivered alerts of each name, and all of them last had this status.
@@ -251,7 +242,7 @@ async fn leader_that_cannot_deliver(_: u64) -> anyhow::Result<()> {
     let operator = Operator::start().await?;
     let configure = |cluster: &Cluster, leader, is_impaired| match is_impaired {
         true => reload(cluster, leader, &operator.config.replace("/token'", "/absent'")),
-        false => Ok(std::fs::write(operator.dir.path().join("absent"), "token")?),
+        false => Ok(std::fs::write(operator.alertmanager.path("absent"), "token")?),
     };
     with_impaired_leader(&operator, false, "unum_notifications_failing", configure).await
 }

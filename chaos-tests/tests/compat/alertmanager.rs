@@ -5,61 +5,37 @@ use std::path::Path;
 use serde_json::{Value, json};
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::findings::{HIGH_COUNTER, evaluate, rows, without_builtin_rules};
-use unum_chaos_tests::harness::cluster::{Cluster, Process, free_address, run, until};
+use unum_chaos_tests::harness::alertmanager::{Alertmanager, PROGRAM};
+use unum_chaos_tests::harness::cluster::{Cluster, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
-
-const PROGRAM: &str = "prometheus-alertmanager";
 
 const PASSWORD: &str = "test-password";
 const PASSWORD_BCRYPT: &str = "$2y$04$CnKdX3p1rPnCerUN0IbHEu3i.Dba2GMEif.CYKwMffShL4Zw34WXC";
 
 /// An Alertmanager that requires TLS and a password.
-struct Alertmanager {
-    dir: tempfile::TempDir,
-    address: String,
+fn secured_alertmanager() -> anyhow::Result<Alertmanager> {
+    let alertmanager = Alertmanager::prepare(&json!({"route": {"receiver": "none"}, "receivers": [{"name": "none"}]}))?;
+    let [key, certificate] = ["key.pem", "certificate.pem"].map(|name| alertmanager.path(name));
+    let options = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=test \
+                   -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
+    let args: Vec<_> = options.split_whitespace().chain(["-keyout", &key, "-out", &certificate]).collect();
+    assert_eq!(run(Path::new("openssl"), &args, "")?.code, Some(0));
+    let web = json!({"tls_server_config": {"cert_file": certificate, "key_file": key}, "basic_auth_users": {"unum": PASSWORD_BCRYPT}});
+    std::fs::write(alertmanager.path("web.yml"), web.to_string())?;
+    Ok(alertmanager)
 }
 
-impl Alertmanager {
-    fn prepare() -> anyhow::Result<Self> {
-        let this = Self { dir: tempfile::tempdir()?, address: free_address()? };
-        let [key, certificate] = ["key.pem", "certificate.pem"].map(|name| this.path(name));
-        let options = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=test \
-                       -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
-        let args: Vec<_> = options.split_whitespace().chain(["-keyout", &key, "-out", &certificate]).collect();
-        assert_eq!(run(Path::new("openssl"), &args, "")?.code, Some(0));
-        let web = json!({"tls_server_config": {"cert_file": certificate, "key_file": key}, "basic_auth_users": {"unum": PASSWORD_BCRYPT}});
-        std::fs::write(this.path("web.yml"), web.to_string())?;
-        std::fs::write(this.path("config.yml"), "route: {receiver: none}\nreceivers: [{name: none}]\n")?;
-        Ok(this)
-    }
-
-    fn path(&self, name: &str) -> String {
-        self.dir.path().join(name).display().to_string()
-    }
-
-    fn start(&self) -> anyhow::Result<Process> {
-        let args = [
-            format!("--config.file={}", self.path("config.yml")),
-            format!("--web.config.file={}", self.path("web.yml")),
-            format!("--storage.path={}", self.path("data")),
-            format!("--web.listen-address={}", self.address),
-            "--cluster.listen-address=".to_owned(),
-        ];
-        Process::spawn(Path::new(PROGRAM), &args, Path::new(&self.path("log")))
-    }
-
-    /// Waits until exactly these nodes have an active alert, and returns the alerts.
-    async fn has_alerts_for(&self, nodes: &[&str]) -> anyhow::Result<Vec<Value>> {
-        let (url, user) = (format!("https://{}/api/v2/alerts", self.address), format!("unum:{PASSWORD}"));
-        let args = ["--silent", "--fail", "--cacert", &self.path("certificate.pem"), "--user", &user, &url];
-        until(&format!("the active alerts are for {nodes:?}"), async || {
-            let mut alerts: Vec<Value> = serde_json::from_str(&run(Path::new("curl"), &args, "").ok()?.stdout).ok()?;
-            alerts.retain(|alert| alert["labels"]["alertname"] == "high");
-            alerts.sort_by_key(|alert| alert["labels"]["node_id"].to_string());
-            alerts.iter().map(|alert| &alert["labels"]["node_id"]).eq(nodes).then_some(alerts)
-        })
-        .await
-    }
+/// Waits until exactly these nodes have an active alert, and returns the alerts.
+async fn has_alerts_for(alertmanager: &Alertmanager, nodes: &[&str]) -> anyhow::Result<Vec<Value>> {
+    let (url, user) = (format!("https://{}/api/v2/alerts", alertmanager.address), format!("unum:{PASSWORD}"));
+    let args = ["--silent", "--fail", "--cacert", &alertmanager.path("certificate.pem"), "--user", &user, &url];
+    until(&format!("the active alerts are for {nodes:?}"), async || {
+        let mut alerts: Vec<Value> = serde_json::from_str(&run(Path::new("curl"), &args, "").ok()?.stdout).ok()?;
+        alerts.retain(|alert| alert["labels"]["alertname"] == "high");
+        alerts.sort_by_key(|alert| alert["labels"]["node_id"].to_string());
+        alerts.iter().map(|alert| &alert["labels"]["node_id"]).eq(nodes).then_some(alerts)
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,7 +46,7 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
     {
         return Ok(());
     }
-    let alertmanager = Alertmanager::prepare()?;
+    let alertmanager = secured_alertmanager()?;
     let (password_file, ca_file) = (alertmanager.path("password"), alertmanager.path("certificate.pem"));
     let set_password = |password: &str| std::fs::write(&password_file, format!("{password}\n"));
     set_password(PASSWORD)?;
@@ -94,8 +70,8 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
     until("the alarm is raised", async || is_failing(true).await).await?;
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
-    let _process = alertmanager.start()?;
-    let alerts = alertmanager.has_alerts_for(&["a", "b"]).await?;
+    let _process = alertmanager.start().await?;
+    let alerts = has_alerts_for(&alertmanager, &["a", "b"]).await?;
     let (labels, annotations) = (&alerts[1]["labels"], &alerts[1]["annotations"]);
     assert_eq!(
         ["alertname", "severity", "node_type", "item"].map(|name| &labels[name]),
@@ -113,12 +89,12 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
     evaluate(&client).await?;
     evaluate(&client).await?;
     until("the alarm is raised", async || is_failing(true).await).await?;
-    alertmanager.has_alerts_for(&["a", "b"]).await?;
+    has_alerts_for(&alertmanager, &["a", "b"]).await?;
     let leader = cluster.leader(1).await?;
     assert!(!cluster.log(leader).contains(PASSWORD));
     cluster.kill(leader)?;
     set_password(PASSWORD)?;
-    alertmanager.has_alerts_for(&["b"]).await?;
+    has_alerts_for(&alertmanager, &["b"]).await?;
 
     // A recurrence that is delivered together with the earlier resolution stays active.
     set_password("wrong")?;
@@ -128,7 +104,7 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
     }
     set_password(PASSWORD)?;
     let has_recurred = async || {
-        let alerts = alertmanager.has_alerts_for(&["b"]).await.ok()?;
+        let alerts = has_alerts_for(&alertmanager, &["b"]).await.ok()?;
         (alerts[0]["annotations"]["value"] == "13").then_some(())
     };
     until("the recurrence is delivered", has_recurred).await
