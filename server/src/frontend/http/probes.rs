@@ -128,6 +128,13 @@ async fn render(
 /// Renders all metrics in the Prometheus text format, with the process's current resource usage.
 pub(super) fn metrics_text(metrics: &PrometheusHandle) -> String {
     process::record();
-    // The exporter's counters are integers, so fractional CPU seconds are recorded as a gauge.
-    metrics.render().replacen("# TYPE process_cpu_seconds_total gauge", "# TYPE process_cpu_seconds_total counter", 1)
+    // The exporter's counters are integers, and whole seconds are too coarse for this one.
+    let cpu = process::cpu_seconds().map(|seconds| {
+        format!(
+            "# HELP process_cpu_seconds_total CPU time used by the process, in seconds\n\
+             # TYPE process_cpu_seconds_total counter\n\
+             process_cpu_seconds_total {seconds}\n"
+        )
+    });
+    metrics.render() + &cpu.unwrap_or_default()
 }
