@@ -26,6 +26,7 @@ pub mod ingest;
 pub mod maintenance;
 pub mod mutation;
 pub mod node_config;
+mod proposal;
 pub mod query;
 pub mod query_log;
 pub mod rules;

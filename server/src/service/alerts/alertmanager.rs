@@ -45,7 +45,7 @@ impl Alertmanager {
     pub(super) async fn update(
         &mut self,
         client: &mut Client,
-        origin: &Origin,
+        origin: impl FnOnce() -> Origin,
         current: Current<'_>,
         outbox: &mut Outbox,
     ) -> anyhow::Result<bool> {
@@ -54,6 +54,7 @@ impl Alertmanager {
         if !has_updates && changes.is_empty() && now < self.repeat_at {
             return Ok(false);
         }
+        let origin = &origin();
         // After a failure, the next call sends again.
         self.repeat_at = now;
         // An empty request also shows whether the settings work.

@@ -22,6 +22,7 @@ use super::settings::{AlertsSection, Destination, Format, Kind};
 use super::webhook::Webhook;
 use super::{Console, POLL_INTERVAL, REPEAT_INTERVAL};
 use crate::service::cluster::peer_monitor::endpoint;
+use crate::service::proposal::try_commit;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -136,12 +137,7 @@ impl Stream<'_> {
         let (destination, cluster_id) = (self.destination.id, self.group.cluster_id().get());
         let step = Step::Delivered(Delivered { destination, delivery: Some(record), cluster_id });
         let proposal = Proposal::step_rules(clock::now_us(), step);
-        match timeout(PROGRESS_TIMEOUT, self.group.propose_anywhere(&proposal)).await {
-            Ok(Ok(Ok(_))) => return true,
-            Ok(Ok(Err(why))) => tracing::warn!(why, "the catalog rejected the progress of alerts"),
-            error => tracing::debug!(?error, "cannot commit the progress of alerts; retrying"),
-        }
-        false
+        try_commit("the progress of alerts", self.group.propose_anywhere(&proposal)).await.is_some()
     }
 
     fn sender(&self) -> Sender {
@@ -159,13 +155,13 @@ impl Stream<'_> {
         if Instant::now() < sender.retry_at {
             return;
         }
-        let (origin, client, destination) = (self.origin(), &mut sender.client, self.destination.name.as_str());
+        let (origin, client, destination) = (|| self.origin(), &mut sender.client, self.destination.name.as_str());
         let (sent, pause) = match &mut sender.protocol {
-            Protocol::Alertmanager(to) => (to.update(client, &origin, current, outbox).await, RETRY_INTERVAL),
+            Protocol::Alertmanager(to) => (to.update(client, origin, current, outbox).await, RETRY_INTERVAL),
             // A webhook may have shown the message despite the error, and chat services limit the request rate.
             Protocol::Webhook(to) => {
                 let backoff = RETRY_INTERVAL.saturating_mul(2u32.saturating_pow(sender.failures));
-                (to.update(client, &origin, current, outbox).await, backoff.min(REPEAT_INTERVAL))
+                (to.update(client, origin, current, outbox).await, backoff.min(REPEAT_INTERVAL))
             }
         };
         match &sent {

@@ -35,7 +35,7 @@ impl Webhook {
     pub(super) async fn update(
         &mut self,
         client: &mut Client,
-        origin: &Origin,
+        origin: impl FnOnce() -> Origin,
         current: Current<'_>,
         outbox: &mut Outbox,
     ) -> anyhow::Result<bool> {
@@ -44,6 +44,7 @@ impl Webhook {
             return Ok(false);
         }
         if self.format == Format::Heartbeat {
+            let origin = &origin();
             client.post(&body(self.format, origin, &[Alert::heartbeat(origin)], 0)).await?;
             self.due_at = Some(now + REPEAT_INTERVAL);
             return Ok(true);
@@ -53,6 +54,7 @@ impl Webhook {
             self.due_at = (!changes.is_empty()).then(|| now + GROUP_WAIT);
             return Ok(false);
         }
+        let origin = &origin();
         let (batch, rest) = changes.split_at(changes.len().min(self.batch_alerts));
         let alerts: Vec<_> = batch.iter().map(|notice| Alert::of(origin, current.rules, notice)).collect();
         if let Err(error) = client.post(&body(self.format, origin, &alerts, rest.len())).await {

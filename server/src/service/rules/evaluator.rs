@@ -38,13 +38,13 @@ struct Round {
 }
 
 pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: HistoryService) {
-    let mut pending = None;
+    let mut pending: Option<Round> = None;
     // Followers keep this timer too, so that a failover does not restart it.
     let (mut last_round, mut last_round_at) = (0, Instant::now());
     loop {
         tokio::select! {
             biased;
-            state = history.next_sample() => pending = Some(Round { state, unsampled_at_us: None }),
+            state = history.next_sample() => release(pending.replace(Round { state, unsampled_at_us: None })),
             () = ticker::next(POLL_INTERVAL) => {}
         }
         install_builtin_rules(&group).await;
@@ -57,19 +57,26 @@ pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: Histo
         }
         if is_sample_overdue(&state, last_round_at.elapsed()) && group.leads_with_majority() {
             (last_round, last_round_at) = (state.revision, Instant::now());
-            pending = Some(Round { state: Arc::clone(&state), unsampled_at_us: Some(clock::now_us()) });
+            release(pending.replace(Round { state: Arc::clone(&state), unsampled_at_us: Some(clock::now_us()) }));
         }
         drop(state);
         let Some(round) = &pending else { continue };
         let due = due(&rules, round);
         if due.is_empty() {
-            pending = None;
+            release(pending.take());
         } else if group.leads_with_majority() {
             let started = Instant::now();
             evaluate(&group, &queries, due, round).await;
             metrics::histogram!("unum_rules_round_seconds").record(started.elapsed().as_secs_f64());
             tokio::time::sleep(started.elapsed()).await;
         }
+    }
+}
+
+/// Frees a round's state off the runtime threads. It can be the last owner of a copy of the whole catalog.
+fn release(round: Option<Round>) {
+    if let Some(round) = round {
+        tokio::task::spawn_blocking(move || drop(round));
     }
 }
 

@@ -25,9 +25,8 @@ pub(crate) use self::monitor::alarm_of;
 use crate::service::alerts;
 use crate::service::cluster::peer_monitor::PeerMonitor;
 use crate::service::history::HistoryService;
+use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;
-
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How soon a change of the leader or the findings takes effect.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -53,11 +52,5 @@ pub(crate) fn start_evaluation(tasks: &TaskGroup, group: &Group, queries: Arc<Qu
 
 /// Commits a step, and returns whether that is known to have succeeded. Callers decide again in their next round.
 async fn propose(group: &Group, step: Step) -> bool {
-    match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&Proposal::step_rules(clock::now_us(), step))).await {
-        Ok(Ok(Ok(_))) => return true,
-        Ok(Ok(Err(why))) => tracing::warn!(why, "the catalog rejected a rule step"),
-        Ok(Err(error)) => tracing::debug!(%error, "cannot commit a rule step"),
-        Err(_) => tracing::debug!("timed out committing a rule step"),
-    }
-    false
+    try_commit("a rule step", group.propose(&Proposal::step_rules(clock::now_us(), step))).await.is_some()
 }
