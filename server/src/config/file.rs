@@ -92,7 +92,7 @@ settings! {
         raft_snapshot_log_bytes: u64 = 32 * 1024 * 1024, MIB..=16 * GIB, at_once, "Size of new log entries that triggers a Raft snapshot";
         raft_log_entries_kept: u64 = 10_000, 0..=10_000_000, at_once, "Maximum number of log entries retained after a Raft snapshot";
         // A follower that lacks more is faster with a raft snapshot, and the disk is bounded.
-        raft_log_bytes_kept: u64 = 16 * 1024 * 1024, 0..=16 * GIB, at_once, "Maximum size of the log entries retained after a Raft snapshot";
+        raft_log_bytes_kept: u64 = 64 * 1024 * 1024, 0..=16 * GIB, at_once, "Maximum size of the log entries retained after a Raft snapshot";
     }
     storage: StorageSection {
         // sled rewrites segments while it frees others, and a raft snapshot is one large batch.
