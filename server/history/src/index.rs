@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -27,6 +28,9 @@ const INDEX_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The estimated memory of all cached indexes.
 const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// After this wait, a reader bypasses the cache: a preempted low-priority job may be holding the lock.
+const CACHE_WAIT_MAX: Duration = Duration::from_micros(200);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Index {
@@ -132,12 +136,14 @@ impl IndexCache {
 
     pub(crate) fn get(&self, file: &UnitFile, section: usize) -> Result<Arc<Index>> {
         let key = (file.generation, section);
-        if let Some((index, _)) = self.0.lock().lru.get(&key) {
+        if let Some(mut entries) = self.0.try_lock_for(CACHE_WAIT_MAX)
+            && let Some((index, _)) = entries.lru.get(&key)
+        {
             return Ok(Arc::clone(index));
         }
         let index = Arc::new(Index::read(file, &file.manifest.sections[section])?);
         let bytes = index.memory_bytes();
-        let mut entries = self.0.lock();
+        let Some(mut entries) = self.0.try_lock_for(CACHE_WAIT_MAX) else { return Ok(index) };
         let replaced = entries.lru.put(key, (Arc::clone(&index), bytes));
         entries.bytes = entries.bytes + bytes - replaced.map_or(0, |(_, bytes)| bytes);
         while entries.bytes > CACHE_BYTES_MAX

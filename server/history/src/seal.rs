@@ -31,6 +31,14 @@ impl Store {
     /// # Errors
     /// If a sample is missing or corrupt, or the file cannot be written. The block then stays as it was.
     pub fn seal(&self, samples: &[SampleRef]) -> Result<()> {
+        self.seal_with_pauses(samples, &mut || {})
+    }
+
+    /// Like [`Self::seal`], but calls `pause` after each node of each table, with no lock held.
+    ///
+    /// # Errors
+    /// See [`Self::seal`].
+    pub fn seal_with_pauses(&self, samples: &[SampleRef], pause: &mut dyn FnMut()) -> Result<()> {
         let block_of = |sample: &SampleRef| Unit::Sample(sample.id).block();
         let block = samples.first().map(block_of).filter(|block| samples.iter().all(|one| block_of(one) == *block));
         let unit = Unit::Block(block.ok_or_else(|| Error::Invalid("sealing needs the samples of one block".into()))?);
@@ -39,11 +47,11 @@ impl Store {
         }
         let spans = plan(&self.units(), samples)?;
         let mut file = self.create_file()?;
-        let sections = spans.into_iter().map(|span| self.write_span(&mut file, span)).collect::<Result<_>>()?;
+        let sections = spans.into_iter().map(|span| self.write_span(&mut file, span, pause)).collect::<Result<_>>()?;
         self.commit(file.finish(&Manifest { unit, samples: samples.to_vec(), base: None, sections })?)
     }
 
-    fn write_span(&self, file: &mut FileWriter, span: Span) -> Result<Section> {
+    fn write_span(&self, file: &mut FileWriter, span: Span, pause: &mut dyn FnMut()) -> Result<Section> {
         let table = span.table().clone();
         let mut reader = SpanReader::open(self, span, None, &None, &Default::default())?;
         let header = SectionHeader {
@@ -60,6 +68,7 @@ impl Store {
             reader.versions(&node, &readings, |slice| sorter.push(slice, &mut section))?;
             sorter.flush(&mut section)?;
             section.end_node(&node, &readings)?;
+            pause();
         }
         section.finish()
     }

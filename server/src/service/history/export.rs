@@ -3,16 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::history::{FEATURE, block_of};
+use unum_catalog::history::{FEATURE, History, block_of};
 use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
 use unum_proto::model::{FeatureLevel, Principal};
 use unum_raft::BarrierError;
 
-use super::HistoryService;
+use super::{Error, HistoryService};
 
 /// Blocks that a replica exports at one time.
 pub(super) const EXPORTS_MAX: usize = 2;
@@ -42,6 +41,8 @@ pub(crate) enum ExportError {
 /// The next bytes of the file at a path.
 pub(crate) type Piece = (String, Vec<u8>);
 
+type Sender = mpsc::Sender<Result<Option<Piece>, ExportError>>;
+
 impl HistoryService {
     /// The retained blocks, each with the path of its marker.
     pub(crate) async fn exportable_blocks(&self, by: &Principal) -> Result<Vec<(u64, String)>, ExportError> {
@@ -68,24 +69,30 @@ impl HistoryService {
             return Err(ExportError::Unavailable(format!("this replica lacks samples of history block {block}")));
         }
         let (sender, receiver) = mpsc::channel(2);
-        let (store, cluster, runtime) = (self.store.clone(), self.group.cluster_id().to_string(), Handle::current());
-        tokio::task::spawn_blocking(move || {
-            let send = |piece| {
-                let sent = runtime.block_on(sender.send_timeout(piece, STALL_TIMEOUT));
-                sent.map_err(|error| unum_history::Error::Invalid(format!("the client stopped reading: {error}")))
-            };
-            let exported = store.export(&cluster, &history, block, &mut |path, data| {
-                let mut parts = data.chunks(PIECE_BYTES).chain(data.is_empty().then_some(&data[..]));
-                parts.try_for_each(|part| send(Ok(Some((path.to_owned(), part.to_vec())))))
-            });
+        let service = self.clone();
+        tokio::spawn(async move {
+            let exported = service.export_to(sender.clone(), history, block).await;
             drop(slot);
             if let Err(error) = &exported {
                 tracing::warn!(%error, block, "cannot export a history block");
             }
+            let end = exported.map(|()| None).map_err(|error| ExportError::Refused(error.to_string()));
             // If this fails, the stream has no end mark, and its reader reports that.
-            let _ = send(exported.map(|()| None).map_err(|error| ExportError::Refused(error.to_string())));
+            let _ = sender.send_timeout(end, STALL_TIMEOUT).await;
         });
         Ok(receiver)
+    }
+
+    /// Other background jobs run while the client reads each row group.
+    async fn export_to(&self, sender: Sender, history: History, block: u64) -> Result<(), Error> {
+        let (store, cluster, background) =
+            (self.store.clone(), self.group.cluster_id().to_string(), self.group.background());
+        let exported = background.run(move |turn| {
+            store.export(&cluster, &history, block, &mut |path, data| {
+                turn.wait_for(send(sender.clone(), path.to_owned(), data))
+            })
+        });
+        Ok(exported.await??)
     }
 
     async fn exportable_state(&self, by: &Principal) -> Result<Arc<State>, ExportError> {
@@ -94,4 +101,12 @@ impl HistoryService {
         state.level().require(FeatureLevel::V2, FEATURE).map_err(|gated| ExportError::Refused(gated.to_string()))?;
         Ok(state)
     }
+}
+
+async fn send(sender: Sender, path: String, data: Vec<u8>) -> Result<(), unum_history::Error> {
+    for part in data.chunks(PIECE_BYTES).chain(data.is_empty().then_some(&data[..])) {
+        let sent = sender.send_timeout(Ok(Some((path.clone(), part.to_vec()))), STALL_TIMEOUT).await;
+        sent.map_err(|error| unum_history::Error::Invalid(format!("the client stopped reading: {error}")))?;
+    }
+    Ok(())
 }
