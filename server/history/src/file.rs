@@ -186,7 +186,7 @@ impl Drop for UnitFile {
 
 /// Deletes a temporary file unless it has been renamed.
 #[derive(Debug)]
-struct Cleanup(PathBuf);
+pub(crate) struct Cleanup(pub(crate) PathBuf);
 
 impl Drop for Cleanup {
     fn drop(&mut self) {

@@ -19,6 +19,9 @@ use crate::{Error, Result};
 /// Plaintext bytes in every frame but the last.
 pub(crate) const FRAME_BYTES: usize = 64 * 1024;
 
+/// Frames between syncs (4 MiB). One sync of a whole large file would delay those of the Raft log.
+const UNSYNCED_FRAMES_MAX: u64 = 64;
+
 const MAGIC: &[u8; 8] = b"UNUMHIST";
 const FORMAT_VERSION: u8 = 1;
 const SALT_BYTES: usize = 32;
@@ -149,13 +152,22 @@ impl FrameWriter {
         self.file.sync_all().map_err(Error::io(&self.path))
     }
 
+    /// Writes the last frame of a file that may be lost in a crash.
+    pub(crate) fn finish_without_sync(mut self) -> Result<()> {
+        self.write_frame(true)
+    }
+
     fn write_frame(&mut self, is_last: bool) -> Result<()> {
         let mut frame = std::mem::replace(&mut self.buffer, Vec::with_capacity(FRAME_BYTES + self.codec.tag_bytes()));
         let nonce = nonce(self.frames, is_last);
         // Advance first: a retry after a failed write must not reuse the nonce.
         self.frames += 1;
         self.codec.protect(nonce, &mut frame)?;
-        self.file.write_all(&frame).map_err(Error::io(&self.path))
+        self.file.write_all(&frame).map_err(Error::io(&self.path))?;
+        if self.frames.is_multiple_of(UNSYNCED_FRAMES_MAX) {
+            self.file.sync_data().map_err(Error::io(&self.path))?;
+        }
+        Ok(())
     }
 }
 

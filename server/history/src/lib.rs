@@ -19,7 +19,9 @@
 mod budget;
 mod chunk;
 mod columns;
+mod copy_on_write;
 mod cursor;
+pub mod derived;
 mod diff;
 mod error;
 mod export;
@@ -35,6 +37,7 @@ mod rescan;
 mod scan;
 mod seal;
 mod section;
+mod state_rows;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -51,6 +54,7 @@ pub use file::UnitInfo;
 pub use manifest::{SampleRef, Unit};
 pub use nodes::{node_columns, node_of, nodes_table};
 pub use scan::{NodeFilter, NodeHistory, Scan, ScanRequest};
+pub use state_rows::scan_state;
 pub use store::{DIRECTORY, Store};
 pub use transfer::{Download, PinnedUnit};
 pub use unum_storage::StoreKey;

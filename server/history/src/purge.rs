@@ -25,7 +25,7 @@ impl Store {
         while let Some(file) = files.pop() {
             match self.rewrite(&file, |section| !is_purged(section)) {
                 Err(Error::Corrupt { .. }) if file.is_corrupt() => {
-                    self.units().remove(&file);
+                    self.update_units(|units| units.remove(&file));
                 }
                 result => result?,
             }

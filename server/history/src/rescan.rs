@@ -119,7 +119,7 @@ impl Store {
         open_files.retain(|path, file| {
             let is_present = paths.binary_search(path).is_ok();
             if !is_present && let Some(file) = file.upgrade() {
-                absent += usize::from(self.units().forget(&file));
+                absent += usize::from(self.update_units(|units| units.forget(&file)));
             }
             is_present
         });
@@ -174,16 +174,17 @@ impl Store {
             file::sync_directory(self.directory())?;
         }
 
-        let (mut open_files, mut units) = (self.open_files(), self.units());
-        let is_unchanged = units.get(*unit).map(Arc::as_ptr) == current.as_ref().map(Arc::as_ptr);
-        // Replacing the known file would delete the path that both share.
-        if !is_unchanged || known.as_ref().is_some_and(|known| !units.forget(known)) {
-            return Ok(false);
-        }
-        open_files.insert(path.clone(), Arc::downgrade(&file));
-        let obsolete = units.insert(Arc::clone(&file));
-        let is_adopted = units.is_current(&file);
-        drop((units, open_files));
+        let mut open_files = self.open_files();
+        let (obsolete, is_adopted) = self.update_units(|units| {
+            let is_unchanged = units.get(*unit).map(Arc::as_ptr) == current.as_ref().map(Arc::as_ptr);
+            // Replacing the known file would delete the path that both share.
+            if !is_unchanged || known.as_ref().is_some_and(|known| !units.forget(known)) {
+                return (Vec::new(), false);
+            }
+            open_files.insert(path.clone(), Arc::downgrade(&file));
+            (units.insert(Arc::clone(&file)), units.is_current(&file))
+        });
+        drop(open_files);
         drop(obsolete);
         Ok(is_adopted)
     }

@@ -11,6 +11,8 @@ use parking_lot::{Mutex, MutexGuard};
 use unum_catalog::history::BLOCK_SAMPLES;
 use unum_storage::StoreKey;
 
+use crate::copy_on_write::CopyOnWrite;
+use crate::derived::{self, DerivedFile};
 use crate::file::{self, FileWriter, StagedFile, TEMPORARY_EXTENSION, UnitFile};
 use crate::index::IndexCache;
 use crate::rescan::Suspects;
@@ -29,9 +31,10 @@ struct Shared {
     directory: PathBuf,
     key: Option<StoreKey>,
     /// Never held during I/O.
-    units: Mutex<Units>,
+    units: CopyOnWrite<Units>,
+    derived: CopyOnWrite<Vec<Arc<DerivedFile>>>,
     /// The current files and those that readers still hold. Locked while a file gets its final name, so that a rescan
-    /// does not mistake it for one that was copied in.
+    /// does not mistake it for one that was copied in. Background jobs hold it, so serving threads must not take it.
     open_files: Mutex<OpenFiles>,
     suspects: Mutex<Suspects>,
     next_generation: AtomicU64,
@@ -63,13 +66,16 @@ impl Store {
         let store = Self(Arc::new(Shared {
             directory: directory.to_owned(),
             key: key.cloned(),
-            units: Mutex::default(),
+            units: CopyOnWrite::default(),
+            derived: CopyOnWrite::default(),
             open_files: Mutex::default(),
             suspects: Mutex::default(),
             next_generation: generation.into(),
             indexes: IndexCache::new(),
         }));
         store.load()?;
+        let derived = derived::load(directory, key)?;
+        store.derived_list().update(|files| *files = derived);
         Ok(store)
     }
 
@@ -102,12 +108,13 @@ impl Store {
 
     /// Removes the units that `keep` rejects, and returns their number. A file is deleted when its readers finish.
     pub fn retain(&self, keep: impl Fn(&UnitInfo) -> bool) -> usize {
-        self.files().iter().filter(|file| !keep(&file.info()) && self.units().remove(file)).count()
+        self.files().iter().filter(|file| !keep(&file.info()) && self.update_units(|units| units.remove(file))).count()
     }
 
-    /// The size of all current files. Does no I/O.
+    /// The size of all current files, including derived ones. Does no I/O.
     pub fn disk_bytes(&self) -> u64 {
-        self.units().files().map(|file| file.disk_bytes()).sum()
+        let derived: u64 = self.derived().iter().map(|file| file.disk_bytes()).sum();
+        derived + self.units().files().map(|file| file.disk_bytes()).sum::<u64>()
     }
 
     /// The size of the removed files that are still on disk, because a reader such as a backup holds them.
@@ -128,8 +135,12 @@ impl Store {
         self.units().has_sample_files(sample)
     }
 
-    pub(crate) fn units(&self) -> MutexGuard<'_, Units> {
-        self.0.units.lock()
+    pub(crate) fn units(&self) -> Arc<Units> {
+        self.0.units.read()
+    }
+
+    pub(crate) fn update_units<R>(&self, change: impl FnOnce(&mut Units) -> R) -> R {
+        self.0.units.update(change)
     }
 
     pub(crate) fn file(&self, unit: Unit) -> Option<Arc<UnitFile>> {
@@ -155,12 +166,23 @@ impl Store {
     /// Opens an existing file. It gets a new generation, because that identifies it in the index cache.
     pub(crate) fn open_file(&self, path: &Path, named_generation: u64) -> Result<UnitFile> {
         self.0.next_generation.fetch_max(named_generation.min(u64::MAX / 2), Ordering::Relaxed);
-        UnitFile::open(path, self.0.next_generation.fetch_add(1, Ordering::Relaxed), self.0.key.as_ref())
+        UnitFile::open(path, self.new_generation(), self.key())
+    }
+
+    pub(crate) fn derived_list(&self) -> &CopyOnWrite<Vec<Arc<DerivedFile>>> {
+        &self.0.derived
+    }
+
+    pub(crate) fn key(&self) -> Option<&StoreKey> {
+        self.0.key.as_ref()
+    }
+
+    pub(crate) fn new_generation(&self) -> u64 {
+        self.0.next_generation.fetch_add(1, Ordering::Relaxed)
     }
 
     pub(crate) fn create_file(&self) -> Result<FileWriter> {
-        let generation = self.0.next_generation.fetch_add(1, Ordering::Relaxed);
-        FileWriter::create(&self.0.directory, generation, self.0.key.as_ref())
+        FileWriter::create(&self.0.directory, self.new_generation(), self.key())
     }
 
     /// Makes a file durable and then visible. The files that it supersedes are deleted afterwards.
@@ -173,14 +195,14 @@ impl Store {
         let mut open_files = self.open_files();
         let file = Arc::new(staged.commit(&self.0.directory)?);
         open_files.insert(file.path().to_owned(), Arc::downgrade(&file));
-        let mut units = self.units();
-        let obsolete = if condition(&units) {
-            units.insert(file)
-        } else {
+        let obsolete = self.update_units(|units| {
+            if condition(units) {
+                return units.insert(file);
+            }
             file.mark_obsolete();
             vec![file]
-        };
-        drop((units, open_files));
+        });
+        drop(open_files);
         drop(obsolete);
         Ok(())
     }

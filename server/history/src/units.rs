@@ -11,7 +11,7 @@ use crate::manifest::{Section, TableVersion};
 use crate::{Error, Result, SampleRef, Unit};
 
 /// The current file of each unit.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Units(BTreeMap<Unit, Arc<UnitFile>>);
 
 /// A section of a file, which stays on disk while this exists.

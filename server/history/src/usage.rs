@@ -18,7 +18,7 @@ pub struct Usage {
     pub block: u64,
     /// The table.
     pub table: TableName,
-    /// The compressed size, including the readings but not the files' manifests and checksums.
+    /// The compressed size, including the readings and derived files, but not the samples' manifests and checksums.
     pub bytes: u64,
     /// The number of stored row versions.
     pub rows: u64,
@@ -33,6 +33,11 @@ impl Store {
                 let (bytes, rows) = totals.entry((file.manifest.unit.block(), section.table.name.clone())).or_default();
                 *bytes += section.bytes;
                 *rows = rows.saturating_add(section.rows);
+            }
+        }
+        for file in self.derived() {
+            if let Some((bytes, _)) = totals.get_mut(&(file.header().block(), file.header().table.clone())) {
+                *bytes += file.disk_bytes();
             }
         }
         totals.into_iter().map(|((block, table), (bytes, rows))| Usage { block, table, bytes, rows }).collect()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use unum_catalog::history::block_of;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Came, Hashed, KnownSchema, Node, Snapshot, State, Table};
+use unum_catalog::{Came, Hashed, KnownSchema, Node, State};
 use unum_proto::model::{NodeKey, PackedRows, TableName};
 
 use crate::columns::{CELL_BYTES, Change, Reading, StateRow};
@@ -15,6 +15,7 @@ use crate::diff::{RowHash, difference, hash_row};
 use crate::file::FileWriter;
 use crate::manifest::{Manifest, Section, TableVersion};
 use crate::section::{SectionHeader, SectionWriter};
+use crate::state_rows::{NodeRows, node_rows};
 use crate::{Error, Result, SampleRef, Store, Unit, nodes};
 
 /// The decoded size of a chunk in the file of a sample. A reader holds one chunk for each sample of a block.
@@ -100,14 +101,6 @@ struct SampleWriter {
     sections: Vec<Section>,
 }
 
-/// One node's part of a table.
-struct NodeRows<'a, I> {
-    key: &'a NodeKey,
-    reading: Reading,
-    record_hash: Option<u64>,
-    rows: I,
-}
-
 impl SampleWriter {
     fn write_nodes(&mut self, state: &State) -> Result<()> {
         let rows = state.nodes.values().map(|node| nodes::to_row(state, node)).collect::<Result<Vec<_>>>()?;
@@ -122,26 +115,9 @@ impl SampleWriter {
     }
 
     fn write_table(&mut self, state: &State, name: &TableName, since: u64) -> Result<()> {
-        let absent = |what: String| Error::Invalid(format!("cannot sample {what}: it is not in the catalog"));
-        let table = state.tables.get(name).ok_or_else(|| absent(format!("table {name}")))?;
-        let sample = self.sample;
-        let nodes = table.snapshots.iter().map(|(key, snapshot)| {
-            let node = state.nodes.get(key).ok_or_else(|| absent(format!("node {key}")))?;
-            let mut came = snapshot.came();
-            if let Some(repeated) = node.repeated.iter().find(|repeated| repeated.table == *name) {
-                (came.collected_at_us, came.received_at_us) = (repeated.collected_at_us, repeated.received_at_us);
-            }
-            let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
-            let reading = Reading { sample, status: node.status_of(Some(name.as_str())), came, rows: count };
-            let is_log = is_append_only(table, key, snapshot);
-            let rows = table.packed_runs(key, snapshot).flat_map(move |run| {
-                let came = is_log.then_some(run.came);
-                run.rows.refs().map(move |values| StateRow { values, came })
-            });
-            let record_hash = (!is_segmented(snapshot)).then(|| snapshot.part().hash);
-            Ok(NodeRows { key, reading, record_hash, rows })
-        });
-        self.write_section(&table.schema, since, nodes)
+        let absent = || Error::Invalid(format!("cannot sample table {name}: it is not in the catalog"));
+        let table = state.tables.get(name).ok_or_else(absent)?;
+        self.write_section(&table.schema, since, node_rows(state, table, self.sample))
     }
 
     /// A node that is absent needs no removals: readers end the rows of a node that has no reading.
@@ -200,19 +176,4 @@ fn write_changes<'a>(
         section.push_rows(row, 1, bytes)?;
     }
     Ok(difference.sorted)
-}
-
-/// Whether a node's rows, if it has any, are in separate records.
-fn is_segmented(snapshot: &Snapshot) -> bool {
-    snapshot.rows.is_empty()
-}
-
-/// Whether a node's rows keep the provenance of their own push.
-///
-/// The catalog does not mark append-only tables. The only other segmented rows are those of a multipart snapshot, which
-/// has several runs that all arrived with the last push. A log that looks like that loses nothing, because the reading
-/// has the same provenance.
-fn is_append_only(table: &Table, node: &NodeKey, snapshot: &Snapshot) -> bool {
-    let runs = || table.packed_runs(node, snapshot);
-    is_segmented(snapshot) && (runs().count() == 1 || runs().any(|run| run.came != snapshot.came()))
 }

@@ -1,0 +1,156 @@
+//! The layout and lifetime of a derived file.
+//!
+//! The plaintext is the chunks, the index, the header, and the lengths of the last two as `u32`. Both are postcard.
+
+use std::ops::{Range, RangeInclusive};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use unum_catalog::history::block_of;
+use unum_proto::model::{NodeKey, TableName};
+use unum_storage::StoreKey;
+
+use crate::frames::FrameReader;
+use crate::index::Series;
+use crate::{Error, Result, SampleRef};
+
+const TRAILER_BYTES: u64 = 8;
+
+/// The limit for the encoded header, and for the encoded index.
+const METADATA_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// What a derived file holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    /// The counters at one sample, to compare the next sample with.
+    LastRows,
+    /// The increases between consecutive samples.
+    Increases,
+    /// The increases and their sums.
+    IncreasesAndTotals,
+    /// Only the sums.
+    Totals,
+}
+
+/// Identifies a derived file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// The version of the caller's computation and layout.
+    pub version: u32,
+    /// The sampled table.
+    pub table: TableName,
+    /// What the file holds.
+    pub content: Content,
+    /// The samples that it was computed from: ascending, and not empty.
+    pub samples: Vec<SampleRef>,
+}
+
+impl Header {
+    /// The first and last sample ID.
+    pub fn ids(&self) -> RangeInclusive<u64> {
+        self.samples[0].id..=self.samples[self.samples.len() - 1].id
+    }
+
+    /// The block that the file's size counts toward, and with which it expires.
+    pub fn block(&self) -> u64 {
+        block_of(self.samples.get(1).unwrap_or(&self.samples[0]).id)
+    }
+
+    pub(super) fn replaces(&self, old: &Self) -> bool {
+        let is_inside = || old.samples[1..].iter().all(|sample| self.ids().contains(&sample.id));
+        self.table == old.table
+            && match (self.content, old.content) {
+                (Content::LastRows, Content::LastRows) => true,
+                (Content::Totals, Content::Totals)
+                | (Content::IncreasesAndTotals, Content::IncreasesAndTotals | Content::Increases) => {
+                    old.ids().end() > self.ids().start() && is_inside()
+                }
+                _ => false,
+            }
+    }
+}
+
+/// Locates each node's records. All records of one node and series are in one chunk.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Index {
+    /// Ascending.
+    pub(super) nodes: Vec<NodeKey>,
+    /// Each series, with the size of the decoded strings in its largest chunk.
+    pub(super) series: Vec<(Series, usize)>,
+}
+
+/// An immutable derived file.
+#[derive(Debug)]
+pub struct DerivedFile {
+    header: Header,
+    index: Range<u64>,
+    pub(super) frames: FrameReader,
+    is_discarded: AtomicBool,
+}
+
+fn decode<T: DeserializeOwned>(frames: &FrameReader, range: Range<u64>) -> Result<T> {
+    postcard::from_bytes(&frames.read(range)?).map_err(|error| Error::corrupt(&frames.path, error))
+}
+
+impl DerivedFile {
+    pub(super) fn open(path: &Path, key: Option<&StoreKey>) -> Result<Self> {
+        let frames = FrameReader::open(path, key)?;
+        let before = |end: u64, bytes: u64| match end.checked_sub(bytes) {
+            Some(start) if bytes <= METADATA_BYTES_MAX => Ok(start..end),
+            _ => Err(Error::corrupt(path, "invalid trailer")),
+        };
+        let trailer = before(frames.bytes, TRAILER_BYTES)?;
+        let lengths = frames.read(trailer.clone())?;
+        let length = |position: usize| u64::from(u32::from_le_bytes(lengths.as_chunks().0[position]));
+        let header = before(trailer.start, length(1))?;
+        let index = before(header.start, length(0))?;
+        let header: Header = decode(&frames, header)?;
+        if header.samples.is_empty() {
+            return Err(Error::corrupt(path, "no samples"));
+        }
+        Ok(Self { header, index, frames, is_discarded: false.into() })
+    }
+
+    /// What the file was computed from.
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    /// The size of the file.
+    pub fn disk_bytes(&self) -> u64 {
+        self.frames.disk_bytes
+    }
+
+    /// Hides the file from new readers, and marks it for deletion. Does no I/O.
+    pub fn discard(&self) {
+        self.is_discarded.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_discarded(&self) -> bool {
+        self.is_discarded.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn index(&self) -> Result<Index> {
+        let index: Index = decode(&self.frames, self.index.clone())?;
+        let is_valid = |series: &Series| series.node_ends.len() == index.nodes.len() && series.node_ends.is_sorted();
+        match index.series.iter().all(|(series, _)| is_valid(series)) {
+            true => Ok(index),
+            false => Err(self.corrupt("invalid index")),
+        }
+    }
+
+    /// The error for invalid contents.
+    pub fn corrupt(&self, cause: impl ToString) -> Error {
+        Error::corrupt(&self.frames.path, cause)
+    }
+}
+
+impl Drop for DerivedFile {
+    fn drop(&mut self) {
+        if self.is_discarded() {
+            crate::file::remove(&self.frames.path);
+        }
+    }
+}

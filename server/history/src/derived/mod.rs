@@ -1,0 +1,96 @@
+//! Derived files: data that was computed from one table's samples, and that can be computed again.
+//!
+//! They are local to a replica, and are neither synced, transferred nor backed up. The caller defines their series and
+//! columns, and decides which files are still valid. They use the same frames and chunks as samples, so they have the
+//! same checksums and encryption.
+
+mod file;
+mod reader;
+mod writer;
+
+use std::collections::HashSet;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use unum_storage::StoreKey;
+
+pub use self::file::{Content, DerivedFile, Header};
+pub use self::reader::{DerivedReader, SeriesReader};
+pub use self::writer::{DerivedWriter, StagedDerived};
+use crate::{Error, Result, Store};
+
+/// The subdirectory of the history directory.
+const DIRECTORY: &str = "derived";
+
+const EXTENSION: &str = "derived";
+
+fn paths(history_directory: &Path) -> Result<HashSet<PathBuf>> {
+    let directory = history_directory.join(DIRECTORY);
+    match fs::read_dir(&directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(HashSet::new()),
+        entries => entries.and_then(|all| all.map(|entry| Ok(entry?.path())).collect()).map_err(Error::io(&directory)),
+    }
+}
+
+/// Opens the files of a history directory, and deletes those that are unfinished or unreadable.
+pub(crate) fn load(history_directory: &Path, key: Option<&StoreKey>) -> Result<Vec<Arc<DerivedFile>>> {
+    let mut files = Vec::new();
+    for path in paths(history_directory)? {
+        match DerivedFile::open(&path, key) {
+            Ok(file) => files.push(Arc::new(file)),
+            Err(error) => {
+                tracing::debug!(%error, "deleting an unreadable derived file");
+                crate::file::remove(&path);
+            }
+        }
+    }
+    Ok(files)
+}
+
+impl Store {
+    /// The derived files that have not been discarded, in no particular order. Does no I/O.
+    pub fn derived(&self) -> Vec<Arc<DerivedFile>> {
+        self.derived_list().read().iter().filter(|file| !file.is_discarded()).cloned().collect()
+    }
+
+    /// Makes a file visible, and deletes the files that it replaces.
+    ///
+    /// # Errors
+    /// If the file cannot be renamed.
+    pub fn add_derived(&self, staged: StagedDerived) -> Result<()> {
+        let replaced = self.derived_list().update(|files| {
+            let file = Arc::new(staged.commit()?);
+            let replaced: Vec<_> = files.iter().filter(|old| file.header().replaces(old.header())).cloned().collect();
+            files.push(file);
+            Ok::<_, Error>(replaced)
+        })?;
+        replaced.into_iter().for_each(|old| old.discard());
+        self.delete_discarded();
+        Ok(())
+    }
+
+    /// Forgets the derived files that have disappeared, and deletes those that were copied in, which a purge would miss.
+    ///
+    /// # Errors
+    /// If the directory cannot be listed.
+    pub fn rescan_derived(&self) -> Result<()> {
+        self.derived_list().update(|files| {
+            let mut unknown = paths(self.directory())?;
+            files.retain(|file| unknown.remove(&file.frames.path));
+            unknown.retain(|path| path.extension() == Some(EXTENSION.as_ref()));
+            unknown.iter().for_each(|path| crate::file::remove(path));
+            Ok(())
+        })
+    }
+
+    /// Deletes the discarded files that no reader holds.
+    pub fn delete_discarded(&self) {
+        if self.derived_list().read().iter().any(|file| file.is_discarded()) {
+            // The old and the new list each have one reference.
+            let is_unused = |file: &Arc<DerivedFile>| file.is_discarded() && Arc::strong_count(file) <= 2;
+            self.derived_list().update(|files| files.retain(|file| !is_unused(file)));
+        }
+    }
+}

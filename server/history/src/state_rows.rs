@@ -1,0 +1,98 @@
+//! A table of a catalog state, as a sample records it.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, NullArray};
+use unum_catalog::{Snapshot, State, Table, columnar};
+use unum_proto::model::{NodeKey, ValueRef};
+
+use crate::columns::{Reading, StateRow, Version};
+use crate::{Error, NodeHistory, Reservation, Result};
+
+/// One node's part of a table.
+pub(crate) struct NodeRows<'a, I> {
+    pub(crate) key: &'a NodeKey,
+    pub(crate) reading: Reading,
+    /// The hash of the catalog record, if that holds all the rows.
+    pub(crate) record_hash: Option<u64>,
+    pub(crate) rows: I,
+}
+
+/// The parts of a table, in ascending order of nodes.
+pub(crate) fn node_rows<'a>(
+    state: &'a State,
+    table: &'a Table,
+    sample: u64,
+) -> impl Iterator<Item = Result<NodeRows<'a, impl Iterator<Item = StateRow<'a>>>>> {
+    let name = &table.schema.name;
+    table.snapshots.iter().map(move |(key, snapshot)| {
+        let absent = || Error::Invalid(format!("cannot sample node {key}: it is not in the catalog"));
+        let node = state.nodes.get(key).ok_or_else(absent)?;
+        let mut came = snapshot.came();
+        if let Some(repeated) = node.repeated.iter().find(|repeated| repeated.table == *name) {
+            (came.collected_at_us, came.received_at_us) = (repeated.collected_at_us, repeated.received_at_us);
+        }
+        let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
+        let reading = Reading { sample, status: node.status_of(Some(name.as_str())), came, rows: count };
+        let is_log = is_append_only(table, key, snapshot);
+        let rows = table.packed_runs(key, snapshot).flat_map(move |run| {
+            let came = is_log.then_some(run.came);
+            run.rows.refs().map(move |values| StateRow { values, came })
+        });
+        let record_hash = (!is_segmented(snapshot)).then(|| snapshot.part().hash);
+        Ok(NodeRows { key, reading, record_hash, rows })
+    })
+}
+
+/// What a scan of one sample would return, read from the sample's state instead of its files.
+pub fn scan_state<'a>(
+    state: &'a State,
+    table: &'a Table,
+    sample: u64,
+    columns: &[String],
+) -> impl Iterator<Item = Result<NodeHistory>> + use<'a> {
+    let schema = Arc::new(table.schema.value().clone());
+    let position = |name: &String| schema.columns.iter().position(|column| column.name.as_str() == name);
+    let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
+    let is_requested: Vec<bool> = (0..schema.columns.len()).map(|at| positions.contains(&Some(at))).collect();
+    node_rows(state, table, sample).map(move |node| {
+        let NodeRows { key, reading, rows, .. } = node?;
+        let count = reading.rows as usize;
+        let (mut versions, mut cells) = (Vec::with_capacity(count), vec![Vec::new(); is_requested.len()]);
+        for row in rows {
+            for (position, value) in row.values.non_null().filter(|(position, _)| is_requested[*position]) {
+                cells[position].resize(count, ValueRef::Null);
+                cells[position][versions.len()] = value;
+            }
+            versions.push(Version { first_sample: sample, last_sample: sample, came: row.came });
+        }
+        let column = |position: &Option<usize>| match position.filter(|at| !cells[*at].is_empty()) {
+            Some(at) => columnar::build(schema.columns[at].data_type, cells[at].iter().copied()),
+            None => Arc::new(NullArray::new(count)) as ArrayRef,
+        };
+        Ok(NodeHistory {
+            node: key.clone(),
+            schema: Arc::clone(&schema),
+            samples: [sample].into(),
+            readings: vec![reading],
+            versions,
+            columns: positions.iter().map(column).collect(),
+            memory: Reservation::default(),
+        })
+    })
+}
+
+/// Whether a node's rows, if it has any, are in separate records.
+fn is_segmented(snapshot: &Snapshot) -> bool {
+    snapshot.rows.is_empty()
+}
+
+/// Whether a node's rows keep the provenance of their own push.
+///
+/// The catalog does not mark append-only tables. The only other segmented rows are those of a multipart snapshot, which
+/// has several runs that all arrived with the last push. A log that looks like that loses nothing, because the reading
+/// has the same provenance.
+fn is_append_only(table: &Table, node: &NodeKey, snapshot: &Snapshot) -> bool {
+    let runs = || table.packed_runs(node, snapshot);
+    is_segmented(snapshot) && (runs().count() == 1 || runs().any(|run| run.came != snapshot.came()))
+}
