@@ -2,6 +2,7 @@
 
 use unum_sdk::Error;
 
+use crate::counters::Counters;
 use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
 use crate::range::{Sample, Samples};
 use crate::sql::quote;
@@ -23,11 +24,18 @@ const GAPS_MAX: usize = 100;
 /// The most warnings of one query.
 const WARNINGS_MAX: usize = 3;
 
+/// The last warning of a query that has more.
+const MORE_WARNINGS: &str = "further warnings are omitted; run the query to see them";
+
+/// The start of the server's warning that a result is empty for lack of data.
+const ABSENT_TABLE: &str = "no sample in this range has table";
+
 /// The select-list expression for a node's name.
 pub(crate) const NODE: &str = "CONCAT(node_type, '/', node_id)";
 
 pub(crate) struct Context<'a> {
     sql: &'a dyn Sql,
+    pub(crate) counters: Counters,
     pub(crate) nodes: &'a Nodes,
     /// The samples of the range and of the hour before it.
     pub(crate) samples: Samples,
@@ -54,6 +62,29 @@ impl Layout {
         rows.truncate(ROWS_MAX);
         Table { id, title, note, source, columns, rows, is_truncated }
     }
+}
+
+impl Source {
+    /// Adds the outcome of the same query for another part of the range.
+    pub(crate) fn merge(&mut self, other: Self) {
+        if other.status != Status::NoData {
+            (self.status, self.message) = (other.status, other.message);
+        }
+        self.add_warnings(other.warnings);
+    }
+
+    fn add_warnings(&mut self, warnings: Vec<String>) {
+        for warning in warnings {
+            if self.warnings.len() <= WARNINGS_MAX && !self.warnings.contains(&warning) {
+                self.warnings.push(if self.warnings.len() < WARNINGS_MAX { warning } else { MORE_WARNINGS.into() });
+            }
+        }
+    }
+}
+
+/// Limits an ordered query to the rows of a table, and one that shows whether there are more.
+pub(crate) fn limited(sql: &str) -> String {
+    format!("{sql} LIMIT {}", ROWS_MAX + 1)
 }
 
 impl Caveat {
@@ -136,9 +167,9 @@ impl<'a> Context<'a> {
             Reference::Range(from, to) => (resolve(sql, *from, *to, reach_s).await?.0, "as requested".into()),
             Reference::Baseline(name) => (baseline(sql, name).await?, format!("baseline {name}")),
         };
-        let gaps = required(sql, &format!("{} LIMIT {GAPS_MAX}", gaps_sql(&range))).await?;
+        let gaps = required(sql, &gaps_sql(&range)).await?;
         let gap = |row: &Record| Some(Gap { from: row.time("started_at")?, to: row.time("ended_at")? });
-        let gaps: Vec<Gap> = gaps.iter().filter_map(gap).collect();
+        let mut gaps: Vec<Gap> = gaps.iter().filter_map(gap).collect();
 
         let mut caveats = Vec::new();
         for (missing_s, end) in [(range.from.since(request.from), "first"), (request.to.since(range.to), "last")] {
@@ -153,10 +184,15 @@ impl<'a> Context<'a> {
                 format!("{} without samples, {} in total", counted(gaps.len() as u64, "gap"), seconds(total_s));
             caveats.push(Caveat::no_data("Range", message));
         }
+        if gaps.len() > GAPS_MAX {
+            gaps.truncate(GAPS_MAX);
+            caveats.push(Caveat::no_data("Range", format!("charts mark only the {GAPS_MAX} longest gaps")));
+        }
         if reference == range {
             caveats.push(Caveat::no_data("Regressions", "there is no other range to compare with".into()));
         }
-        let context = Self { sql, nodes: &request.nodes, samples, range, reference, reference_origin, gaps, caveats };
+        let (counters, nodes) = (Counters::detect(sql, &range).await?, &request.nodes);
+        let context = Self { sql, counters, nodes, samples, range, reference, reference_origin, gaps, caveats };
         context.check_nodes().await?;
         Ok(context)
     }
@@ -184,7 +220,13 @@ impl<'a> Context<'a> {
 
     /// Runs a query. Only a failure that would repeat for every query is an error.
     pub(crate) async fn run(&self, sql: String) -> Result<(Source, Vec<Record>), Error> {
-        let (status, message, Rows { records, mut warnings }) = match self.sql.select(&sql).await {
+        let result = self.sql.select(&sql).await.and_then(|rows| {
+            match rows.warnings.iter().find(|warning| rows.records.is_empty() && warning.starts_with(ABSENT_TABLE)) {
+                Some(warning) => Err(Failure::Missing(warning.clone())),
+                None => Ok(rows),
+            }
+        });
+        let (status, message, Rows { records, warnings }) = match result {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
             Err(Failure::Missing(message)) => {
@@ -195,36 +237,41 @@ impl<'a> Context<'a> {
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
             Err(Failure::Fatal(error)) => return Err(error),
         };
-        warnings.truncate(WARNINGS_MAX);
-        Ok((Source { sql, status, message, warnings }, records))
+        let mut source = Source { sql, status, message, warnings: Vec::new() };
+        source.add_warnings(warnings);
+        Ok((source, records))
     }
 
     /// Runs an ordered query for its first rows.
     pub(crate) async fn table(&self, layout: Layout, sql: String) -> Result<Table, Error> {
-        let (source, rows) = self.run(format!("{sql} LIMIT {}", ROWS_MAX + 1)).await?;
+        let (source, rows) = self.run(limited(&sql)).await?;
         Ok(layout.with(source, rows))
     }
 
-    /// Runs a query for the range as `c` and for the reference as `r`, and joins them on `keys`, which must not be
-    /// NULL. Each of the layout's columns named `reference_x` is the column `x` of the reference.
+    /// The same query for the range and for the reference.
+    pub(crate) fn both(&self, query: impl Fn(&Range) -> String) -> [String; 2] {
+        [query(&self.range), query(&self.reference)]
+    }
+
+    /// Joins a query for the range, `c`, with one for the reference, `r`, on `keys`, which must not be NULL.
+    /// Each of the layout's columns named `reference_x` is the column `x` of the reference.
     pub(crate) async fn compared(
         &self,
         layout: Layout,
-        query: impl Fn(&Range) -> String,
+        [current, reference]: [String; 2],
         keys: &[&str],
         order: &str,
     ) -> Result<Table, Error> {
         let on = keys.iter().map(|key| format!("c.{key} = r.{key}")).collect::<Vec<_>>().join(" AND ");
         let names = layout.columns.iter().filter_map(|column| column.name.strip_prefix("reference_"));
         let added = names.map(|name| format!("r.{name} AS reference_{name}")).collect::<Vec<_>>().join(", ");
-        let current = query(&self.range);
         let joined = |reference: &str| {
             format!(
                 "WITH c AS (\n  {current}\n), r AS (\n  {reference}\n)\nSELECT c.*, {added}\n\
                  FROM c LEFT JOIN r ON {on}\nORDER BY {order}"
             )
         };
-        let table = self.table(layout, joined(&query(&self.reference))).await?;
+        let table = self.table(layout, joined(&reference)).await?;
         if table.source.status != Status::NoData {
             return Ok(table);
         }

@@ -2,9 +2,12 @@
 //!
 //! The same queries fill the tables of the report and list what changed before a finding.
 
-use crate::context::{Layout, NODE, STATEMENT_CHARS_MAX};
+use unum_sdk::Error;
+
+use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
 use crate::model::Unit::{Node, Number, Statement, Text, Time};
 use crate::model::{Change, Column, Range, Table};
+use crate::scope::{Scope, candidate_columns};
 use crate::{Nodes, Record};
 
 /// Settings that are replication positions, and change with every write.
@@ -78,17 +81,55 @@ pub(crate) const SCHEMA: Layout = Layout {
     ],
 };
 
-pub(crate) fn schema_sql(range: &Range, nodes: &Nodes) -> String {
+fn is_schema_change() -> String {
+    format!("{IS_DDL} AND is_monitoring IS NOT TRUE\n    AND NOT (UPPER(digest_text) REGEXP '^[A-Z]+ +TEMP')")
+}
+
+pub(crate) async fn schema_changes(context: &Context<'_>) -> Result<Table, Error> {
+    // Totals have the time of the last success, unless a statement has also failed or left the list.
+    let candidates = format!(
+        "SELECT {}, MAX(last_sample_id) AS weight
+  FROM (SELECT *, MAX(sum_errors > 0 OR is_lower_bound) OVER (PARTITION BY digest) AS is_ambiguous FROM (
+    SELECT node_type, node_id, digest, previous_sample_id, last_sample_id, exec_count, sum_errors, is_lower_bound
+    FROM {} WHERE {} AND digest IS NOT NULL AND {}) t) marked
+  WHERE is_ambiguous AND exec_count > COALESCE(sum_errors, 0) GROUP BY node_type, node_id, digest",
+        candidate_columns(),
+        context.range.call("totals", "statements_summary"),
+        context.nodes.databases(),
+        is_schema_change()
+    );
+    Ok(match Scope::find(context, &candidates).await? {
+        Ok(scope) => scope.annotate(context.table(SCHEMA, schema_sql(&context.range, context.nodes, &scope)).await?),
+        Err(source) => SCHEMA.with(source, Vec::new()),
+    })
+}
+
+/// Reads the increases of the statements in `scope`, and the totals of all others.
+pub(crate) fn schema_sql(range: &Range, nodes: &Nodes, scope: &Scope) -> String {
+    let successes = |sample: &str, from: String, condition: String| {
+        format!(
+            "SELECT {NODE} AS node, digest, MAX({sample}) AS last_sample, SUM(exec_count) AS executions,
+    MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
+  FROM {from}
+  WHERE {condition} AND {} AND exec_count > COALESCE(sum_errors, 0)
+  GROUP BY node_type, node_id, digest",
+            is_schema_change()
+        )
+    };
+    let mut parts = vec![successes("sample_id", scope.range.call("deltas", "statements_summary"), scope.condition())];
+    if let Some(statements) = scope.statements() {
+        let others = format!("{} AND ({statements}) IS NOT TRUE", nodes.databases());
+        parts.push(successes("last_sample_id", range.call("totals", "statements_summary"), others));
+    }
     format!(
-        "SELECT MAX(sampled_at) AS seen_at, MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
-  SUM(exec_count) AS executions, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
-FROM {}
-WHERE {} AND {IS_DDL}
-  AND exec_count > COALESCE(sum_errors, 0) AND is_monitoring IS NOT TRUE
-  AND NOT (UPPER(digest_text) REGEXP '^[A-Z]+ +TEMP')
+        "WITH per_node AS (
+  {}
+)
+SELECT MAX(sampled_at) AS seen_at, MIN(node) AS node, COUNT(*) AS nodes, SUM(executions) AS executions,
+  MIN(statement) AS statement
+FROM information_schema.history_samples JOIN per_node ON last_sample = sample_id
 GROUP BY digest ORDER BY seen_at DESC, statement",
-        range.call("deltas", "statements_summary"),
-        nodes.databases()
+        parts.join("\n  UNION ALL\n  ")
     )
 }
 

@@ -5,9 +5,13 @@
 //! [`collect`] runs SQL through the [`Sql`] trait and builds a [`Report`], which [`render`] writes as HTML, Markdown or
 //! JSON. The server aggregates, and every list has a row limit, so a report's size does not grow with the fleet.
 //!
+//! No query's memory may grow with the range. Counters come from stored totals (`counters`, `scope`), and events are
+//! searched in `slices`. The server holds the left input of a join in memory, so the small input comes first.
+//!
 //! A query that is denied or fails marks its own table or check. It does not fail the report.
 
 mod context;
+mod counters;
 mod events;
 mod findings;
 pub mod model;
@@ -15,7 +19,9 @@ mod nodes;
 mod range;
 mod render;
 mod rules;
+mod scope;
 mod sections;
+mod slices;
 mod sql;
 mod time;
 mod units;

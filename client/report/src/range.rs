@@ -3,6 +3,12 @@
 use crate::Timestamp;
 use crate::model::Range;
 
+/// The most intervals that a query reads without preselection: four blocks of history.
+pub(crate) const SLICE_INTERVALS: u64 = 240;
+
+/// The most samples for which the server stores one total.
+const COARSE_STEP: u64 = 720;
+
 /// A readable history sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sample {
@@ -20,7 +26,16 @@ impl Range {
         Self { first_sample: first.id, last_sample: last.id, from: first.at, to: last.at, seconds }
     }
 
-    /// A call of `deltas`, `readings` or `changes` for this range.
+    pub(crate) fn intervals(&self) -> u64 {
+        self.last_sample - self.first_sample
+    }
+
+    /// The statements' totals in the shortest buckets that cost no more to read than the whole range.
+    pub(crate) fn coarse_statements(&self) -> String {
+        format!("totals('statements_summary', {}, {}, {COARSE_STEP})", self.first_sample, self.last_sample)
+    }
+
+    /// A call of a history function for this range.
     pub(crate) fn call(&self, function: &str, table: &str) -> String {
         format!("{function}('{table}', {}, {})", self.first_sample, self.last_sample)
     }
@@ -53,6 +68,16 @@ impl Samples {
     pub(crate) fn within(&self, range: &Range) -> &[Sample] {
         let start = self.0.partition_point(|sample| sample.id < range.first_sample);
         &self.0[start..self.0.partition_point(|sample| sample.id <= range.last_sample).max(start)]
+    }
+
+    /// Splits a range into consecutive ones. Each starts with the last sample of the one before it.
+    pub(crate) fn slices(&self, range: &Range) -> Vec<Range> {
+        let (samples, length) = (self.within(range), SLICE_INTERVALS as usize);
+        let last = samples.len().saturating_sub(1);
+        (0..last)
+            .step_by(length)
+            .map(|start| Range::between(samples[start], samples[last.min(start + length)]))
+            .collect()
     }
 
     /// The last sample with at most this ID.

@@ -88,6 +88,17 @@ impl Record {
         }
     }
 
+    /// The value as an SQL literal; none for NULL.
+    pub(crate) fn literal(&self, column: &str) -> Option<String> {
+        Some(match self.0.get(column)? {
+            Cell::Null => return None,
+            Cell::Integer(value) => value.to_string(),
+            Cell::Number(value) => format!("{value:e}"),
+            Cell::Time(time) => time.literal(),
+            Cell::Text(text) => quote(text),
+        })
+    }
+
     /// The column `node`, which holds `type/id`.
     pub(crate) fn node(&self) -> String {
         self.text("node").unwrap_or_default().to_owned()

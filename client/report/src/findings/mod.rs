@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE};
+use crate::counters::{SESSIONS, STATEMENTS, STATUS};
 use crate::model::{Caveat, Change, Detail, Finding, Range, Section, Source, Status, Table};
 use crate::range::Sample;
+use crate::scope::{Scope, TRUNCATED};
 use crate::sections::regressions::REGRESSIONS;
 use crate::sections::{ERRORS, OUTAGES, REPLICATION, SOURCES};
 use crate::sql::quote;
@@ -68,6 +70,9 @@ pub(crate) async fn collect(context: &Context<'_>, sections: &[Section]) -> Resu
         // Few fleets have every table, but without statements most checks are blind.
         if table(layout).source.status != Status::NoData || layout.id == REGRESSIONS.id {
             checks.note(layout.title, &table(layout).source);
+        }
+        if table(layout).source.warnings.iter().any(|warning| warning == TRUNCATED) {
+            checks.caveats.push(Caveat::no_data(layout.title, TRUNCATED.into()));
         }
     }
     if !table(SOURCES).rows.is_empty() {
@@ -211,16 +216,16 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
         let mut times = BTreeMap::new();
         for (table, seconds, condition) in [
             (
-                "status",
+                STATUS,
                 "IF(metric = 'active_time', number / 1000, number)",
                 "metric IN ('statements.time_s', 'active_time')",
             ),
-            ("statements_summary", "sum_latency / 1e9", "is_top_level IS NOT FALSE"),
-            ("session_samples", "db_time_s", "TRUE"),
+            (STATEMENTS, "sum_latency / 1e9", "is_top_level IS NOT FALSE"),
+            (SESSIONS, "db_time_s", "TRUE"),
         ] {
             let sql = format!(
-                "SELECT {NODE} AS node, SUM({seconds}) AS time_s FROM {} WHERE {} AND {condition} GROUP BY 1",
-                self.context.range.call("deltas", table),
+                "SELECT {NODE} AS node, SUM({seconds}) AS time_s FROM {} t WHERE {} AND {condition} GROUP BY 1",
+                self.context.counters.totals(table, &self.context.range),
                 nodes.condition()
             );
             for row in self.run("Shares of database time", sql).await?.1 {
@@ -257,7 +262,7 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
         let mut changes = Vec::new();
         for (layout, sql) in [
             (events::SETTINGS, events::settings_sql(&extended, &node)),
-            (events::SCHEMA, events::schema_sql(&window, &node)),
+            (events::SCHEMA, events::schema_sql(&window, &node, &Scope::all(&window, &node))),
             (events::RESTARTS, events::restarts_sql(&window, &node)),
         ] {
             let table = self.table(layout, sql).await?;

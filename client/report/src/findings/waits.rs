@@ -4,10 +4,11 @@ use unum_sdk::Error;
 
 use super::{Candidate, Checks};
 use crate::context::{Context, NODE, ROWS_MAX, STATEMENT_CHARS_MAX};
-use crate::model::{Finding, Source};
-use crate::sections::locks::holders_sql;
+use crate::counters::SESSIONS;
+use crate::model::{Finding, Source, Status, Table};
+use crate::scope::Scope;
+use crate::sections::locks::holders;
 use crate::sections::regressions::{EXTRA_SESSIONS_MIN, GROWTH_MIN, per_node};
-use crate::sql::quote_all;
 use crate::units::{counted, number, seconds};
 use crate::{Nodes, Record};
 
@@ -61,21 +62,19 @@ pub(super) async fn add(checks: &mut Checks<'_>, candidates: &mut Vec<Candidate>
 
 /// A query for what the statements cost on each node that has a finding in `classes`.
 fn statement_costs_sql(context: &Context<'_>, statements: &[Candidate], classes: &[Candidate]) -> String {
-    format!(
-        "{}\nSELECT node, SUM(extra_s) AS cost_s FROM per_node WHERE digest IN ({}) GROUP BY node",
-        per_node(context, &Nodes::named(classes.iter().map(|class| &class.finding.node)).condition()),
-        quote_all(statements.iter().filter_map(|statement| statement.finding.digest.as_deref()))
-    )
+    let nodes = Nodes::named(classes.iter().map(|class| &class.finding.node));
+    let digests = statements.iter().filter_map(|statement| statement.finding.digest.clone()).collect();
+    let scope = Scope::of(&context.range, &nodes, digests);
+    format!("{}\nSELECT node, SUM(extra_s) AS cost_s FROM per_node GROUP BY node", per_node(context, &scope))
 }
 
-/// A query for the time of each node, wait class and interval.
-fn intervals(context: &Context<'_>, classes: &str) -> String {
+/// A query for the time of each node, wait class and interval with at least `sessions_min` active sessions.
+fn intervals(context: &Context<'_>, classes: &str, sessions_min: f64) -> String {
     format!(
-        "SELECT node_type, node_id, wait_class, sample_id, MAX(interval_s) AS interval_s, SUM(db_time_s) AS time_s,
-    SUM(samples) AS samples, MAX(is_lower_bound) AS is_lower_bound
-  FROM {} WHERE {} AND {classes}
-  GROUP BY node_type, node_id, wait_class, sample_id",
-        context.range.call("deltas", "session_samples"),
+        "SELECT node_type, node_id, wait_class, sample_id, interval_s, db_time_s AS time_s, samples, is_lower_bound
+  FROM {} t
+  WHERE {} AND {classes} AND db_time_s >= {sessions_min} * interval_s",
+        context.counters.wait_classes(&context.range),
         context.nodes.databases()
     )
 }
@@ -88,17 +87,16 @@ fn locks_sql(context: &Context<'_>) -> String {
 )
 SELECT {NODE} AS node, SUM(time_s) AS cost_s, MAX(time_s / interval_s) AS peak_sessions,
   SUM(samples) AS samples, MIN(sample_id) AS onset_sample, MAX(sample_id) AS last_sample, MAX(is_lower_bound) AS is_lower_bound
-FROM intervals WHERE time_s >= {EXTRA_SESSIONS_MIN} * interval_s
-GROUP BY node_type, node_id HAVING SUM(time_s) >= {LOCK_MIN_S} ORDER BY cost_s DESC LIMIT {ROWS_MAX}",
-        intervals(context, "wait_class = 'lock'")
+FROM intervals GROUP BY node_type, node_id HAVING SUM(time_s) >= {LOCK_MIN_S} ORDER BY cost_s DESC LIMIT {ROWS_MAX}",
+        intervals(context, "wait_class = 'lock'", EXTRA_SESSIONS_MIN)
     )
 }
 
 fn waiters_sql(context: &Context<'_>, nodes: &Nodes) -> String {
     format!(
-        "SELECT {NODE} AS node, digest, SUM(db_time_s) AS time_s FROM {}
+        "SELECT {NODE} AS node, digest, SUM(db_time_s) AS time_s FROM {} t
 WHERE {} AND wait_class = 'lock' GROUP BY 1, 2 ORDER BY time_s DESC LIMIT {}",
-        context.range.call("deltas", "session_samples"),
+        context.counters.totals(SESSIONS, &context.range),
         nodes.condition(),
         ROWS_MAX * ROWS_MAX
     )
@@ -110,14 +108,15 @@ fn classes_sql(context: &Context<'_>) -> String {
         "WITH intervals AS (
   {}
 ), usual AS (
-  SELECT node_type, node_id, wait_class, SUM(db_time_s) AS time_s FROM {}
+  SELECT node_type, node_id, wait_class, SUM(db_time_s) AS time_s FROM {} t
   WHERE {nodes} GROUP BY node_type, node_id, wait_class
 ), covered AS (
   {}
 ), compared AS (
   SELECT i.*, COALESCE(u.time_s, 0) / covered_s AS usual_sessions
-  FROM intervals i JOIN covered c ON c.node_type = i.node_type AND c.node_id = i.node_id
-  LEFT JOIN usual u ON u.node_type = i.node_type AND u.node_id = i.node_id AND u.wait_class = i.wait_class
+  FROM usual u RIGHT JOIN (
+    SELECT n.*, covered_s FROM covered c JOIN intervals n ON n.node_type = c.node_type AND n.node_id = c.node_id
+  ) i ON u.node_type = i.node_type AND u.node_id = i.node_id AND u.wait_class = i.wait_class
 )
 SELECT {NODE} AS node, wait_class, SUM(time_s - usual_sessions * interval_s) AS cost_s,
   MAX(time_s / interval_s - usual_sessions) AS peak_sessions, SUM(time_s) / SUM(interval_s) AS sessions,
@@ -126,8 +125,8 @@ SELECT {NODE} AS node, wait_class, SUM(time_s - usual_sessions * interval_s) AS 
 FROM compared WHERE time_s / interval_s >= GREATEST({GROWTH_MIN} * usual_sessions, usual_sessions + {CLASS_SESSIONS_MIN})
 GROUP BY node_type, node_id, wait_class HAVING cost_s >= GREATEST({EXTRA_MIN_S}, reference_sessions * {})
 ORDER BY cost_s DESC LIMIT {ROWS_MAX}",
-        intervals(context, "wait_class NOT IN ('lock', 'sleep')"),
-        reference.call("deltas", "session_samples"),
+        intervals(context, "wait_class NOT IN ('lock', 'sleep')", CLASS_SESSIONS_MIN),
+        context.counters.totals(SESSIONS, reference),
         reference.covered("session_samples", &nodes),
         context.range.seconds
     )
@@ -156,8 +155,10 @@ fn candidate(mut finding: Finding, row: &Record, source: &Source) -> Option<Cand
 /// Names the session that caused the longest wait, if a sample caught it.
 pub(super) async fn describe_holder(checks: &mut Checks<'_>, finding: &mut Finding) -> Result<(), Error> {
     let node = Nodes::named([&finding.node]);
-    let sql = format!("{} LIMIT 1", holders_sql(&finding.samples(checks.context), &node));
-    let (source, rows) = checks.run("Lock holders", sql).await?;
+    let Table { title, source, rows, .. } = holders(checks.context, &finding.samples(checks.context), &node).await?;
+    if source.status != Status::NoData {
+        checks.note(title, &source);
+    }
     let estimate = std::mem::take(&mut finding.details);
     match rows.first() {
         Some(holder) => {

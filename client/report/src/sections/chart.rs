@@ -28,7 +28,7 @@ pub(super) async fn chart(
     query: impl FnOnce(&str) -> String,
 ) -> Result<Chart, Error> {
     let range = &context.range;
-    let (start, width) = (range.first_sample + 1, (range.last_sample - range.first_sample).div_ceil(BUCKETS_MAX));
+    let (start, width) = (range.first_sample + 1, range.intervals().div_ceil(BUCKETS_MAX));
     let (source, rows) = context.run(query(&format!("(sample_id - {start}) DIV {width}"))).await?;
 
     // A bucket whose samples were all lost is omitted; the next one spans its time.
@@ -51,6 +51,9 @@ pub(super) async fn chart(
 
     let mut ranked: Vec<_> = by_name.into_iter().collect();
     let total = |values: &[Option<f64>]| values.iter().flatten().sum::<f64>();
+    if values == Values::RateSums {
+        ranked.retain(|(_, values)| total(values) > 0.0);
+    }
     ranked.sort_by(|a, b| total(&b.1).total_cmp(&total(&a.1)));
     if ranked.len() > SERIES_MAX {
         let rest = ranked.split_off(SERIES_MAX - 1);

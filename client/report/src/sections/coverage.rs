@@ -4,7 +4,8 @@ use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE, gaps_sql};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Text, Time};
-use crate::model::{Column, Table};
+use crate::model::{Column, Range, Table};
+use crate::slices::{self, Leaders, Ranking, descending};
 
 const NODES: Layout = Layout {
     id: "node_types",
@@ -75,17 +76,28 @@ GROUP BY node_type ORDER BY node_count DESC, node_type"
 FROM history.nodes WHERE {range} AND {by_id} AND status IN ('stale', 'down')
 GROUP BY node_type, id ORDER BY since DESC, node"
     );
-    let sources = format!(
-        "SELECT MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
+    let sources = |range: &Range, leaders: &Leaders| {
+        format!(
+            "SELECT MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
   state, MAX(sampled_at) AS seen_at, message
-FROM history.sources WHERE {range} AND {} AND state <> 'ok'
+FROM history.sources WHERE {} AND {} AND state <> 'ok' AND {}
 GROUP BY state, message ORDER BY state, nodes DESC, seen_at DESC",
-        context.nodes.condition()
-    );
+            range.condition(),
+            context.nodes.condition(),
+            leaders.condition("message", "message")
+        )
+    };
+    let ranking = Ranking {
+        key: &["state", "message"],
+        order: |a, b| {
+            let by_time = b.time("seen_at").cmp(&a.time("seen_at"));
+            a.text("state").cmp(&b.text("state")).then(descending("nodes", a, b)).then(by_time)
+        },
+    };
     Ok(vec![
         context.table(NODES, nodes).await?,
         context.table(OUTAGES, outages).await?,
-        context.table(SOURCES, sources).await?,
+        slices::highest(context, SOURCES, &context.range, ranking, sources).await?,
         context.table(GAPS, gaps_sql(&context.range)).await?,
     ])
 }

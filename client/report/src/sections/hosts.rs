@@ -80,7 +80,7 @@ GROUP BY node_type, node_id, channel ORDER BY stopped_samples DESC, peak_lag_s D
         context.range.condition()
     );
     Ok(vec![
-        context.compared(HOSTS, hosts, &["node"], "c.peak_cpu DESC, c.node").await?,
+        context.compared(HOSTS, context.both(hosts), &["node"], "c.peak_cpu DESC, c.node").await?,
         context.table(REPLICATION, replication).await?,
     ])
 }

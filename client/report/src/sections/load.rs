@@ -3,7 +3,8 @@
 use unum_sdk::Error;
 
 use super::chart::{Values, chart};
-use crate::context::{Context, Layout};
+use crate::context::{Context, Layout, NODE};
+use crate::counters::{CounterTable, SESSIONS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Text};
 use crate::model::{Chart, Column, Range, Table};
 
@@ -67,15 +68,19 @@ pub(super) async fn charts(context: &Context<'_>) -> Result<Vec<Chart>, Error> {
     let sessions = |bucket: &str| {
         format!(
             "SELECT {bucket} AS bucket, wait_class AS series, SUM(db_time_s / interval_s) AS value
-FROM {} WHERE {nodes} GROUP BY 1, 2",
-            range.call("deltas", "session_samples")
+FROM {} t WHERE {nodes} GROUP BY 1, 2",
+            context.counters.wait_classes(range)
         )
     };
+    // Unlike `rates()`, this averages over a gap, which the chart shades. The readings add zeros for idle intervals.
     let requests = |bucket: &str| {
         format!(
-            "SELECT {bucket} AS bucket, node_type AS series, SUM(number / interval_s) AS value
-FROM {} WHERE {nodes} AND metric IN ({REQUESTS}) GROUP BY 1, 2",
-            range.call("deltas", "status")
+            "SELECT {bucket} AS bucket, node_type AS series, SUM(rate) AS value FROM (
+  SELECT sample_id, node_type, number / interval_s AS rate FROM {} WHERE {nodes} AND metric IN ({REQUESTS})
+  UNION ALL SELECT sample_id, node_type, 0e0 FROM {} WHERE {nodes} AND interval_s > 0
+) t GROUP BY 1, 2",
+            range.call("deltas", "status"),
+            range.call("readings", "status")
         )
     };
     Ok(vec![
@@ -86,52 +91,49 @@ FROM {} WHERE {nodes} AND metric IN ({REQUESTS}) GROUP BY 1, 2",
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     let nodes = context.nodes.databases();
-    // The deltas of a table, each with the seconds that its node covers in the range.
-    let from = |range: &Range, table: &str, condition: &str| {
-        format!(
-            "FROM ({}) t
-  JOIN (SELECT * FROM {} WHERE {nodes} AND {condition}) d
-    ON d.node_type = t.node_type AND d.node_id = t.node_id",
-            range.covered(table, &nodes),
-            range.call("deltas", table)
-        )
+    let from = |range: &Range, table: CounterTable| {
+        format!("FROM {} t WHERE {nodes} AND interval_s > 0", context.counters.totals(table, range))
     };
     let by_node = |range: &Range| {
         let time = "CASE metric WHEN 'statements.time_s' THEN number WHEN 'active_time' THEN number / 1000 END";
         format!(
-            "SELECT CONCAT(d.node_type, '/', d.node_id) AS node, covered_s, MAX(is_lower_bound) AS is_lower_bound,
+            "SELECT {NODE} AS node, MAX(interval_s) AS covered_s, MAX(is_lower_bound) AS is_lower_bound,
     SUM({time}) AS db_time_s,
-    SUM({time}) / covered_s AS sessions,
-    SUM(IF(metric IN ({REQUESTS}), number, NULL)) / covered_s AS requests_per_second
+    SUM({time}) / MAX(interval_s) AS sessions,
+    SUM(IF(metric IN ({REQUESTS}), number, NULL)) / MAX(interval_s) AS requests_per_second
   {}
-  GROUP BY d.node_type, d.node_id, covered_s",
-            from(range, "status", &format!("metric IN ('statements.time_s', 'active_time', {REQUESTS})"))
+    AND metric IN ('statements.time_s', 'active_time', {REQUESTS})
+  GROUP BY node_type, node_id",
+            from(range, STATUS)
         )
     };
     let waits = |range: &Range| {
         format!(
             "SELECT COALESCE(wait_class, 'unknown') AS wait_class, COALESCE(wait_event, '') AS event, SUM(samples) AS samples,
     SUM(db_time_s) AS db_time_s, 100 * SUM(db_time_s) / SUM(SUM(db_time_s)) OVER () AS percent,
-    SUM(db_time_s / covered_s) AS sessions, MAX(is_lower_bound) AS is_lower_bound
+    SUM(db_time_s / interval_s) AS sessions, MAX(is_lower_bound) AS is_lower_bound
   {}
   GROUP BY 1, 2 HAVING SUM(db_time_s) > 0",
-            // An agent drops a row only after it has been idle, so nothing is lost with it.
-            from(range, "session_samples", "delta_kind <> 'vanished'")
+            from(range, SESSIONS)
         )
     };
     let profile = |range: &Range| {
         format!(
-            "SELECT d.node_type, metric, SUM(number) AS total, SUM(number / covered_s) AS per_second,
+            "SELECT node_type, metric, SUM(number) AS total, SUM(number / interval_s) AS per_second,
     MAX(is_lower_bound) AS is_lower_bound
   {}
-  GROUP BY d.node_type, metric HAVING SUM(number) > 0",
-            from(range, "status", &format!("metric IN ({REQUESTS},\n      {COUNTERS})"))
+    AND metric IN ({REQUESTS},
+      {COUNTERS})
+  GROUP BY node_type, metric HAVING SUM(number) > 0",
+            from(range, STATUS)
         )
     };
     let growth = "(c.per_second + 1) / (COALESCE(r.per_second, 0) + 1) DESC, c.metric";
     Ok(vec![
-        context.compared(NODES, by_node, &["node"], "c.db_time_s DESC, c.requests_per_second DESC").await?,
-        context.compared(WAITS, waits, &["wait_class", "event"], "c.db_time_s DESC, c.event").await?,
-        context.compared(PROFILE, profile, &["node_type", "metric"], growth).await?,
+        context
+            .compared(NODES, context.both(by_node), &["node"], "c.db_time_s DESC, c.requests_per_second DESC")
+            .await?,
+        context.compared(WAITS, context.both(waits), &["wait_class", "event"], "c.db_time_s DESC, c.event").await?,
+        context.compared(PROFILE, context.both(profile), &["node_type", "metric"], growth).await?,
     ])
 }

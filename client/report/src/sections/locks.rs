@@ -6,6 +6,7 @@ use crate::Nodes;
 use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
 use crate::model::Unit::{Node, Number, Seconds, Statement, Text, Time};
 use crate::model::{Column, Range, Table};
+use crate::slices::{self, Leaders, Ranking, descending};
 
 /// Shorter transactions are not listed.
 const TRANSACTION_MIN_S: u32 = 10;
@@ -41,9 +42,10 @@ const TRANSACTIONS: Layout = Layout {
 };
 
 /// The sessions at the heads of the wait chains.
-pub(crate) fn holders_sql(range: &Range, nodes: &Nodes) -> String {
-    format!(
-        "WITH waits AS (
+pub(crate) async fn holders(context: &Context<'_>, range: &Range, nodes: &Nodes) -> Result<Table, Error> {
+    let query = |range: &Range, leaders: &Leaders| {
+        format!(
+            "WITH waits AS (
   SELECT {NODE} AS node, sample_id, sampled_at, waiting_id, blocking_id, object, seconds,
     LEFT(waiting_query, {STATEMENT_CHARS_MAX}) AS waiting_query, LEFT(blocking_query, {STATEMENT_CHARS_MAX}) AS blocking_query
   FROM history.lock_waits WHERE {} AND {} AND status = 'up'
@@ -51,25 +53,38 @@ pub(crate) fn holders_sql(range: &Range, nodes: &Nodes) -> String {
 SELECT w.node, w.blocking_id, MIN(w.object) AS object, COUNT(DISTINCT w.waiting_id) AS waiters, MAX(w.seconds) AS longest_s,
   MIN(w.sampled_at) AS seen_at, MAX(w.sample_id) AS last_sample, MIN(w.waiting_query) AS waiting_statement,
   MIN(w.blocking_query) AS blocking_statement
-FROM waits w
-WHERE NOT EXISTS (SELECT 1 FROM waits b WHERE b.node = w.node AND b.sample_id = w.sample_id AND b.waiting_id = w.blocking_id)
+FROM (SELECT node, sample_id, waiting_id FROM waits WHERE {}) b
+RIGHT JOIN waits w ON b.node = w.node AND b.sample_id = w.sample_id AND b.waiting_id = w.blocking_id
+WHERE b.waiting_id IS NULL AND {}
 GROUP BY w.node, w.blocking_id ORDER BY longest_s DESC, waiters DESC",
-        range.condition(),
-        nodes.databases()
-    )
+            range.condition(),
+            leaders.nodes(nodes),
+            leaders.condition("waiting_id", "blocking_id"),
+            leaders.condition("w.blocking_id", "blocking_id")
+        )
+    };
+    let ranking = Ranking {
+        key: &["node", "blocking_id"],
+        order: |a, b| descending("longest_s", a, b).then(descending("waiters", a, b)),
+    };
+    slices::highest(context, HOLDERS, range, ranking, query).await
 }
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
-    let transactions = format!(
-        "SELECT {NODE} AS node, session_id, MIN(`user`) AS user_name, MAX(seconds) AS age_s,
+    let transactions = |range: &Range, leaders: &Leaders| {
+        format!(
+            "SELECT {NODE} AS node, session_id, MIN(`user`) AS user_name, MAX(seconds) AS age_s,
   MAX(sampled_at) AS seen_at, MIN(LEFT(query, {STATEMENT_CHARS_MAX})) AS statement
-FROM history.transactions WHERE {} AND {} AND status = 'up' AND seconds >= {TRANSACTION_MIN_S}
+FROM history.transactions WHERE {} AND {} AND status = 'up' AND seconds >= {TRANSACTION_MIN_S} AND {}
 GROUP BY node_type, node_id, session_id ORDER BY age_s DESC",
-        context.range.condition(),
-        context.nodes.databases()
-    );
+            range.condition(),
+            leaders.nodes(context.nodes),
+            leaders.condition("session_id", "session_id")
+        )
+    };
+    let ranking = Ranking { key: &["node", "session_id"], order: |a, b| descending("age_s", a, b) };
     Ok(vec![
-        context.table(HOLDERS, holders_sql(&context.range, context.nodes)).await?,
-        context.table(TRANSACTIONS, transactions).await?,
+        holders(context, &context.range, context.nodes).await?,
+        slices::highest(context, TRANSACTIONS, &context.range, ranking, transactions).await?,
     ])
 }

@@ -1,4 +1,4 @@
-//! The sections after the first page. Each table or chart is one query.
+//! The sections after the first page. Each table or chart cites one query.
 
 mod chart;
 mod coverage;
@@ -14,8 +14,8 @@ pub(crate) use self::coverage::{OUTAGES, SOURCES};
 pub(crate) use self::hosts::{LAG_MAX_S, REPLICATION};
 pub(crate) use self::statements::ERRORS;
 use crate::context::Context;
-use crate::events;
 use crate::model::Section;
+use crate::{events, slices};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
@@ -43,20 +43,19 @@ impl Kind {
     }
 
     pub(crate) async fn collect(self, context: &Context<'_>) -> Result<Section, Error> {
-        let (range, nodes) = (&context.range, context.nodes);
         let (id, charts, tables) = match self {
             Self::Load => ("load", load::charts(context).await?, load::tables(context).await?),
             Self::Statements => ("statements", Vec::new(), statements::tables(context).await?),
             Self::Locks => ("locks", Vec::new(), locks::tables(context).await?),
             Self::Hosts => ("hosts", hosts::charts(context).await?, hosts::tables(context).await?),
             Self::Changes => {
-                let mut settings = context.table(events::SETTINGS, events::settings_sql(range, nodes)).await?;
+                let mut settings = slices::latest(context, events::SETTINGS, events::settings_sql).await?;
                 // The query joins live tables, which warn about nodes that are down now, not in the range.
                 settings.source.warnings.clear();
                 let tables = vec![
                     settings,
-                    context.table(events::SCHEMA, events::schema_sql(range, nodes)).await?,
-                    context.table(events::RESTARTS, events::restarts_sql(range, nodes)).await?,
+                    events::schema_changes(context).await?,
+                    slices::latest(context, events::RESTARTS, events::restarts_sql).await?,
                 ];
                 ("changes", Vec::new(), tables)
             }

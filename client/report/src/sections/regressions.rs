@@ -1,11 +1,15 @@
 //! Statements that cost more than in the reference.
 //!
-//! Each interval is judged on its own, so that a long range does not hide a short incident. Only intervals in which a
-//! statement was busy are compared, which bounds the server's memory by the fleet's load and not by its digests.
+//! Each interval is judged on its own, so that a long range does not hide a short incident. The intervals stream past
+//! the reference figures of the busy statements, so the server's memory does not depend on their number.
+
+use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
-use crate::model::Column;
+use crate::counters::STATEMENTS;
 use crate::model::Unit::{Node, Number, Seconds, Statement, Text};
+use crate::model::{Column, Table};
+use crate::scope::{Scope, candidate_columns};
 
 /// The least extra database time per second of an interval.
 pub(crate) const EXTRA_SESSIONS_MIN: f64 = 0.1;
@@ -18,6 +22,10 @@ const SLOWDOWN_MIN: f64 = 2.0;
 
 /// How many times more time per second than in the reference counts as more load.
 pub(crate) const GROWTH_MIN: f64 = 3.0;
+
+/// A condition for the increases or totals that are compared.
+const IS_COMPARED: &str =
+    "is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND digest IS NOT NULL AND exec_count > 0";
 
 pub(crate) const REGRESSIONS: Layout = Layout {
     id: "regressions",
@@ -36,57 +44,107 @@ pub(crate) const REGRESSIONS: Layout = Layout {
     ],
 };
 
-pub(super) fn sql(context: &Context<'_>) -> String {
-    format!(
+pub(super) async fn table(context: &Context<'_>) -> Result<Table, Error> {
+    let scope = match Scope::find(context, &candidates_sql(context)).await? {
+        Ok(scope) => scope,
+        Err(source) => return Ok(REGRESSIONS.with(source, Vec::new())),
+    };
+    let sql = format!(
         "{}, ranked AS (
   SELECT *, SUM(extra_s) OVER (PARTITION BY kind, db, digest) AS total_extra_s,
     COUNT(*) OVER (PARTITION BY kind, db, digest) AS nodes,
     ROW_NUMBER() OVER (PARTITION BY kind, db, digest ORDER BY extra_s DESC) AS place
   FROM per_node
+), texts AS (
+  SELECT {NODE} AS node, COALESCE(schema_name, '') AS db, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
+  FROM {} t
+  WHERE {} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
+  GROUP BY 1, 2, 3
 )
-SELECT * FROM ranked WHERE place = 1 ORDER BY total_extra_s DESC",
-        per_node(context, &context.nodes.databases())
-    )
+SELECT r.*, statement FROM ranked r JOIN texts t ON t.node = r.node AND t.db = r.db AND t.digest = r.digest
+WHERE place = 1 ORDER BY total_extra_s DESC",
+        per_node(context, &scope),
+        context.counters.totals(STATEMENTS, &scope.range),
+        scope.condition()
+    );
+    Ok(scope.annotate(context.table(REGRESSIONS, sql).await?))
 }
 
-/// A `WITH` clause that defines `per_node`: the regressed statements of each node that meets the condition `nodes`.
-pub(crate) fn per_node(context: &Context<'_>, nodes: &str) -> String {
-    let (range, reference) = (&context.range, &context.reference);
-    let [current, earlier] = [range, reference].map(|range| range.call("deltas", "statements_summary"));
-    let (covered, range_s) = (reference.covered("statements_summary", nodes), range.seconds);
+/// A `WITH` clause that defines `busy`, the statements that reach the least load in some interval, and `usual`, their
+/// figures in the reference.
+fn usual(context: &Context<'_>, scope: &Scope) -> String {
+    let [current, earlier] = [&scope.range, &context.reference].map(|range| context.counters.totals(STATEMENTS, range));
+    let (covered, selected) = (context.reference.covered("statements_summary", &scope.nodes), scope.condition());
     format!(
         "WITH busy AS (
-  SELECT node_type, node_id, COALESCE(schema_name, '') AS db, digest, LEFT(digest_text, {STATEMENT_CHARS_MAX}) AS statement,
-    previous_sample_id, sample_id, interval_s, is_lower_bound, exec_count * 1e0 AS executions, sum_latency / 1e9 AS time_s,
-    sum_rows_examined * 1e0 AS examined, sum_blocks_hit * 1e0 + sum_blocks_read AS blocks
-  FROM {current}
-  WHERE {nodes} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND digest IS NOT NULL
-    AND exec_count > 0 AND sum_latency / 1e9 >= {EXTRA_SESSIONS_MIN} * interval_s
-), usual AS (
-  SELECT d.node_type, d.node_id, COALESCE(d.schema_name, '') AS db, d.digest, SUM(exec_count * 1e0) AS executions,
-    SUM(sum_latency / 1e9) AS time_s, SUM(sum_rows_examined * 1e0) AS examined,
-    SUM(sum_blocks_hit * 1e0 + sum_blocks_read) AS blocks
-  FROM (SELECT DISTINCT node_type, node_id, digest FROM busy) k
-  JOIN (SELECT * FROM {earlier}
-    WHERE {nodes} AND is_top_level IS NOT FALSE AND exec_count > 0) d
-    ON d.node_type = k.node_type AND d.node_id = k.node_id AND d.digest = k.digest
+  SELECT node_type, node_id, COALESCE(schema_name, '') AS db, digest FROM {current} t
+  WHERE {selected} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
   GROUP BY 1, 2, 3, 4
 ), covered AS (
   {covered}
+), usual AS (
+  SELECT b.node_type, b.node_id, b.db, b.digest, SUM(sum_latency / 1e9) / SUM(exec_count * 1e0) AS usual_latency_s,
+    SUM(exec_count * 1e0) / MAX(covered_s) AS usual_rate, COALESCE(SUM(sum_latency / 1e9), 0) / MAX(covered_s) AS usual_sessions,
+    SUM(sum_rows_examined * 1e0) / SUM(exec_count * 1e0) AS usual_examined,
+    SUM(sum_blocks_hit * 1e0 + sum_blocks_read) / SUM(exec_count * 1e0) AS usual_blocks
+  FROM covered c JOIN busy b ON b.node_type = c.node_type AND b.node_id = c.node_id
+  LEFT JOIN (SELECT * FROM {earlier} t
+    WHERE {selected} AND is_top_level IS NOT FALSE AND exec_count > 0) r
+    ON r.node_type = b.node_type AND r.node_id = b.node_id AND COALESCE(r.schema_name, '') = b.db AND r.digest = b.digest
+  GROUP BY 1, 2, 3, 4
+)"
+    )
+}
+
+/// A query for the statements whose peaks allow a regressed interval. The weight estimates the extra time of a bucket:
+/// that of its sums or, so that a short incident counts in full, that of its busiest interval.
+fn candidates_sql(context: &Context<'_>) -> String {
+    let (range, scope) = (&context.range, Scope::all(&context.range, context.nodes));
+    format!(
+        "{}, buckets AS (
+  SELECT u.*, previous_sample_id, last_sample_id, exec_count, interval_s, sum_latency / 1e9 AS time_s,
+    (peak_rate / 1e9 - usual_sessions) * interval_s / (sample_id - previous_sample_id) AS spike_s,
+    peak_average / 1e9 >= {SLOWDOWN_MIN} * usual_latency_s AS is_slower,
+    peak_rate / 1e9 >= {GROWTH_MIN} * usual_sessions AS is_busier
+  FROM usual u JOIN (SELECT * FROM {}
+    WHERE {} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}) t
+    ON t.node_type = u.node_type AND t.node_id = u.node_id AND COALESCE(t.schema_name, '') = u.db AND t.digest = u.digest
+)
+SELECT {},
+  SUM(GREATEST(0, spike_s, IF(is_slower, time_s - exec_count * usual_latency_s, 0),
+    IF(is_busier, time_s - interval_s * usual_sessions, 0))) AS weight
+FROM buckets WHERE is_slower OR is_busier GROUP BY node_type, node_id, digest
+HAVING MAX(is_slower) OR SUM(time_s) >= MIN(usual_sessions) * {}",
+        usual(context, &scope),
+        range.coarse_statements(),
+        scope.nodes,
+        candidate_columns(),
+        range.seconds
+    )
+}
+
+/// A `WITH` clause that defines `per_node`: the regressed statements of each node.
+pub(crate) fn per_node(context: &Context<'_>, scope: &Scope) -> String {
+    let (usual, selected) = (usual(context, scope), scope.condition());
+    let (increases, range_s) = (scope.range.call("deltas", "statements_summary"), context.range.seconds);
+    format!(
+        "{usual}, intervals AS (
+  SELECT node_type, node_id, COALESCE(schema_name, '') AS db, digest, sample_id, interval_s, is_lower_bound,
+    exec_count * 1e0 AS executions, sum_latency / 1e9 AS time_s, sum_rows_examined * 1e0 AS examined,
+    sum_blocks_hit * 1e0 + sum_blocks_read AS blocks
+  FROM {increases}
+  WHERE {selected} AND {IS_COMPARED} AND sum_latency / 1e9 >= {EXTRA_SESSIONS_MIN} * interval_s
 ), compared AS (
-  SELECT b.*, u.time_s / u.executions AS usual_latency_s, u.executions / covered_s AS usual_rate,
-    COALESCE(u.time_s, 0) / covered_s AS usual_sessions, u.examined / u.executions AS usual_examined,
-    u.blocks / u.executions AS usual_blocks,
-    CASE WHEN u.digest IS NULL THEN 'new'
-      WHEN b.time_s / b.executions >= {SLOWDOWN_MIN} * u.time_s / u.executions THEN 'slower'
-      WHEN b.time_s / interval_s >= {GROWTH_MIN} * u.time_s / covered_s THEN 'frequent' END AS kind
-  FROM busy b JOIN covered c ON c.node_type = b.node_type AND c.node_id = b.node_id
-  LEFT JOIN usual u ON u.node_type = b.node_type AND u.node_id = b.node_id AND u.db = b.db AND u.digest = b.digest
+  SELECT u.*, sample_id, interval_s, is_lower_bound, executions, time_s, examined, blocks,
+    CASE WHEN usual_rate IS NULL THEN 'new'
+      WHEN time_s / executions >= {SLOWDOWN_MIN} * usual_latency_s THEN 'slower'
+      WHEN time_s / interval_s >= {GROWTH_MIN} * usual_sessions THEN 'frequent' END AS kind
+  FROM usual u JOIN intervals i ON i.node_type = u.node_type AND i.node_id = u.node_id AND i.db = u.db AND i.digest = u.digest
 ), costed AS (
   SELECT *, time_s - IF(kind = 'slower', executions * usual_latency_s, interval_s * usual_sessions) AS cost_s
   FROM compared WHERE kind IS NOT NULL
 ), per_node AS (
-  SELECT kind, {NODE} AS node, db, digest, MIN(statement) AS statement, SUM(cost_s) AS extra_s,
+  SELECT kind, {NODE} AS node, db, digest, SUM(cost_s) AS extra_s,
     MAX(cost_s / interval_s) AS peak_sessions, SUM(time_s) / SUM(executions) AS latency_s,
     MAX(usual_latency_s) AS reference_latency_s, SUM(executions) / SUM(interval_s) AS per_second,
     MAX(usual_rate) AS reference_per_second, SUM(examined) / SUM(executions) AS rows_examined,

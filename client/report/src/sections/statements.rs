@@ -2,11 +2,20 @@
 
 use unum_sdk::Error;
 
-use super::regressions::{self, REGRESSIONS};
+use super::regressions;
 use crate::context::{Context, Layout, NODE, ROWS_MAX, STATEMENT_CHARS_MAX};
+use crate::counters::{STATEMENTS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Statement, Time};
-use crate::model::{Column, Range, Table};
-use crate::sql::quote_all;
+use crate::model::{Column, Range, Status, Table};
+use crate::scope::{Scope, candidate_columns};
+use crate::slices::{self, Leaders, Ranking, descending};
+
+/// PostgreSQL agents of 0.2.0 list a running statement again in each sample, so entries are counted by session and start.
+const DISTINCT_ENTRIES: &str = "COUNT(DISTINCT CONCAT_WS(' ', node_type, node_id, conn_id,
+    ROUND(UNIX_TIMESTAMP(time) - query_time, IF(conn_id IS NULL, 6, 2))))";
+
+/// The most slow queries that the server holds in memory for that.
+const DISTINCT_ENTRIES_MAX: u64 = 500_000;
 
 const TOP: Layout = Layout {
     id: "top_statements",
@@ -75,81 +84,117 @@ const TOTALS: Layout = Layout {
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     Ok(vec![
         top(context).await?,
-        context.table(REGRESSIONS, regressions::sql(context)).await?,
+        regressions::table(context).await?,
         failing(context).await?,
-        context.table(SLOW, slow_sql(context)).await?,
+        slow(context).await?,
         context.table(TOTALS, totals_sql(context)).await?,
     ])
 }
 
-/// Ranks the digests first and then reads the details of the leaders, so that no query groups every statement's text.
 async fn top(context: &Context<'_>) -> Result<Table, Error> {
-    let nodes = context.nodes.databases();
-    let clients = format!("{nodes} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE");
-    let ranking = format!(
-        "SELECT COALESCE(digest, '') AS digest, SUM(SUM(sum_latency / 1e9)) OVER () AS total_s
-FROM {} WHERE {clients} AND exec_count > 0
-GROUP BY 1 ORDER BY SUM(sum_latency / 1e9) DESC LIMIT {}",
-        context.range.call("deltas", "statements_summary"),
+    let [current, earlier] = context.both(|range| {
+        format!(
+            "FROM {} t\n    WHERE {} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND interval_s > 0",
+            context.counters.totals(STATEMENTS, range),
+            context.nodes.databases()
+        )
+    });
+    let rates =
+        "SUM(exec_count / interval_s) AS per_second, SUM(sum_latency / 1e9) / NULLIF(SUM(exec_count), 0) AS latency_s";
+    // Only the leaders' text and nodes are held in memory.
+    let current = format!(
+        "SELECT l.digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
+    MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
+    SUM(sum_latency / 1e9) AS db_time_s, 100 * SUM(sum_latency / 1e9) / IF(MAX(total_s) > 0, MAX(total_s), 1) AS percent,
+    SUM(exec_count) AS executions, SUM(sum_errors) AS errors, SUM(sum_result_rows) AS result_rows,
+    {rates},
+    MAX(peak_average / 1e9) AS worst_latency_s, MAX(is_lower_bound) AS is_lower_bound
+  FROM (SELECT COALESCE(digest, '') AS digest, SUM(SUM(sum_latency / 1e9)) OVER () AS total_s
+    {current} AND exec_count > 0
+    GROUP BY 1 ORDER BY SUM(sum_latency / 1e9) DESC LIMIT {}) l
+  JOIN (SELECT * {current}) d ON COALESCE(d.digest, '') = l.digest
+  GROUP BY l.digest",
         ROWS_MAX + 1
     );
-    let (source, leaders) = context.run(ranking).await?;
-    let Some(first) = leaders.first() else { return Ok(TOP.with(source, Vec::new())) };
-    let total_s = first.number("total_s").filter(|total| total.is_finite() && *total > 0.0).unwrap_or(1.0);
-    let digests = quote_all(leaders.iter().filter_map(|row| row.text("digest")));
-    let details = |range: &Range| {
-        format!(
-            "SELECT COALESCE(digest, '') AS digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
-    MIN(CONCAT(d.node_type, '/', d.node_id)) AS node, COUNT(DISTINCT CONCAT(d.node_type, '/', d.node_id)) AS nodes,
-    SUM(sum_latency / 1e9) AS db_time_s, 100 * SUM(sum_latency / 1e9) / {total_s:e} AS percent,
-    SUM(exec_count) AS executions, SUM(sum_errors) AS errors, SUM(sum_result_rows) AS result_rows,
-    SUM(exec_count / covered_s) AS per_second, SUM(sum_latency / 1e9) / NULLIF(SUM(exec_count), 0) AS latency_s,
-    MAX(sum_latency / 1e9 / NULLIF(exec_count, 0)) AS worst_latency_s, MAX(is_lower_bound) AS is_lower_bound
-  FROM ({}) t
-  JOIN (SELECT * FROM {}
-    WHERE {clients} AND COALESCE(digest, '') IN ({digests})) d
-    ON d.node_type = t.node_type AND d.node_id = t.node_id
-  GROUP BY 1",
-            range.covered("statements_summary", &nodes),
-            range.call("deltas", "statements_summary"),
-        )
-    };
-    context.compared(TOP, details, &["digest"], "c.db_time_s DESC").await
+    let earlier = format!("SELECT COALESCE(digest, '') AS digest, {rates}\n  {earlier} GROUP BY 1");
+    context.compared(TOP, [current, earlier], &["digest"], "c.db_time_s DESC").await
 }
 
 async fn failing(context: &Context<'_>) -> Result<Table, Error> {
-    let nodes = context.nodes.databases();
-    let errors = |range: &Range| {
+    const HAS_FAILED: &str = "sum_errors > 0 AND digest IS NOT NULL AND is_monitoring IS NOT TRUE";
+    const GROWTH: &str = "c.per_second - COALESCE(r.per_second, 0)";
+    let rates = |columns: &str, range: &Range, selected: &str| {
         format!(
-            "SELECT CONCAT(d.node_type, '/', d.node_id) AS node, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
+            "SELECT {columns}, SUM(sum_errors / interval_s) AS per_second
+  FROM {} t
+  WHERE {selected} AND {HAS_FAILED} AND interval_s > 0 GROUP BY node_type, node_id, digest",
+            context.counters.totals(STATEMENTS, range)
+        )
+    };
+    let [current, earlier] = context.both(|range| rates(&candidate_columns(), range, &context.nodes.databases()));
+    let candidates = format!(
+        "SELECT c.*, {GROWTH} AS weight FROM ({current}) c
+LEFT JOIN ({earlier}) r ON r.node = c.node AND r.digest = c.digest ORDER BY weight DESC LIMIT {}",
+        ROWS_MAX + 1
+    );
+    let scope = match Scope::find(context, &candidates).await? {
+        Ok(scope) => scope,
+        // The reference may lack the table, which says nothing about the range.
+        Err(source) if source.status == Status::NoData => Scope::of(&context.range, context.nodes, Vec::new()),
+        Err(source) => return Ok(ERRORS.with(source, Vec::new())),
+    };
+    // Totals have neither the times of the errors nor the executions in those intervals.
+    let current = format!(
+        "SELECT CONCAT(d.node_type, '/', d.node_id) AS node, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
     SUM(sum_errors) AS errors, SUM(sum_errors / covered_s) AS per_second,
     1e2 * SUM(sum_errors) / NULLIF(SUM(exec_count), 0) AS percent, MIN(sample_id) AS onset_sample,
     MAX(sample_id) AS last_sample, MAX(is_lower_bound) AS is_lower_bound
   FROM ({}) t
   JOIN (SELECT * FROM {}
-    WHERE {nodes} AND sum_errors > 0 AND digest IS NOT NULL AND is_monitoring IS NOT TRUE) d
+    WHERE {} AND {HAS_FAILED}) d
     ON d.node_type = t.node_type AND d.node_id = t.node_id
   GROUP BY d.node_type, d.node_id, digest",
-            range.covered("statements_summary", &nodes),
-            range.call("deltas", "statements_summary"),
-        )
-    };
-    context.compared(ERRORS, errors, &["node", "digest"], "c.per_second - COALESCE(r.per_second, 0) DESC").await
+        context.range.covered("statements_summary", &scope.nodes),
+        scope.range.call("deltas", "statements_summary"),
+        scope.condition()
+    );
+    let earlier = rates(&format!("{NODE} AS node, digest"), &context.reference, &scope.condition());
+    let table = context.compared(ERRORS, [current, earlier], &["node", "digest"], &format!("{GROWTH} DESC")).await?;
+    Ok(scope.annotate(table))
 }
 
-/// PostgreSQL lists a running statement again in each sample, so entries are counted by session and start time.
-fn slow_sql(context: &Context<'_>) -> String {
-    format!(
-        "SELECT MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
-  COUNT(DISTINCT CONCAT_WS(' ', node_type, node_id, conn_id,
-    ROUND(UNIX_TIMESTAMP(time) - query_time, IF(conn_id IS NULL, 6, 2)))) AS entries,
-  MAX(query_time) AS longest_s, MAX(rows_examined) AS rows_examined, MAX(sampled_at) AS seen_at,
-  MIN(LEFT(query, {STATEMENT_CHARS_MAX})) AS statement
-FROM {} WHERE {} AND change_type = 'added'
-GROUP BY COALESCE(digest, LEFT(query, {STATEMENT_CHARS_MAX})) ORDER BY longest_s DESC",
-        context.range.call("changes", "slow_query"),
-        context.nodes.databases()
-    )
+async fn slow(context: &Context<'_>) -> Result<Table, Error> {
+    let group = format!("COALESCE(digest, LEFT(query, {STATEMENT_CHARS_MAX}))");
+    let query = |range: &Range, leaders: &Leaders| {
+        let entries = if leaders.events > DISTINCT_ENTRIES_MAX { "COUNT(*)" } else { DISTINCT_ENTRIES };
+        let is_slice = *range != context.range;
+        let details = if is_slice {
+            "SUM(COUNT(*)) OVER () AS events".into()
+        } else {
+            format!(
+                "MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
+  {entries} AS entries,
+  MAX(rows_examined) AS rows_examined, MAX(sampled_at) AS seen_at, MIN(LEFT(query, {STATEMENT_CHARS_MAX})) AS statement"
+            )
+        };
+        format!(
+            "SELECT {group} AS fingerprint, MAX(query_time) AS longest_s,
+  {details}
+FROM {} WHERE {} AND change_type = 'added' AND {}
+GROUP BY 1 ORDER BY longest_s DESC",
+            range.call("changes", "slow_query"),
+            context.nodes.databases(),
+            leaders.condition(&group, "fingerprint")
+        )
+    };
+    let ranking = Ranking { key: &["fingerprint"], order: |a, b| descending("longest_s", a, b) };
+    let mut table = slices::highest(context, SLOW, &context.range, ranking, query).await?;
+    if !table.source.sql.contains(DISTINCT_ENTRIES) {
+        let warning = "there are too many entries to remove duplicates, so a statement from a PostgreSQL agent of 0.2.0 \
+                       counts once for each sample in which it ran";
+        table.source.warnings.push(warning.into());
+    }
+    Ok(table)
 }
 
 fn totals_sql(context: &Context<'_>) -> String {
@@ -159,16 +204,16 @@ fn totals_sql(context: &Context<'_>) -> String {
   SELECT {NODE} AS node, SUM(exec_count) AS executions, SUM(sum_errors) AS errors,
     SUM(sum_latency / 1e9) AS db_time_s, SUM(IF(is_monitoring, sum_latency / 1e9, NULL)) AS monitoring_s,
     SUM(IF(digest IS NULL, 0, sum_latency / 1e9)) AS captured_s, MAX(is_lower_bound) AS is_lower_bound
-  FROM {} WHERE {nodes} AND is_top_level IS NOT FALSE GROUP BY node_type, node_id
+  FROM {} t WHERE {nodes} AND is_top_level IS NOT FALSE GROUP BY node_type, node_id
 ), servers AS (
   SELECT {NODE} AS node, SUM(IF(metric = 'active_time', number / 1000, number)) AS server_time_s,
     SUM(IF(metric = 'statements.time_s', number, 0)) AS statement_time_s
-  FROM {} WHERE {nodes} AND metric IN ('statements.time_s', 'active_time') GROUP BY node_type, node_id
+  FROM {} t WHERE {nodes} AND metric IN ('statements.time_s', 'active_time') GROUP BY node_type, node_id
 )
 SELECT s.*, server_time_s,
   100 * captured_s / NULLIF(GREATEST(COALESCE(statement_time_s, 0), db_time_s), 0) AS captured_percent
 FROM statements s LEFT JOIN servers g ON g.node = s.node ORDER BY db_time_s DESC",
-        context.range.call("deltas", "statements_summary"),
-        context.range.call("deltas", "status")
+        context.counters.totals(STATEMENTS, &context.range),
+        context.counters.totals(STATUS, &context.range)
     )
 }

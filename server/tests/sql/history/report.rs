@@ -1,0 +1,144 @@
+//! The workload report over a range that is long enough for preselection and slices.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::{Value as Json, json};
+use tokio::sync::Mutex;
+use unum_proto::model::{ResultFooter, ResultHeader};
+use unum_report::model::Status;
+use unum_report::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
+use unum_sdk::QueryResult;
+use unum_sql::running::{Running, scope};
+use unum_sql::{Error, Named};
+
+use super::{Replica, START_US};
+
+const MINUTES: u64 = 280;
+const REFERENCE_MINUTES: u64 = 30;
+const SECOND_NS: u64 = 1_000_000_000;
+
+const STATEMENTS: &str = "statements_summary(digest text, digest_text text, stmt_type text, exec_count uint, \
+    sum_latency uint, sum_errors uint, schema_name text, is_top_level bool, is_monitoring bool, sum_result_rows uint, \
+    sum_rows_examined uint, sum_blocks_hit uint, sum_blocks_read uint, summary_begin_time time)";
+const SESSIONS: &str = "session_samples(digest text, wait_class text, wait_event text, samples uint, db_time_s double)";
+const STATUS: &str = "status(name text, metric text, kind text, number double)";
+const LOCKS: &str = "lock_waits(waiting_id uint, blocking_id uint, object text, seconds double, waiting_query text, blocking_query text)";
+
+struct Server<'a> {
+    replica: Mutex<&'a mut Replica>,
+    has_totals: bool,
+}
+
+#[async_trait]
+impl Sql for Server<'_> {
+    async fn select(&self, sql: &str) -> Result<Rows, Failure> {
+        if !self.has_totals && (sql.contains("totals(") || sql.contains("rates(")) {
+            // The message of 0.2.0.
+            return Err(Failure::Missing("unknown table unum.totals; see SHOW TABLES".into()));
+        }
+        let mut replica = self.replica.lock().await;
+        let run = async { (replica.fixture.answer_once(sql, &[]).await, unum_sql::warnings::taken()) };
+        let (answer, warnings) = scope(Running::default(), run).await;
+        let answer = answer.map_err(|error| match error {
+            Error::Unknown(Named::Table, message) => Failure::Missing(message),
+            error => Failure::Failed(error.to_string()),
+        })?;
+        let mut records = Vec::new();
+        for batch in answer.unwrap().batches {
+            let header = ResultHeader { revision: 0, replica: 1_u64.into(), nodes_up: 0, nodes_total: 0 };
+            let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+            let result = QueryResult::from_batch(header, footer, batch);
+            for row in result.rows() {
+                let names = result.schema.fields().iter().map(|field| field.name());
+                records.push(Record(names.map(|name| (name.clone(), row.get(name).unwrap())).collect()));
+            }
+        }
+        Ok(Rows { records, warnings: [replica.fixture.warnings(), &warnings].concat() })
+    }
+}
+
+/// Pushes the tables of one minute, which the sample `minute + 1` stores.
+fn push_minute(replica: &mut Replica, minute: u64) {
+    let since = |start: u64, increase: u64| if minute >= start { increase } else { 0 };
+    let statements = [
+        ("steady", "SELECT", 600 * minute, 30 * minute, 0),
+        ("slowed", "SELECT", 100 * minute, minute + since(230, 90), 0),
+        ("failing", "SELECT", 100 * minute, 0, since(130, 40)),
+        ("altered", "ALTER", since(100, 1) + since(200, 1), 0, 0),
+        ("retried", "ALTER", since(150, 1) + since(250, 1), 0, since(250, 1)),
+    ];
+    let rows = statements.map(|(name, kind, executions, seconds, errors)| {
+        format!("{name},{kind} {name},{kind},{executions},{},{errors},shop,1,0,,,,,", seconds * SECOND_NS)
+    });
+    replica.push("mysql/a", STATEMENTS, &rows.join(";"));
+    replica.push("mysql/a", SESSIONS, &format!("steady,lock,row,{0},{0}", since(270, 50)));
+    replica.push("mysql/a", STATUS, &format!("Questions,Questions,counter,{}", 60 * minute.min(100)));
+    // Session 1 holds a lock across two slices. Session 2 blocks others, but waits itself.
+    let waits = match minute {
+        265..=275 => format!("2,1,t,{0},q,q; 3,2,t,{0},q,q; {minute},1,t,1,q,q", 1000 + minute),
+        _ => format!("4,{},t,{minute},q,q", 1000 + minute),
+    };
+    replica.push("mysql/a", LOCKS, &waits);
+    replica.push("mysql/a", "config(key text, value text)", &format!("level,{}", minute / 10));
+}
+
+async fn report(replica: &mut Replica, has_totals: bool) -> Json {
+    let (from, to) = (at(REFERENCE_MINUTES), at(MINUTES));
+    let request = Request { from, to, nodes: Nodes::default(), reference: Reference::Preceding };
+    let server = Server { replica: Mutex::new(replica), has_totals };
+    let report = unum_report::collect(&server, &request, &mut |_| {}).await.unwrap();
+    assert!(!report.has(Status::Failed), "{report:#?}");
+    json!(report)
+}
+
+fn at(minute: u64) -> Timestamp {
+    Timestamp(START_US).plus(60.0 * minute as f64)
+}
+
+/// The values at some JSON pointers in each row, with numbers rounded to integers.
+fn project(rows: &Json, pointers: &[&str]) -> Json {
+    let rounded = |value: &Json| value.as_f64().map_or_else(|| value.clone(), |number| json!(number.round() as i64));
+    let row = |row: &Json| pointers.iter().map(|pointer| rounded(row.pointer(pointer).unwrap())).collect::<Json>();
+    rows.as_array().unwrap().iter().map(row).collect()
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn long_report_finds_short_incidents_with_and_without_totals() {
+    let mut replica = Replica::new();
+    for minute in 0..=MINUTES {
+        push_minute(&mut replica, minute);
+        replica.sample();
+    }
+    for has_totals in [true, false] {
+        let report = report(&mut replica, has_totals).await;
+        let sections = report["sections"].as_array().unwrap();
+        let tables = || sections.iter().flat_map(|section| section["tables"].as_array().unwrap());
+        let table = |id: &str| tables().find(|table| table["id"] == id).unwrap();
+        let rows = |id: &str, pointers: &[&str]| project(&table(id)["rows"], pointers);
+
+        assert_eq!(
+            project(&report["findings"], &["/kind", "/db_time_s", "/onset/to"]),
+            json!([
+                ["slower_statement", 90, at(230)],
+                ["lock_waits", 50, at(270)],
+                ["failing_statement", null, at(130)]
+            ])
+        );
+        let is_narrowed = table("regressions")["sql"].as_str().unwrap().contains("digest IN ('slowed')");
+        assert_eq!(is_narrowed, has_totals);
+        assert_eq!(rows("statement_errors", &["/errors", "/percent"]), json!([[40, 40], [1, 100]]));
+        assert_eq!(rows("schema_changes", &["/seen_at", "/executions"]), json!([[at(200), 2], [at(150), 1]]));
+        let top = rows("top_statements", &["/digest", "/db_time_s", "/per_second", "/reference_per_second"]);
+        assert_eq!(top[0], json!(["steady", 30 * (MINUTES - REFERENCE_MINUTES), 10, 10]));
+
+        let holders = rows("lock_holders", &["/blocking_id", "/waiters", "/longest_s", "/seen_at"]);
+        assert_eq!([&holders[0], &holders[19]], [&json!([1, 12, 1275, at(265)]), &json!([1251, 1, 251, at(251)])]);
+        let changes: Json = (0..20).map(|age| json!([at(MINUTES - 10 * age)])).collect();
+        assert_eq!(rows("settings", &["/seen_at"]), changes);
+        assert_eq!([&table("settings")["is_truncated"], &table("lock_holders")["is_truncated"]], [true; 2]);
+        let requests = &sections[1]["charts"][1]["series"][0]["values"];
+        assert_eq!([&requests[0], &requests[83]], [1.0, 0.0]);
+    }
+}
