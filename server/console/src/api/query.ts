@@ -44,9 +44,9 @@ export const isTime = (column: ResultColumn) => /^(DATE|TIMESTAMP)/.test(column.
 const UNKNOWN_COLUMN = 1054;
 const UNKNOWN_TABLE = 1146;
 
-/** Whether a query failed because no node has pushed its table or column, now or in enough samples. */
+/** Whether a query failed because no node has pushed its table or column. */
 export function isMissingData(error: ApiError): boolean {
-  return [UNKNOWN_TABLE, UNKNOWN_COLUMN].includes(error.code) || error.message.includes('needs two samples');
+  return [UNKNOWN_TABLE, UNKNOWN_COLUMN].includes(error.code);
 }
 
 export const isDenied = (error: ApiError) => error.status === 403;

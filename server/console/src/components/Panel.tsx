@@ -60,7 +60,7 @@ export function Panel<Row>(props: PanelProps<Row>) {
         <Notice tone="warning">The last refresh failed: {query.error.message}</Notice>
       )}
       <Result {...props} />
-      {limit !== undefined && query.answer?.rows.length === limit && (
+      {limit !== undefined && query.answer && query.answer.rows.length >= limit && (
         <p class="footnote">Only the first {formatNumber(limit)} rows were read.</p>
       )}
       <Warnings warnings={connection.error || query.error ? warnings : [...extraErrors, ...warnings]} />

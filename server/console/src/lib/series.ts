@@ -2,6 +2,8 @@
 
 import { groupBy } from './group';
 
+const SERIES_SHOWN = 5;
+
 export interface Point {
   timeMs: number;
   series: string;
@@ -28,4 +30,20 @@ export function alignPoints(points: Point[], gapMs = Infinity): ChartData {
   });
   const timesMs = [...new Set(lines.flatMap((line) => [...line.values.keys()]))].sort((a, b) => a - b);
   return { timesMs, series: lines.map(({ name, values }) => ({ name, values: timesMs.map((at) => values.get(at)) })) };
+}
+
+/** Interrupts every line at the given times, and drops lines that have no value. */
+export function breakLines(points: Point[], timesMs: number[]): Point[] {
+  return [...groupBy(points, (point) => point.series)].flatMap(([series, own]) =>
+    own.some(({ value }) => value !== null)
+      ? [...own, ...timesMs.map((timeMs) => ({ timeMs, series, value: null }))]
+      : [],
+  );
+}
+
+/** The first of the ranked series. The one with the highest spike is always included, in place of the last. */
+export function chooseSeries<Series extends { spike: number | null }>(ranked: Series[]): Series[] {
+  const first = ranked.slice(0, SERIES_SHOWN);
+  const [highest] = ranked.toSorted((a, b) => (b.spike ?? 0) - (a.spike ?? 0));
+  return !highest || first.includes(highest) ? first : first.with(-1, highest);
 }

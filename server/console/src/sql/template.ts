@@ -38,6 +38,15 @@ export function sql(strings: TemplateStringsArray, ...values: (Sql | string | nu
   };
 }
 
+/** Comma-separated literals. */
+export const list = (values: string[]) => fragment(values.map(quote).join(', '));
+
+/** Marks a part that changes as a live range advances, so that a panel keeps its rows meanwhile. */
+export const transient = (part: Sql): Sql => ({ ...part, identity: '' });
+
+/** Keeps a query from running. */
+export const suspended = (query: Sql): Sql => ({ ...query, obstacle: { kind: 'loading' } });
+
 export const identifier = (name: string) => fragment(`\`${name.replaceAll('`', '``')}\``);
 
 /** An unsigned integer that may exceed 2^53, such as a session ID. */

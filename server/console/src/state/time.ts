@@ -30,7 +30,7 @@ export interface TimeWindow extends TimeSelection {
   to: Sql;
   /** A table at the selected time. */
   table: (name: Sql) => Sql;
-  /** The IDs of the first and last sample, for `deltas()` and `history.T`. They block the query if they are equal. */
+  /** The IDs of the first and last sample, for history queries. They block the query if they are equal. */
   firstSample: Sql;
   lastSample: Sql;
 }

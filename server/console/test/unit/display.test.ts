@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatBytes, formatNumber, formatSeconds, formatTime, utcOffset } from '../../src/lib/format';
-import { alignPoints } from '../../src/lib/series';
+import { alignPoints, breakLines, chooseSeries } from '../../src/lib/series';
+import { hasNewBucket, stepOf } from '../../src/lib/steps';
 import { warningsOfNode } from '../../src/lib/warnings';
 import { atParam, parseSelection } from '../../src/state/selection';
 
@@ -45,4 +46,25 @@ test("a node's page keeps its own warnings and general ones", () => {
   const kept = ['node a/b is down; its rows may be out of date', 'history has a gap'];
   const others = ['node a/bc is stale; its rows may be out of date', 'the source of node c/d cannot be read'];
   assert.deepEqual(warningsOfNode([...kept, ...others], 'a/b'), kept);
+});
+
+test('a gap in history breaks a line, and idle time does not', () => {
+  const points = [1, 0, 2].map((value, i) => ({ series: 'a', timeMs: 10 * i, value }));
+  const { series } = alignPoints(breakLines([...points, { series: 'b', timeMs: 0, value: null }], [11]));
+  assert.deepEqual(series, [{ name: 'a', values: [1, 0, null, 2] }]);
+});
+
+test('a chart includes the series with the highest spike', () => {
+  const chosen = (...spikes: number[]) => chooseSeries(spikes.map((spike) => ({ spike }))).map(({ spike }) => spike);
+  assert.deepEqual(chosen(1, 2, 3, 4, 5, 6, 9), [1, 2, 3, 4, 9]);
+  assert.deepEqual(chosen(1, 9, 3, 4, 5, 6), [1, 9, 3, 4, 5]);
+  assert.deepEqual(chosen(), []);
+});
+
+test('a long range has buckets of whole blocks, and advances when one is complete', () => {
+  assert.deepEqual([0, 60, 1440, 2880, 10_080, 100_000].map(stepOf), [1, 1, 6, 60, 60, 420]);
+  assert.deepEqual(
+    [61, 119, 120].map((latest) => hasNewBucket(60, latest, 60)),
+    [false, false, true],
+  );
 });

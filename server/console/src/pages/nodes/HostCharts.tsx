@@ -4,21 +4,29 @@ import { formatBytes, formatPercent } from '../../lib/format';
 import { HistoryChart } from '../../panels/HistoryChart';
 import { nodeCondition } from '../../sql/nodes';
 import { sql, type Sql } from '../../sql/template';
-import { useTime } from '../../state/time';
+import { useSampleRange } from '../../state/sampleRange';
 
 const EMPTY = 'This node reported no host metrics in this range.';
 
 export function HostCharts({ node }: { node: string }) {
-  const time = useTime();
-  const series = (name: string, column: Sql) => sql`
-  SELECT sample_id, sampled_at, ${name} AS series, ${column} AS value FROM history.node_info
-  WHERE ${nodeCondition(node)} AND status = 'up' AND sample_id BETWEEN ${time.firstSample} AND ${time.lastSample}`;
+  const range = useSampleRange();
+  const peaks = ([name, column]: [string, Sql]) => sql`
+SELECT MAX(sampled_at) AS time, ${name} AS series, MAX(IF(status = 'up', ${column}, NULL)) AS value
+FROM history.node_info WHERE ${nodeCondition(node)} AND sample_id BETWEEN ${range.first} AND ${range.last}
+GROUP BY (sample_id - 1) DIV ${range.step}`;
+  const series = (columns: Record<string, Sql>) => ({
+    range,
+    names: Object.keys(columns),
+    points: Object.entries(columns)
+      .map(peaks)
+      .reduce((all, next) => sql`${all}\nUNION ALL\n${next}`),
+  });
   return (
     <div class="columns even">
       <HistoryChart
         title="Utilization"
         subtitle="Percent of capacity"
-        perSample={sql`${series('CPU', sql`cpu`)}\nUNION ALL\n${series('Memory', sql`memory`)}\nUNION ALL\n${series('Disk', sql`disk`)}`}
+        {...series({ CPU: sql`cpu`, Memory: sql`memory`, Disk: sql`disk` })}
         format={formatPercent}
         max={100}
         empty={EMPTY}
@@ -26,7 +34,7 @@ export function HostCharts({ node }: { node: string }) {
       <HistoryChart
         title="Network"
         subtitle="Bytes per second"
-        perSample={sql`${series('Received', sql`net_recv`)}\nUNION ALL\n${series('Sent', sql`net_sent`)}`}
+        {...series({ Received: sql`net_recv`, Sent: sql`net_sent` })}
         format={formatBytes}
         empty={EMPTY}
       />

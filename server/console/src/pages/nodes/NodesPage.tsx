@@ -3,15 +3,20 @@
 import { NodeContext } from '../../components/Panel';
 import { BlockingTree } from '../../panels/BlockingTree';
 import { Findings } from '../../panels/Findings';
-import { LoadChart } from '../../panels/HistoryChart';
+import { StatementLoadChart } from '../../panels/LoadChart';
 import { RecentChanges } from '../../panels/RecentChanges';
 import type { Route } from '../../state/route';
+import { useStatementRanking } from '../../state/statements';
 import { HostCharts } from './HostCharts';
 import { NodeFacts } from './NodeFacts';
 import { NodeList } from './NodeList';
 import { Sessions } from './Sessions';
 import { Settings } from './Settings';
 import { Sources } from './Sources';
+
+function NodeLoad({ node }: { node: string }) {
+  return <StatementLoadChart ranking={useStatementRanking(node)} />;
+}
 
 export function NodesPage({ route }: { route: Route }) {
   const [, type, id] = route.path;
@@ -22,7 +27,7 @@ export function NodesPage({ route }: { route: Route }) {
       <NodeFacts type={type} id={id} />
       <Findings node={node} />
       <HostCharts node={node} />
-      <LoadChart by="statement" nodes={node} />
+      <NodeLoad node={node} />
       <Sources node={node} />
       <BlockingTree nodes={node} />
       <Sessions node={node} />

@@ -1,7 +1,7 @@
 // The Overview page: what is wrong, and what changed.
 
 import { Findings, LinkedFinding } from '../../panels/Findings';
-import { LoadChart } from '../../panels/HistoryChart';
+import { NodeLoadChart } from '../../panels/LoadChart';
 import { RecentChanges } from '../../panels/RecentChanges';
 import type { Route } from '../../state/route';
 import { HeatMap } from './HeatMap';
@@ -20,7 +20,7 @@ export function OverviewPage({ route }: { route: Route }) {
         </div>
         <div>
           <RecentChanges />
-          <LoadChart by="node" />
+          <NodeLoadChart />
         </div>
       </div>
     </>

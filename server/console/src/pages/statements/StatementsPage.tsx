@@ -2,13 +2,15 @@
 
 import { NodeSelect } from '../../components/inputs';
 import { BlockingTree } from '../../panels/BlockingTree';
-import { LoadChart } from '../../panels/HistoryChart';
+import { StatementLoadChart } from '../../panels/LoadChart';
 import { setParams, type Route } from '../../state/route';
+import { useStatementRanking } from '../../state/statements';
 import { SlowQueries } from './SlowQueries';
 import { TopStatements } from './TopStatements';
 
 export function StatementsPage({ route }: { route: Route }) {
   const nodes = route.params.get('nodes') ?? '';
+  const ranking = useStatementRanking(nodes);
   return (
     <>
       <div class="toolbar">
@@ -20,8 +22,8 @@ export function StatementsPage({ route }: { route: Route }) {
         />
         <span class="muted">Drag across the chart to see the statements of that period.</span>
       </div>
-      <LoadChart by="statement" nodes={nodes} />
-      <TopStatements nodes={nodes} />
+      <StatementLoadChart ranking={ranking} />
+      <TopStatements ranking={ranking} />
       <BlockingTree nodes={nodes} />
       <SlowQueries nodes={nodes} />
     </>
