@@ -42,10 +42,21 @@ async fn activity() -> anyhow::Result<()> {
     let _slow = server.begin("SELECT\npg_advisory_lock(1) AS sampled")?;
     let joined = "SELECT m.stmt_type, m.exec_count FROM cluster_slow_query s LEFT JOIN cluster_statements_summary m \
         ON m.digest = s.digest AND m.exec_count > 0 WHERE s.node_id = 'n' AND s.query LIKE '%sampled'";
-    monitor.expect(joined, "NULL NULL").await;
+    for seconds in [2, 3] {
+        let running = format!(
+            "SELECT time >= {seconds} AS slow FROM cluster_processlist WHERE node_id = 'n' AND info LIKE '%sampled'"
+        );
+        monitor.expect(&running, "1").await;
+        monitor.client.query("CREATE SAMPLE").await?;
+    }
     let rollbacks = server.ask("SELECT xact_rollback FROM pg_stat_database WHERE datname = 'postgres'")?;
     server.ask(&format!("SELECT pg_terminate_backend(pid) {holder}"))?;
     monitor.expect(joined, "SELECT 1").await;
+    monitor.client.query("CREATE SAMPLE").await?;
+    // History counts it once, and its row was never replaced.
+    let changes = "SELECT change_type, query_time > 2 AS complete FROM changes('slow_query', 1, NOW(6)) \
+        WHERE node_id = 'n' AND query LIKE '%sampled'";
+    monitor.expect(changes, "added 1").await;
     monitor.expect("SELECT state FROM cluster_sources", "ok").await;
     monitor.finish()?;
     assert_eq!(rollbacks, "0");

@@ -6,20 +6,17 @@
 //! - For `statements_summary`: the `pg_stat_statements` extension in the URL's database
 //! - For `SET CONFIG`: superuser, or on 15+ `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
-//!
-//! PostgreSQL has no slow query table, so the source reports queries that it saw running for at least `SLOW`, with the
-//! observed duration.
 
 mod databases;
 mod kill;
 mod queries;
 mod session;
 mod settings;
+mod slow;
 mod url;
 mod workload;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
@@ -28,26 +25,23 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres_rustls::MakeRustlsConnect;
 use unum_host::Program;
 use unum_host::process::{FoundBy, ProcessFacts};
-use unum_proto::model::{Row, TableSnapshot};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
 use self::databases::PerDatabase;
 use self::session::{MakeTls, Session, told};
+use self::slow::SlowQueries;
 use self::workload::Extension;
 use super::config::{Updated, set_by_update};
 use super::digest::Digests;
-use super::redact::{self, Dialect};
-use super::rows::{Named, Rows, text};
+use super::redact::Dialect;
+use super::rows::{Named, text};
 use super::samples::Samples;
 use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, Variable};
 use super::tls;
-
-/// How long a statement runs before it is a slow query.
-const SLOW: Duration = Duration::from_secs(1);
 
 /// A server, and how it is read.
 #[derive(Debug)]
@@ -67,10 +61,7 @@ struct Memory {
     statements: Statements,
     samples: Samples,
     digests: Digests,
-    /// Slow statements that ran the last time, by session and begin.
-    running: BTreeMap<String, Row>,
-    /// Those that have ended.
-    ended: VecDeque<Row>,
+    slow: SlowQueries,
     /// When this standby last had no lag.
     caught_up_at: Option<Instant>,
 }
@@ -84,8 +75,7 @@ impl Postgres {
             statements: Statements::default(),
             samples: Samples::default(),
             digests: Digests::new(Dialect::Postgres),
-            running: BTreeMap::new(),
-            ended: VecDeque::new(),
+            slow: SlowQueries::default(),
             caught_up_at: None,
         });
         Ok(Self { config, tls, spec: spec.clone(), session: Mutex::new(None), memory })
@@ -170,9 +160,12 @@ impl Source for Postgres {
 
     async fn sample(&self) {
         let mut slot = self.session.lock().await;
-        let samples = &mut self.memory.lock().await.samples;
+        let Memory { samples, slow, .. } = &mut *self.memory.lock().await;
         let Some(session) = slot.take_if(|_| samples.is_running()) else { return };
-        let sampled = self.sample_with(&session, samples).await;
+        let mut sampled = self.sample_with(&session, samples).await;
+        if sampled.is_ok() && slow.has_running() {
+            sampled = slow.observe(&session, &self.spec).await;
+        }
         if sampled.err().is_none_or(|error| error.as_db_error().is_some()) {
             *slot = Some(session);
         }
@@ -219,8 +212,11 @@ impl Postgres {
             "config" => return settings::read(session).await.map(|entries| reading.config = Some(entries)),
             "status" => return status(session).await.map(|found| reading.tables.push(memory.counters.table(found))),
             "slow_query" => {
-                let found = session.rows(&queries::slow(version, SLOW, self.spec.rows_max)).await;
-                return found.map(|rows| reading.tables.push(memory.slow(rows, &self.spec)));
+                return memory
+                    .slow
+                    .observe(session, &self.spec)
+                    .await
+                    .map(|()| reading.tables.push(memory.slow.table()));
             }
             "statements_summary" => return self.read_statements(session, &mut memory.statements, reading).await,
             "session_samples" if !memory.samples.is_running() => {
@@ -338,24 +334,5 @@ impl Memory {
             }
             _ => {}
         }
-    }
-
-    /// The slow queries that were seen: those that run still, and the last that have ended.
-    fn slow(&mut self, running: Vec<Named>, spec: &SourceSpec) -> TableSnapshot {
-        let mut now = BTreeMap::new();
-        for row in running {
-            let key =
-                row.iter().find(|(name, _)| name == "key").map(|(_, value)| format!("{value:?}")).unwrap_or_default();
-            let mut made = Rows::of(&schemas::slow_query::TABLE);
-            made.add_named(&redact::row(row, Dialect::Postgres, spec.redact));
-            now.extend(made.into_rows().pop().map(|row| (key, row)));
-        }
-        let before = std::mem::take(&mut self.running);
-        self.ended.extend(before.into_iter().filter(|(key, _)| !now.contains_key(key)).map(|(_, row)| row));
-        let over = self.ended.len().saturating_sub(spec.rows_max);
-        self.ended.drain(..over);
-        self.running = now;
-        let rows = self.ended.iter().chain(self.running.values()).cloned().collect();
-        Rows::with(&schemas::slow_query::TABLE, rows).snapshot()
     }
 }

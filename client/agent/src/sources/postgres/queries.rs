@@ -26,16 +26,16 @@ pub(super) fn processlist(version: u32, most: usize) -> String {
     )
 }
 
-/// Statements that run for long now.
+/// Slow statements that are running, then the finished ones that idle sessions still show.
 pub(super) fn slow(version: u32, than: Duration, most: usize) -> String {
     let query = lossy("query", "query");
     let digest = if version >= 140_000 { ", query_id::text AS digest" } else { "" };
     format!(
-        "SELECT pid || ' ' || query_start AS key, extract(epoch FROM clock_timestamp()) AS time, usename AS \"user\", \
-         coalesce(host(client_addr), 'local') AS host, pid AS conn_id, extract(epoch FROM clock_timestamp() - query_start) AS query_time, \
-         datname AS db, {query}{digest} FROM pg_stat_activity \
-         WHERE state = 'active' AND backend_type = 'client backend' AND pid <> pg_backend_pid() \
-         AND clock_timestamp() - query_start >= interval '{} ms' ORDER BY query_start LIMIT {most}",
+        "SELECT pid || ' ' || query_start AS key, state AS session_state, extract(epoch FROM until) AS time, usename AS \"user\", \
+         coalesce(host(client_addr), 'local') AS host, pid AS conn_id, extract(epoch FROM until - query_start) AS query_time, \
+         datname AS db, {query}{digest} FROM (SELECT *, CASE state WHEN 'active' THEN clock_timestamp() ELSE state_change END AS until \
+         FROM pg_stat_activity) a WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() \
+         AND until - query_start >= interval '{} ms' ORDER BY state <> 'active', query_start LIMIT {most}",
         than.as_millis()
     )
 }
