@@ -8,6 +8,7 @@ use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleRow, RuleStatus};
 use unum_proto::typed_rows;
 
 use super::information_schema::pushed::instance;
+use super::registry::Entry;
 use super::view::{Reads, RowIter, SystemTable, View};
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
@@ -18,8 +19,13 @@ const INTERVALS_UNTIL_STALE: u64 = 3;
 /// Evaluating all rules can take longer than a short sample interval.
 const STALE_AFTER_S_MIN: u64 = 60;
 
-/// All of them.
-pub(super) const TABLES: &[&SystemTable] = &[&RULES, &FINDINGS, &INSPECTION_RESULT, &INSPECTION_RULES];
+/// The registry entries of this module's tables.
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::streamed(&RULES, rule_rows),
+    Entry::streamed(&FINDINGS, finding_rows),
+    Entry::streamed(&INSPECTION_RESULT, result_rows),
+    Entry::small(&INSPECTION_RULES),
+];
 
 /// Whether a system table shows findings.
 pub(crate) fn has_findings(table: &SystemTable) -> bool {

@@ -11,7 +11,7 @@ use unum_catalog::columnar;
 use unum_history::Refused;
 use unum_proto::model::{Row, Value, ValueRef};
 
-use super::streamed;
+use super::registry;
 use super::view::{SystemTable, View};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT};
@@ -39,7 +39,7 @@ impl SystemScan {
 
     async fn produce(self, mut sender: mpsc::Sender<RecordBatch>) -> Result<(), Refused> {
         let (mut iterator_memory, mut batch_memory) = (self.account.reservation(), self.account.reservation());
-        let streamed = streamed::rows(self.table, &self.view, &mut iterator_memory)?;
+        let streamed = registry::streamed_rows(self.table, &self.view, &mut iterator_memory)?;
         // Small tables reserve nothing, so that `SHOW PROCESSLIST` works while memory is exhausted.
         let is_large = streamed.is_some();
         let mut rows = streamed.unwrap_or_else(|| Box::new((self.table.rows)(&self.view).into_iter())).peekable();

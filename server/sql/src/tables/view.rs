@@ -40,7 +40,7 @@ pub struct SystemTable {
     pub columns: Columns,
     /// Whose rows it shows.
     pub reads: Reads,
-    /// Builds all rows. Scans call this only for tables that `tables::streamed` does not list.
+    /// Builds all rows. Scans call this only for tables that are registered as small.
     pub rows: fn(&View) -> Vec<Row>,
 }
 

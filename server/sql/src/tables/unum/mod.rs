@@ -12,20 +12,24 @@ pub mod replicas;
 #[allow(clippy::module_inception)]
 pub mod tables;
 
+use super::registry::{self, Entry};
 use super::view::SystemTable;
 
-/// All of them.
-pub const TABLES: &[&SystemTable] = &[
-    &nodes::TABLE,
-    &replicas::TABLE,
-    &alarms::TABLE,
-    &tables::TABLE,
-    &catalog_usage::TABLE,
-    &columns::TABLE,
-    &agents::TABLE,
-    &publishers::TABLE,
-    &config::changes::TABLE,
-    &config::change_nodes::TABLE,
-    &config::history::TABLE,
-    &config::drift::TABLE,
+/// The tables of this module.
+pub const TABLES: &[&SystemTable] = &registry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);
+
+/// The registry entries of this module's tables.
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::streamed(&nodes::TABLE, nodes::rows),
+    Entry::small(&replicas::TABLE),
+    Entry::small(&alarms::TABLE),
+    Entry::small(&tables::TABLE),
+    Entry::streamed(&catalog_usage::TABLE, catalog_usage::rows),
+    Entry::streamed(&columns::TABLE, columns::rows),
+    Entry::streamed(&agents::TABLE, agents::rows),
+    Entry::streamed(&publishers::TABLE, publishers::rows),
+    Entry::streamed(&config::changes::TABLE, config::changes::rows),
+    Entry::streamed(&config::change_nodes::TABLE, config::change_nodes::rows),
+    Entry::streamed(&config::history::TABLE, config::history::rows),
+    Entry::stateful(&config::drift::TABLE, config::drift::rows),
 ];
