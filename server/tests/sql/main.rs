@@ -12,4 +12,5 @@ mod slt;
 mod statements;
 mod tables_doc;
 mod views;
+mod windows;
 mod workarounds;

@@ -2,11 +2,10 @@
 
 use sqlparser::ast::{BinaryOperator, Expr};
 
-use super::calls;
 use super::expr::{appended, call, joined, operate, operator};
+use super::intervals;
 use super::operator::{Binary, Operator};
 use crate::Error;
-use crate::syntax::dialect::INTERVAL;
 
 /// Values, or rows of them, compared.
 pub(crate) fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, Error> {
@@ -22,21 +21,20 @@ pub(crate) fn nested(expr: Expr) -> Expr {
 }
 
 /// `left op right`.
-pub(crate) fn binary(left: Expr, op: BinaryOperator, mut right: Expr) -> Result<Expr, Error> {
+pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Result<Expr, Error> {
     use BinaryOperator as Op;
     if let (Expr::Tuple(left), Expr::Tuple(right)) = (&left, &right) {
         return rows(left.clone(), &op, right.clone());
     }
     // `time + INTERVAL 1 DAY`, either way around.
-    let mut left = left;
     if matches!(op, Op::Plus | Op::Minus)
-        && let Some(interval) = interval(&mut right)
+        && let Some(interval) = intervals::parts(&right)
     {
         let name = if op == Op::Plus { "date_add" } else { "date_sub" };
         return Ok(call(name, [vec![left], interval].concat()));
     }
     if op == Op::Plus
-        && let Some(interval) = interval(&mut left)
+        && let Some(interval) = intervals::parts(&left)
     {
         return Ok(call("date_add", [vec![right], interval].concat()));
     }
@@ -68,16 +66,6 @@ pub(crate) fn binary(left: Expr, op: BinaryOperator, mut right: Expr) -> Result<
         other => return Err(Error::Invalid(format!("operator {other} is not supported"))),
     };
     Ok(operate(left, op, right))
-}
-
-/// The count and the unit of an INTERVAL.
-fn interval(expr: &mut Expr) -> Option<Vec<Expr>> {
-    if let Expr::Function(function) = expr
-        && function.name == super::expr::object_name(INTERVAL)
-    {
-        return calls::plain_args(function);
-    }
-    None
 }
 
 /// Rows compare by their first values that differ.

@@ -2,13 +2,13 @@
 
 use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
-    Statement,
+    Statement, WindowType,
 };
 use sqlparser::parser::Parser;
 
 use super::expr::{call, null, number, object_name, operate, operator, text, unnamed};
-use super::list_aggregates;
 use super::operator::{Binary, Operator};
+use super::{intervals, list_aggregates};
 use crate::syntax::dialect::{Dialected, INTERVAL};
 use crate::syntax::names::current_schema;
 use crate::variables::Context;
@@ -135,6 +135,9 @@ pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<E
             clauses: Vec::new(),
         });
     }
+    if let Some(WindowType::WindowSpec(window)) = &mut function.over {
+        intervals::rewrite_frame(window)?;
+    }
     if let Some(renamed) = find(RENAMED, &name) {
         function.name = object_name(renamed);
         return Ok(Expr::Function(function));
@@ -197,6 +200,7 @@ fn of_time(name: &str, args: &[Expr], zone: &str) -> Result<Option<Expr>, Error>
         ("timestampdiff", [unit, from, to]) => {
             call("timestampdiff", vec![text(&unit_name(unit, name)?), from.clone(), to.clone()])
         }
+        ("date_bin", [stride, rest @ ..]) => call(name, [&[intervals::stride(stride.clone())], rest].concat()),
         ("get_format", [Expr::Identifier(kind), region]) => call("get_format", vec![text(&kind.value), region.clone()]),
         ("unix_timestamp", []) => {
             call("unix_timestamp_in", vec![text("UTC"), operator(Operator::Now, vec![text("utc_now"), number("0")])])

@@ -157,8 +157,7 @@ impl Rows {
                 }
                 continue;
             }
-            let text = |value: &Value<'_>| value.to_text().map_or(0, |text| text.len());
-            self.bytes += values.iter().map(|value| text(value) + size_of::<Value<'_>>()).sum::<usize>();
+            self.bytes += bytes_of(&values);
             self.rows.push(values);
         }
         Ok(())
@@ -228,6 +227,10 @@ impl Rows {
     }
 }
 
+fn bytes_of(row: &[Value<'_>]) -> usize {
+    row.iter().map(|value| value.to_text().map_or(0, |text| text.len())).sum::<usize>() + size_of_val(row)
+}
+
 /// NULL is less than any value.
 fn order(a: &Value<'_>, b: &Value<'_>) -> Ordering {
     match (a.is_null(), b.is_null()) {
@@ -241,6 +244,16 @@ fn order(a: &Value<'_>, b: &Value<'_>) -> Ordering {
 impl Accumulator for Rows {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         self.take(values)
+    }
+
+    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        let skipped = if self.kind == Collected::GroupConcat { values[2].logical_null_count() } else { 0 };
+        self.bytes -= self.rows.drain(..values[0].len() - skipped).map(|row| bytes_of(&row)).sum::<usize>();
+        Ok(())
+    }
+
+    fn supports_retract_batch(&self) -> bool {
+        true
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {

@@ -7,12 +7,13 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use super::functions::all;
 use super::logical_functions::{Callee, Planned};
 use super::operator::Operator;
-use super::{bounded_aggregates, list_aggregates, sleep};
+use super::{bounded_aggregates, intervals, list_aggregates, lower, sleep};
 
 /// All of ours, to be registered over DataFusion's own.
 pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     let operators = Operator::ALL.into_iter().map(Callee::Operator);
-    let functions = all::all().map(Callee::Function);
+    let functions =
+        all::all().chain([&intervals::STRIDE, &intervals::STEP, &lower::KEEP_INSTANT]).map(Callee::Function);
     let planned = operators.chain(functions).map(|callee| Arc::new(ScalarUDF::from(Planned::new(callee))));
     planned.chain([sleep::function()])
 }

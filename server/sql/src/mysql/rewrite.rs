@@ -6,15 +6,15 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, OrderBy, OrderByKind, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
-    VisitMut, VisitorMut,
+    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, NamedWindowExpr, OrderBy, OrderByKind, Query,
+    Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value,
+    ValueWithSpan, VisitMut, VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
 use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
 use super::operator::{Binary, Operator};
-use super::{assignment, calls, query_rewrites};
+use super::{assignment, calls, intervals, query_rewrites};
 use crate::syntax::names::variable_name;
 use crate::variables::{Context, Setting};
 use crate::{Error, variables};
@@ -57,6 +57,7 @@ impl VisitorMut for Rewriter<'_> {
         if self.depth > 1 {
             query_rewrites::name_as_typed(query);
         }
+        query_rewrites::windows::inherit_in_order_by(query)?;
         if let Err(error) = assignment::in_place(query) {
             return ControlFlow::Break(error);
         }
@@ -78,6 +79,7 @@ impl VisitorMut for Rewriter<'_> {
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        query_rewrites::windows::inherit(select)?;
         let is_dual = |factor: &TableFactor| matches!(factor, TableFactor::Table { name, .. } if name.to_string().eq_ignore_ascii_case("dual"));
         if let [only] = select.from.as_slice()
             && only.joins.is_empty()
@@ -104,6 +106,17 @@ impl VisitorMut for Rewriter<'_> {
             }
             if let Some(JoinConstraint::On(part)) = constraint(&mut join.join_operator) {
                 to_condition(part);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        for definition in &mut select.named_window {
+            if let NamedWindowExpr::WindowSpec(window) = &mut definition.1
+                && let Err(error) = intervals::rewrite_frame(window)
+            {
+                return ControlFlow::Break(error);
             }
         }
         ControlFlow::Continue(())

@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Location;
 
 use crate::error_messages::{RENAMED, UNDISTINCT, ungrouped};
 use crate::mysql::calls;
+use crate::syntax::dialect::INTERVAL;
 use crate::{Error, Mistake, Named, suggest};
 
 /// The error of a statement that was refused while it was planned.
@@ -103,6 +104,10 @@ fn no_column(field: &Column, valid: &[Column], place: &str) -> Error {
 
 fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     let name = name.to_lowercase();
+    if name == INTERVAL {
+        let uses = "date arithmetic, a RANGE frame, DATE_BIN or the step of a history function";
+        return Error::Invalid(format!("INTERVAL is not a value; use it in {uses}"));
+    }
     if let Some(usage) = calls::usage(&name) {
         return Error::Invalid(format!("invalid arguments for {name}; usage: {usage}"));
     }

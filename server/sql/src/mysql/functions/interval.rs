@@ -115,6 +115,10 @@ impl Interval {
         Self { months: self.months.saturating_neg(), micros: -self.micros }
     }
 
+    pub(crate) fn months(self) -> i64 {
+        self.months
+    }
+
     /// Its microseconds; none if they are too many.
     pub(crate) fn micros(self) -> Option<i64> {
         i64::try_from(self.micros).ok()

@@ -40,11 +40,10 @@ impl Lowering {
     pub(super) fn call(
         &mut self,
         callee: Callee,
-        args: Vec<Expr>,
+        mut args: Vec<Expr>,
         hexadecimals: &[bool],
         schema: &DFSchemaRef,
     ) -> Result<Expr> {
-        let mut args = self.closed(callee, args, schema)?;
         if holds_json(callee.name()) {
             let name = callee.name();
             let value = |(at, arg)| if is_value(name, at) { json_condition(arg, schema) } else { Ok(arg) };
@@ -140,7 +139,7 @@ impl Lowering {
 
     /// The arguments with the literals put back that cannot stay open: those that are not compared with a column of a type
     /// that they are of.
-    fn closed(&self, callee: Callee, mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Vec<Expr>> {
+    pub(super) fn closed(&self, callee: Callee, mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Vec<Expr>> {
         let is_open = |expr: &Expr| matches!(expr, Expr::Placeholder(_));
         if !args.iter().any(is_open) {
             return Ok(args);

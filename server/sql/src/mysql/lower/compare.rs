@@ -8,6 +8,7 @@ use datafusion::logical_expr::expr::{Case, InList, InSubquery, Placeholder};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator as Native, Projection, Subquery, binary_expr};
 
 use super::convert::{convert, literal_value, plain};
+use super::instants;
 use super::types::{literal, null_of, type_of};
 use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
@@ -275,6 +276,9 @@ pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema
     let inner = Arc::clone(subquery.subquery.schema());
     let (qualifier, field) = inner.qualified_field(0);
     let (value, column) = (plain(value, schema)?, plain(Expr::Column(Column::from((qualifier, field))), &inner)?);
+    let are_instants = instants::is_instant(&value, schema)? && instants::is_instant(&column, &inner)?;
+    let comparable = if are_instants { instants::utc } else { instants::local };
+    let (value, column) = (comparable(value, schema)?, comparable(column, &inner)?);
     let (type_value, type_column) = (type_of(&value, schema)?, type_of(&column, &inner)?);
     let (value, wanted) = match form(type_value, type_column) {
         Form::Typed(common) => (convert(value, common, schema)?, convert(column, common, &inner)?),

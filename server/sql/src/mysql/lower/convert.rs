@@ -22,7 +22,7 @@ pub(super) fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
 }
 
 /// An expression as one of a type.
-pub(crate) fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
     let from = type_of(&expr, schema)?;
     if from == to {
         return Ok(expr);

@@ -7,8 +7,10 @@ mod call;
 mod compare;
 mod convert;
 mod hexadecimal;
+mod instants;
 mod json;
 mod types;
+mod window;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,20 +18,20 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field};
 use chrono::{DateTime, Utc};
 use compare::comparable;
-pub(crate) use convert::convert;
 use convert::plain;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema, DFSchemaRef, ExprSchema, NullEquality, Result, ScalarValue, internal_err};
-use datafusion::logical_expr::expr::{AggregateFunction, Cast, InSubquery, ScalarFunction, WindowFunction};
+use datafusion::common::{Column, DFSchema, DFSchemaRef, ExprSchema, NullEquality, Result, ScalarValue};
+use datafusion::logical_expr::expr::{AggregateFunction, Cast, InSubquery, ScalarFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Distinct, Expr, GroupingSet, LogicalPlan, Projection, RecursiveQuery, Subquery, Union};
+use datafusion::logical_expr::{
+    Distinct, Expr, GroupingSet, LogicalPlan, Projection, RecursiveQuery, Subquery, TableType, Union,
+};
+pub(crate) use instants::KEEP_INSTANT;
 pub(crate) use json::BOOLEAN_COLUMN;
-use types::literal;
-pub(crate) use types::type_of;
 
 use super::call::Evaluated;
 use super::conversion::DISPLAYED_FLOAT;
-use super::functions::all;
+use super::functions::zone::Zone;
 use super::logical_functions::Planned;
 use super::types::Type;
 
@@ -43,6 +45,8 @@ pub(crate) struct Lowering {
     now: DateTime<Utc>,
     /// The zone of the session.
     zone: String,
+    /// Its canonical name, unless it is a fixed offset. See [`instants`].
+    named_zone: Option<Arc<str>>,
     /// Whether it was asked for: the same statement has another plan then the next time.
     pub asked_for_now: bool,
     /// The values of literals that were left open, by the ids of their placeholders.
@@ -54,7 +58,18 @@ pub(crate) struct Lowering {
 impl Lowering {
     /// Of a statement that began at this instant, in a session of this zone.
     pub(crate) fn new(now: DateTime<Utc>, zone: &str) -> Self {
-        Self { now, zone: zone.to_owned(), asked_for_now: false, literals: HashMap::new(), outer: Vec::new() }
+        let named_zone = match Zone::parse(zone) {
+            Some(Zone::Named(named)) => Some(named.name().into()),
+            Some(Zone::Fixed(_)) | None => None,
+        };
+        Self {
+            now,
+            zone: zone.to_owned(),
+            named_zone,
+            asked_for_now: false,
+            literals: HashMap::new(),
+            outer: Vec::new(),
+        }
     }
 
     /// The same of a statement in which literals were left open. Those that no value of a column's type is are put back.
@@ -68,11 +83,13 @@ impl Lowering {
         let plan = match plan {
             LogicalPlan::Union(union) => return merged_union(union),
             LogicalPlan::RecursiveQuery(recursive) => return typed_recursion(recursive),
+            // The work table of a recursive query already has local times.
+            LogicalPlan::TableScan(ref scan) if scan.source.table_type() == TableType::Temporary => return Ok(plan),
             LogicalPlan::TableScan(_) => return self.in_zone(plan),
             LogicalPlan::EmptyRelation(_) => return Ok(plan),
             // GROUPING recognizes a key only if it stays a plain column, so hidden digits are dropped below.
             LogicalPlan::Aggregate(mut rollup) if matches!(rollup.group_expr[..], [Expr::GroupingSet(_)]) => {
-                let types = shown_types(&rollup.input);
+                let types = common_types(&[&rollup.input]);
                 rollup.input = typed(rollup.input, &types)?;
                 LogicalPlan::Aggregate(rollup)
             }
@@ -83,12 +100,14 @@ impl Lowering {
         let schema = Arc::new(schema);
         let names = NamePreserver::new(&plan);
         let has_keys = matches!(plan, LogicalPlan::Aggregate(_) | LogicalPlan::Sort(_));
+        let has_fixed_types = matches!(plan, LogicalPlan::Values(_));
         let plan = plan.map_expressions(|expr| {
             let name = names.save(&expr);
             let lowered = match expr {
                 Expr::GroupingSet(set) => Expr::GroupingSet(self.grouping_set(set, &schema)?),
                 other => {
                     let lowered = self.expr(other, &schema)?;
+                    let lowered = if has_fixed_types { self.local(lowered, &schema)? } else { lowered };
                     let is_key = has_keys && !is_aggregate(&lowered);
                     name.restore(if is_key { plain(lowered, &schema)? } else { lowered })
                 }
@@ -101,11 +120,7 @@ impl Lowering {
                 // EXCEPT and INTERSECT are of columns that hold what each of their sides has there.
                 if join.null_equality == NullEquality::NullEqualsNull {
                     join.on = pairs.collect();
-                    let types: Vec<Type> = types_of(&join.left)
-                        .into_iter()
-                        .zip(types_of(&join.right))
-                        .map(|(left, right)| left.merged(right).plain())
-                        .collect();
+                    let types = common_types(&[&join.left, &join.right]);
                     join.left = typed(join.left, &types)?;
                     join.right = typed(join.right, &types)?;
                 } else {
@@ -114,7 +129,7 @@ impl Lowering {
                 LogicalPlan::Join(join)
             }
             LogicalPlan::Distinct(Distinct::All(input)) => {
-                let types = shown_types(&input);
+                let types = common_types(&[&input]);
                 LogicalPlan::Distinct(Distinct::All(typed(input, &types)?))
             }
             other => other,
@@ -133,22 +148,12 @@ impl Lowering {
             let (qualifier, field) = schema.qualified_field(at);
             let column = Expr::Column(Column::from((qualifier, field)));
             Ok(match is_time(field) {
-                true => self.local(column, &schema)?.alias_qualified(qualifier.cloned(), field.name()),
+                true => self.in_session(column, &schema)?.alias_qualified(qualifier.cloned(), field.name()),
                 false => column,
             })
         };
         let exprs = (0..schema.fields().len()).map(column).collect::<Result<Vec<_>>>()?;
         Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::new(scan))?))
-    }
-
-    /// A time in UTC as one in the session's zone.
-    fn local(&self, time: Expr, schema: &DFSchema) -> Result<Expr> {
-        let data_type = type_of(&time, schema)?;
-        let zone = literal(ScalarValue::Utf8(Some(self.zone.clone())));
-        match all::find("to_session_zone") {
-            Some(function) => Evaluated::call(function, data_type, vec![zone, time]),
-            None => internal_err!("the time zone conversion function is not registered"),
-        }
     }
 
     /// What is grouped by keeps its name, for what is above asks for it.
@@ -185,8 +190,11 @@ impl Lowering {
                 let typed = hexadecimal::typed(&args);
                 let args = self.all(args, schema)?;
                 match Planned::of(&func) {
-                    Some(callee) => self.call(callee, args, &typed, schema),
-                    None => Ok(Expr::ScalarFunction(ScalarFunction::new_udf(func, args))),
+                    Some(callee) => {
+                        let args = self.closed(callee, args, schema)?;
+                        self.call_with_instants(callee, args, &typed, schema)
+                    }
+                    None => self.native_call(func, args, schema),
                 }
             }
             Expr::AggregateFunction(AggregateFunction { func, mut params }) => {
@@ -194,6 +202,7 @@ impl Lowering {
                     true => self.keys(params.args, schema)?,
                     false => self.all(params.args, schema)?,
                 };
+                params.args = self.aggregated(func.name(), params.args, schema)?;
                 if json::holds_json(func.name()) {
                     let args = params.args.into_iter();
                     params.args = args.map(|arg| json::json_condition(arg, schema)).collect::<Result<_>>()?;
@@ -204,23 +213,7 @@ impl Lowering {
                 }
                 Ok(Expr::AggregateFunction(AggregateFunction { func, params }))
             }
-            Expr::WindowFunction(window) => {
-                let WindowFunction { fun, mut params } = *window;
-                params.args = self.keys(params.args, schema)?;
-                if let ("lag" | "lead", [value, _, otherwise]) = (fun.name(), params.args.as_mut_slice()) {
-                    // A default of another type: the result holds both.
-                    let all = type_of(value, schema)?.merged(type_of(otherwise, schema)?);
-                    for side in [value, otherwise] {
-                        *side = convert(side.clone(), all, schema)?;
-                    }
-                }
-                params.partition_by = self.keys(params.partition_by, schema)?;
-                params.filter = params.filter.map(|filter| self.expr(*filter, schema).map(Box::new)).transpose()?;
-                for sort in &mut params.order_by {
-                    sort.expr = window_key(self.expr(sort.expr.clone(), schema)?, schema)?;
-                }
-                Ok(Expr::WindowFunction(Box::new(WindowFunction { fun, params })))
-            }
+            Expr::WindowFunction(window) => self.window(*window, schema),
             Expr::ScalarSubquery(subquery) => self.subquery(subquery, schema).map(Expr::ScalarSubquery),
             Expr::Exists(mut exists) => {
                 exists.subquery = self.subquery(exists.subquery, schema)?;
@@ -235,7 +228,10 @@ impl Lowering {
                 let known = self.outer.iter().rev().find_map(|schema| schema.field_from_column(&column).ok());
                 Ok(Expr::OuterReferenceColumn(known.map_or(field, Arc::clone), column))
             }
-            other => other.map_children_once(|child| self.expr(child, schema)),
+            Expr::Alias(_) => expr.map_children_once(|child| self.expr(child, schema)),
+            other => {
+                other.map_children_once(|child| self.expr(child, schema).and_then(|child| self.local(child, schema)))
+            }
         }
     }
 
@@ -257,16 +253,6 @@ fn is_aggregate(expr: &Expr) -> bool {
     }
 }
 
-/// What the rows of a window are ordered by, in a type that DataFusion has ranges of: the order is the same.
-fn window_key(expr: Expr, schema: &DFSchema) -> Result<Expr> {
-    let expr = plain(expr, schema)?;
-    match (type_of(&expr, schema)?, all::find("hex")) {
-        (Type::Time(_), _) => Ok(Expr::Cast(Cast::new(Box::new(expr), DataType::Int64))),
-        (Type::Bytes, Some(hex)) => Evaluated::call(hex, Type::Text, vec![expr]),
-        _ => Ok(expr),
-    }
-}
-
 /// The direct children of an expression, each replaced.
 trait MapChildrenOnce: Sized {
     fn map_children_once(self, replace: impl FnMut(Self) -> Result<Self>) -> Result<Self>;
@@ -279,41 +265,39 @@ impl MapChildrenOnce for Expr {
 }
 
 /// A plan whose columns have these types.
-fn typed(plan: Arc<LogicalPlan>, types: &[Type]) -> Result<Arc<LogicalPlan>> {
+fn typed(plan: Arc<LogicalPlan>, types: &[DataType]) -> Result<Arc<LogicalPlan>> {
     let schema = Arc::clone(plan.schema());
-    let same = schema.fields().iter().zip(types).all(|(field, wanted)| *field.data_type() == wanted.arrow());
+    let same = schema.fields().iter().zip(types).all(|(field, wanted)| field.data_type() == wanted);
     if same {
         return Ok(plan);
     }
-    let column = |(at, wanted): (usize, &Type)| {
+    let column = |(at, wanted): (usize, &DataType)| {
         let (qualifier, field) = schema.qualified_field(at);
         let column = Expr::Column(Column::from((qualifier, field)));
         let column = match field.data_type() {
             DataType::Float32 => Expr::Cast(Cast::new(Box::new(column), DataType::Float64)),
             _ => column,
         };
-        Ok(convert(column, *wanted, &schema)?.alias_qualified(qualifier.cloned(), field.name()))
+        Ok(instants::convert_to(column, wanted, &schema)?.alias_qualified(qualifier.cloned(), field.name()))
     };
     let exprs = types.iter().enumerate().map(column).collect::<Result<Vec<_>>>()?;
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(exprs, plan)?)))
 }
 
-fn types_of(plan: &LogicalPlan) -> Vec<Type> {
-    plan.schema().fields().iter().map(|field| Type::from(field.data_type())).collect()
-}
-
-/// The types of what is shown of a plan's columns.
-fn shown_types(plan: &LogicalPlan) -> Vec<Type> {
-    types_of(plan).into_iter().map(Type::plain).collect()
+/// The column types that hold the rows of all these plans, without hidden digits.
+fn common_types(plans: &[&Arc<LogicalPlan>]) -> Vec<DataType> {
+    let mut types = vec![DataType::Null; plans[0].schema().fields().len()];
+    for plan in plans {
+        for (all, field) in types.iter_mut().zip(plan.schema().fields()) {
+            *all = instants::merged(all, field.data_type());
+        }
+    }
+    types
 }
 
 /// A column of a union holds what each of its parts has there.
 fn merged_union(union: Union) -> Result<LogicalPlan> {
-    let mut types = types_of(&union.inputs[0]);
-    for input in &union.inputs[1..] {
-        types.iter_mut().zip(types_of(input)).for_each(|(all, one)| *all = all.merged(one));
-    }
-    let types: Vec<Type> = types.into_iter().map(Type::plain).collect();
+    let types = common_types(&union.inputs.iter().collect::<Vec<_>>());
     let inputs = union.inputs.into_iter().map(|input| typed(input, &types)).collect::<Result<Vec<_>>>()?;
     // Computed anew: DataFusion would keep the types that there were.
     Union::try_new(inputs).map(LogicalPlan::Union)
@@ -321,7 +305,8 @@ fn merged_union(union: Union) -> Result<LogicalPlan> {
 
 /// The columns of a recursive query have the types of its first part, as in MySQL.
 fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
-    let types = shown_types(&recursive.static_term);
+    let fields = recursive.static_term.schema().fields().iter();
+    let types: Vec<DataType> = fields.map(|field| Type::from(field.data_type()).plain().arrow()).collect();
     let static_term = typed(recursive.static_term, &types)?;
     let recursive_term = typed(recursive.recursive_term, &types)?;
     Ok(LogicalPlan::RecursiveQuery(RecursiveQuery { static_term, recursive_term, ..recursive }))
@@ -335,6 +320,7 @@ pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
         Type::Bool if !field.metadata().contains_key(BOOLEAN_COLUMN) => Some(Type::Int),
         Type::Json | Type::Time(_) => Some(Type::Text),
         Type::Null => Some(Type::Text),
+        time if instants::zone_of(field.data_type()).is_some() => Some(time),
         quotient if quotient.plain() != quotient => Some(quotient.plain()),
         _ => None,
     };
@@ -346,7 +332,8 @@ pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
         let (qualifier, field) = schema.qualified_field(at);
         let column = Expr::Column(Column::from((qualifier, field)));
         Ok(match wanted(field) {
-            Some(data_type) => convert(column, data_type, &schema)?.alias_qualified(qualifier.cloned(), field.name()),
+            Some(data_type) => instants::convert_to(column, &data_type.arrow(), &schema)?
+                .alias_qualified(qualifier.cloned(), field.name()),
             None if is_float(field) => Evaluated::call(&DISPLAYED_FLOAT, Type::Double, vec![column])?
                 .alias_qualified(qualifier.cloned(), field.name()),
             None => column,

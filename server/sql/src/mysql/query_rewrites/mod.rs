@@ -3,6 +3,7 @@
 mod names;
 pub(crate) mod select;
 mod sets;
+pub(crate) mod windows;
 
 pub(crate) use names::name_as_typed;
 pub(crate) use sets::numbered_set_operation;
