@@ -375,6 +375,8 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
         "CREATE SAMPLE",
         "CREATE VIEW past AS SELECT value FROM history.counter",
         "CREATE VIEW outer_view AS SELECT * FROM past",
+        "CREATE VIEW first_sample AS SELECT value FROM cluster_counter AS OF SAMPLE 1",
+        "CREATE VIEW changed AS SELECT value FROM changes('counter', 1, NOW(6))",
     ] {
         client.query(sql).await?;
     }
@@ -390,6 +392,8 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
         ("SELECT 1 FROM nodes WHERE 1 IN (SELECT value FROM HISTORY.counter)", "cannot read the history"),
         ("SELECT * FROM cluster_counter AS OF SAMPLE 1", "cannot read the history"),
         ("SELECT * FROM changes('counter', NOW() - INTERVAL 1 HOUR, NOW())", "cannot read the history"),
+        ("SELECT * FROM first_sample", "cannot read the history"),
+        ("SELECT * FROM changed", "cannot read the history"),
         ("SELECT * FROM outer_view", "cannot read the history"),
     ] {
         let failure = client.watch(sql).await.unwrap_err();

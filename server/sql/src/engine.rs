@@ -250,10 +250,8 @@ impl Engine {
             view.may_see_view(definition)?;
             select = of_view;
         }
-        let past = self.planner.resolve_history(&view, select, memory).await?;
-        let (view, select) = past.as_ref().map_or((view, select), |(view, select)| (Arc::clone(view), select));
         let session = self.planner.session(Arc::clone(&view), memory)?;
-        let (plan, kept) = self.planner.plan(&view, &session, select).await?;
+        let (plan, kept) = Planner::plan(&view, &session, select).await?;
         let runnable = match kept {
             Some(kept_under) => {
                 self.plans.put(kept_under, Arc::clone(&plan));

@@ -11,8 +11,9 @@ use sqlparser::tokenizer::Token;
 use unum_proto::model::SqlSession;
 
 use crate::history::functions;
-use crate::syntax::Tokens;
 use crate::syntax::names::{HISTORY, last_part, schema_of};
+use crate::syntax::{Tokens, as_of};
+use crate::tables::stored_views::has_as_of;
 use crate::{Digest, Error, QueryMemory, Read, View};
 
 /// The error for watching any other statement.
@@ -43,7 +44,7 @@ pub fn reads_history(read: &Read, view: &View) -> bool {
         Read::Kept(kept) => kept.plan.tables.clone(),
         Read::New(select) => {
             let mut named = NamedTables { session: &view.session, tables: Vec::new() };
-            if select.as_of.is_some() || Visit::visit(&*select.statement, &mut named).is_break() {
+            if Visit::visit(&*select.statement, &mut named).is_break() {
                 return true;
             }
             named.tables
@@ -59,13 +60,16 @@ pub fn reads_history(read: &Read, view: &View) -> bool {
             && view.may_see_view(definition).is_ok()
             && expanded.insert(table)
         {
+            if has_as_of(definition) {
+                return true;
+            }
             open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
         }
     }
     false
 }
 
-/// Collects schema and table names, and breaks at a history function.
+/// Collects schema and table names, and breaks at `AS OF` or a history function.
 struct NamedTables<'a> {
     session: &'a SqlSession,
     tables: Vec<(String, String)>,
@@ -79,7 +83,7 @@ impl Visitor for NamedTables<'_> {
         if let TableFactor::Table { name, args, .. } = factor
             && let Ok(table) = last_part(name)
         {
-            if args.is_some() && functions::exists(&table) {
+            if as_of::clause_of(factor).is_some() || (args.is_some() && functions::exists(&table)) {
                 return ControlFlow::Break(());
             }
             self.tables.push((schema_of(name, self.session), table));

@@ -19,6 +19,7 @@ use super::{Past, files};
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
 use crate::tables::view::{Reads, View};
 use crate::{Error, Named};
@@ -44,6 +45,10 @@ impl Needed {
             view.may_read(&schema, &name)?;
             if let Some(definition) = view.stored_view(&schema, &name) {
                 view.may_see_view(definition)?;
+                if has_as_of(definition) {
+                    let why = format!("view {name} does not support AS OF, because it has its own; remove the clause");
+                    return Err(Error::Invalid(why));
+                }
                 open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
                 continue;
             }
@@ -74,20 +79,28 @@ impl Needed {
 
 fn not_sampled(schema: &str, name: &str) -> Error {
     Error::Invalid(format!(
-        "table {schema}.{name} does not support AS OF, because samples have only pushed tables and nodes; query it in \
-         a separate statement"
+        "table {schema}.{name} does not support AS OF, because samples have only pushed tables and nodes; remove the \
+         clause"
     ))
 }
 
-/// The view at a point in history, for a statement that names these tables. `memory` accounts for the state.
+/// The sample that an `AS OF` clause selects.
+pub(crate) fn sample_at(view: &View, point: Point) -> Result<Sample, Error> {
+    let sample = samples::at(view.state.history(), point)?;
+    if matches!(point, Point::Time(_)) {
+        warnings::add(format!("AS OF read {}", samples::describe(&sample)));
+    }
+    Ok(sample)
+}
+
+/// The view of these tables at a sample. `memory` accounts for the state.
 pub(crate) async fn view_at(
     view: &Arc<View>,
-    point: Point,
+    sample: Sample,
     tables: Vec<(String, String)>,
     memory: MemoryReservation,
     account: &Arc<Account>,
 ) -> Result<View, Error> {
-    let sample = samples::at(view.state.history(), point)?;
     let needed = Needed::of(view, &sample, tables)?;
     let store = files::store(view, &[sample]).await?;
     let (current, reader) = (Arc::clone(view), Arc::clone(account));
@@ -96,10 +109,7 @@ pub(crate) async fn view_at(
     memory.try_grow(usize::try_from(past.bytes()).unwrap_or(usize::MAX).saturating_mul(MEMORY_FACTOR))?;
     let mut state = State::clone(&view.state);
     (state.nodes, state.tables) = (past.nodes, past.tables);
-    if matches!(point, Point::Time(_)) {
-        warnings::add(format!("AS OF read {}", samples::describe(&sample)));
-    }
-    Ok(view.with_past(Arc::new(state), Past { as_of: Some(sample), _memory: Some(memory), ..Past::default() }))
+    Ok(view.with_past(Arc::new(state), Past { as_of: Some(sample), memory: Some(Arc::new(memory)), ..Past::default() }))
 }
 
 /// Returns the state, and the reservation that accounts for it.

@@ -1,31 +1,39 @@
-//! Resolves a statement's `AS OF` clause and history function calls before it is planned.
+//! Resolves the `AS OF` clauses and history function calls of a statement or view definition before it is planned.
 //!
-//! Their arguments are evaluated as one SELECT over the current state, so they can be any constant expression.
+//! Each is replaced with a generated table name, whose scans are pinned to the past data. Their arguments are evaluated
+//! as one SELECT over the current state, so they can be any constant expression.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::execution::SessionState;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool};
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::sql::parser::Statement as DfStatement;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, ObjectName, SelectItem, SetExpr, Statement as Ast, TableAlias, TableFactor,
-    Visit, VisitMut, Visitor, VisitorMut,
+    Expr, FunctionArg, FunctionArgExpr, ObjectName, ObjectNamePart, SelectItem, SetExpr, Statement as Ast, TableAlias,
+    TableFactor, Visit, VisitMut, Visitor, VisitorMut,
 };
 
-use super::planner::resolve;
+use super::planner::{default_schema, resolve};
+use super::views::Expansion;
 use super::{Planner, plan};
 use crate::Error;
-use crate::exec::memory::QueryMemory;
+use crate::exec::memory::account_of;
 use crate::history::samples::Point;
-use crate::history::{Past, as_of, check_level, functions};
+use crate::history::{Past, as_of, check_level, functions, time};
 use crate::mysql::columns::{Column, canonical};
 use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::mysql::value::Value;
+use crate::mysql::{expr, intervals, lower};
 use crate::statement::{ColumnNames, Select};
-use crate::syntax::as_of::{AsOf, Unit};
+use crate::syntax::as_of::{Unit, clause_of};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::names::{HISTORY, current_schema};
+use crate::syntax::names::HISTORY;
+use crate::tables::past::{Call, TableAsOf};
+use crate::tables::provider::ViewCatalog;
 use crate::tables::view::View;
 
 /// The history function that a table factor calls.
@@ -35,54 +43,99 @@ fn function_of(factor: &TableFactor) -> Option<String> {
     Some(only.as_ident()?.value.to_lowercase()).filter(|name| functions::exists(name))
 }
 
-/// The first history function that a statement calls.
-pub(super) fn first_call(statement: &Ast) -> Option<String> {
+/// The first `AS OF` clause or history function of a statement, as messages name it.
+pub(super) fn first_use(statement: &Ast) -> Option<String> {
     struct Finder;
 
     impl Visitor for Finder {
         type Break = String;
 
         fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<String> {
-            function_of(factor).map_or(ControlFlow::Continue(()), ControlFlow::Break)
+            let clause = clause_of(factor).map(|_| "AS OF".to_owned());
+            let found = clause.or_else(|| function_of(factor).map(|function| format!("{function}()")));
+            found.map_or(ControlFlow::Continue(()), ControlFlow::Break)
         }
     }
 
     Visit::visit(statement, &mut Finder).break_value()
 }
 
-/// Replaces each call with a generated table name.
-#[derive(Default)]
-struct Calls {
-    /// The generated name, the function and the number of arguments.
-    found: Vec<(String, String, usize)>,
-    /// The arguments of all calls.
+/// An `AS OF` clause or a call that was replaced with a generated table name.
+struct Replaced {
+    schema: String,
+    generated: String,
+    /// The table or function.
+    name: String,
+    /// `None` for a call.
+    unit: Option<Unit>,
     arguments: Vec<Expr>,
 }
 
-impl VisitorMut for Calls {
+struct Replacer<'a> {
+    default_schema: &'a str,
+    /// The number of names generated so far, in all parts of the statement.
+    count: &'a mut usize,
+    found: Vec<Replaced>,
+}
+
+impl VisitorMut for Replacer<'_> {
     type Break = Error;
 
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<Error> {
-        let Some(function) = function_of(factor) else { return ControlFlow::Continue(()) };
-        let TableFactor::Table { name: table, alias, args, .. } = factor else { return ControlFlow::Continue(()) };
-        let arguments = args.take().map(|list| list.args).unwrap_or_default();
-        let (generated, count) = (format!("{function}#{}", self.found.len() + 1), arguments.len());
-        for argument in arguments {
-            match argument {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => self.arguments.push(value),
-                _ => return ControlFlow::Break(functions::usage(&function)),
+        let unit = clause_of(factor).map(|(unit, _)| unit);
+        if unit.is_none() && function_of(factor).is_none() {
+            return ControlFlow::Continue(());
+        }
+        let TableFactor::Table { name: ObjectName(parts), alias, args, .. } = factor else {
+            return ControlFlow::Continue(());
+        };
+        let mut pop = || Some(parts.pop()?.as_ident()?.value.to_lowercase());
+        let own = pop().unwrap_or_default();
+        let schema = pop().unwrap_or_else(|| if unit.is_some() { self.default_schema } else { HISTORY }.to_owned());
+        let mut arguments = Vec::new();
+        for argument in args.take().map(|list| list.args).unwrap_or_default() {
+            match (argument, unit) {
+                (FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), None) => arguments.push(intervals::step(value)),
+                (FunctionArg::Named { arg: FunctionArgExpr::Expr(value), .. }, Some(_)) => arguments.push(value),
+                _ => return ControlFlow::Break(functions::usage(&own)),
             }
         }
-        *table = ObjectName::from(vec![name(HISTORY), name(&generated)]);
-        alias.get_or_insert_with(|| TableAlias {
-            explicit: true,
-            name: name(&function),
-            columns: Vec::new(),
-            at: None,
-        });
-        self.found.push((generated, function, count));
+        *self.count += 1;
+        let generated = format!("{own}#{}", self.count);
+        parts.extend([name(&schema), name(&generated)].map(ObjectNamePart::Identifier));
+        alias.get_or_insert_with(|| TableAlias { explicit: true, name: name(&own), columns: Vec::new(), at: None });
+        self.found.push(Replaced { schema, generated, name: own, unit, arguments });
         ControlFlow::Continue(())
     }
+}
+
+fn replace(statement: &Ast, default_schema: &str, count: &mut usize) -> Result<(Ast, Vec<Replaced>), Error> {
+    let (mut statement, mut replacer) = (statement.clone(), Replacer { default_schema, count, found: Vec::new() });
+    match VisitMut::visit(&mut statement, &mut replacer) {
+        ControlFlow::Break(error) => Err(error),
+        ControlFlow::Continue(()) => Ok((statement, replacer.found)),
+    }
+}
+
+/// A SELECT of all arguments, in order. Without arguments, it selects a constant.
+fn select_arguments(replaced: &[Replaced]) -> Result<Ast, Error> {
+    let item = |(position, argument): (usize, &Expr)| SelectItem::ExprWithAlias {
+        expr: expr::call(lower::KEEP_INSTANT.name, vec![argument.clone()]),
+        alias: name(&column_name(position)),
+    };
+    let items: Vec<_> = replaced.iter().flat_map(|one| &one.arguments).enumerate().map(item).collect();
+    let mut statement = Cursor::of("SELECT 1")?.statement()?;
+    if let Ast::Query(query) = &mut statement
+        && let SetExpr::Select(select) = query.body.as_mut()
+        && !items.is_empty()
+    {
+        select.projection = items;
+    }
+    first_use(&statement).map_or(Ok(statement), |used| Err(nested(&used)))
+}
+
+fn nested(used: &str) -> Error {
+    Error::Invalid(format!("{used} cannot be used to compute a time or an argument; store the value with SET"))
 }
 
 /// The schema and name of each table that a statement names. A history function names the table in its first argument.
@@ -91,116 +144,110 @@ pub(crate) fn named_tables(
     schema: &str,
     statement: &Ast,
 ) -> Result<Vec<(String, String)>, Error> {
-    let (mut statement, mut calls) = (statement.clone(), Calls::default());
-    if let ControlFlow::Break(error) = VisitMut::visit(&mut statement, &mut calls) {
-        return Err(error);
-    }
+    let (statement, replaced) = replace(statement, schema, &mut 0)?;
     let mut tables = Vec::new();
-    for reference in session.resolve_table_references(&DfStatement::Statement(Box::new(statement)))? {
-        let (schema, table) = resolve(&reference, schema)?;
-        if !(schema == HISTORY && calls.found.iter().any(|(generated, ..)| generated == table)) {
-            tables.push((schema.to_owned(), table.to_owned()));
+    for statement in [statement, select_arguments(&replaced)?] {
+        for reference in session.resolve_table_references(&DfStatement::Statement(Box::new(statement)))? {
+            let (schema, table) = resolve(&reference, schema)?;
+            if !replaced.iter().any(|one| one.schema == schema && one.generated == table) {
+                tables.push((schema.to_owned(), table.to_owned()));
+            }
         }
     }
-    let mut position = 0;
-    for (_, function, count) in &calls.found {
-        let table = match calls.arguments.get(position).filter(|_| *count > 0) {
-            Some(Expr::Value(value)) => value.clone().into_string(),
-            _ => None,
+    for Replaced { schema, name, unit, arguments, .. } in replaced {
+        let table = match (unit, arguments.first()) {
+            (Some(_), _) => Some(name.clone()),
+            (None, Some(Expr::Value(value))) => value.clone().into_string(),
+            (None, _) => None,
         };
         let table =
-            table.ok_or_else(|| Error::Invalid(format!("specify the table of {function}() as a string literal")))?;
-        tables.push((HISTORY.to_owned(), table.to_lowercase()));
-        position += count;
+            table.ok_or_else(|| Error::Invalid(format!("specify the table of {name}() as a string literal")))?;
+        tables.push((schema, table.to_lowercase()));
     }
     Ok(tables)
 }
 
-impl Planner {
-    /// The view and statement to plan instead, if the statement has an `AS OF` clause or calls a history function.
-    pub(crate) async fn resolve_history(
-        &self,
-        view: &Arc<View>,
-        select: &Select,
-        memory: &Arc<QueryMemory>,
-    ) -> Result<Option<(Arc<View>, Select)>, Error> {
-        if select.as_of.is_none() && first_call(&select.statement).is_none() {
-            return Ok(None);
+/// A statement with generated table names, and the view and session that have these tables.
+pub(super) struct Resolved {
+    view: Arc<View>,
+    session: SessionState,
+    select: Select,
+}
+
+impl Resolved {
+    pub(super) fn parts(&self) -> (&Arc<View>, &SessionState, &Select) {
+        (&self.view, &self.session, &self.select)
+    }
+}
+
+impl Expansion {
+    /// The statement to plan instead, if this one has an `AS OF` clause or calls a history function.
+    pub(super) fn resolve_history<'a>(
+        &'a mut self,
+        view: &'a Arc<View>,
+        session: &'a SessionState,
+        select: &'a Select,
+    ) -> BoxFuture<'a, Result<Option<Box<Resolved>>, Error>> {
+        async move {
+            let Some(used) = first_use(&select.statement) else { return Ok(None) };
+            // Views in arguments could otherwise multiply the work at each level.
+            if self.is_argument {
+                return Err(nested(&used));
+            }
+            check_level(&view.state)?;
+            let (statement, replaced) = replace(&select.statement, default_schema(session), &mut self.generated_names)?;
+            let past = load(view, session, replaced).await?;
+            let view = Arc::new(view.with_past(Arc::clone(&view.state), past));
+            let mut session = session.clone();
+            session.register_catalog_list(ViewCatalog::list(Arc::clone(&view)));
+            let select = Select::uncached(statement, select.column_names.clone());
+            Ok(Some(Box::new(Resolved { view, session, select })))
         }
-        check_level(&view.state)?;
-        let mut resolved = Ast::clone(&select.statement);
-        let view = match &select.as_of {
-            Some(as_of) => self.view_as_of(view, as_of, &select.statement, memory).await?,
+        .boxed()
+    }
+}
+
+/// Resolves the calls, and loads one state for each sample that an `AS OF` clause selects.
+async fn load(view: &Arc<View>, session: &SessionState, replaced: Vec<Replaced>) -> Result<Past, Error> {
+    let arguments = Select::uncached(select_arguments(&replaced)?, ColumnNames::default());
+    let mut values = evaluate(view, session, &arguments).await?.into_iter();
+    let (mut past, mut by_sample) = (Past::default(), BTreeMap::new());
+    for one in replaced {
+        let arguments: Vec<Value<'_>> = values.by_ref().take(one.arguments.len()).collect();
+        let point = match one.unit {
+            Some(Unit::Timestamp) => time::time(view, &arguments[0])?,
+            Some(Unit::Sample) => Point::Sample(time::number(&arguments[0], "sample ID")?),
+            Some(Unit::Revision) => Point::Revision(time::number(&arguments[0], "revision")?),
             None => {
-                let mut calls = Calls::default();
-                if let ControlFlow::Break(error) = VisitMut::visit(&mut resolved, &mut calls) {
-                    return Err(error);
-                }
-                let mut values = self.evaluate(view, calls.arguments, memory).await?.into_iter();
-                let mut past = Past::default();
-                for (generated, function, count) in calls.found {
-                    let arguments: Vec<Value<'_>> = values.by_ref().take(count).collect();
-                    past.calls.push((generated, Arc::new(functions::call(view, &function, &arguments)?)));
-                }
-                view.with_past(Arc::clone(&view.state), past)
+                let result = Arc::new(functions::call(view, &one.name, &arguments)?);
+                let table = arguments[0].to_text().unwrap_or_default().to_lowercase();
+                past.calls.push(Call { generated: one.generated, table, result });
+                continue;
             }
         };
-        Ok(Some((Arc::new(view), Select::uncached(resolved, select.column_names.clone()))))
+        let sample = as_of::sample_at(view, point)?;
+        by_sample.entry(sample.id).or_insert((sample, Vec::new())).1.push(one);
     }
+    for (sample, tables) in by_sample.into_values() {
+        let context = session.task_ctx();
+        let memory = MemoryConsumer::new("AS OF").register(context.memory_pool());
+        let names = tables.iter().map(|table| (table.schema.clone(), table.name.clone())).collect();
+        let view = Arc::new(as_of::view_at(view, sample, names, memory, &account_of(&context)?).await?);
+        for Replaced { generated, schema, name, .. } in tables {
+            past.tables.push(TableAsOf { generated, schema, name, view: Arc::clone(&view) });
+        }
+    }
+    Ok(past)
+}
 
-    async fn view_as_of(
-        &self,
-        view: &Arc<View>,
-        as_of: &AsOf,
-        statement: &Ast,
-        memory: &Arc<QueryMemory>,
-    ) -> Result<View, Error> {
-        let value = self.evaluate(view, vec![as_of.value.clone()], memory).await?.pop().unwrap_or(Value::Null);
-        let point = match as_of.unit {
-            Unit::Timestamp => functions::time(view, &value)?,
-            Unit::Sample => Point::Sample(functions::number(&value, "sample ID")?),
-            Unit::Revision => Point::Revision(functions::number(&value, "revision")?),
-        };
-        let session = self.session(Arc::clone(view), memory)?;
-        let mut tables = Vec::new();
-        for reference in session.resolve_table_references(&DfStatement::Statement(Box::new(statement.clone())))? {
-            let (schema, table) = resolve(&reference, current_schema(&view.session))?;
-            tables.push((schema.to_owned(), table.to_owned()));
-        }
-        let pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
-        as_of::view_at(view, point, tables, MemoryConsumer::new("AS OF").register(&pool), &memory.account).await
-    }
-
-    /// The values of expressions that are already in DataFusion's dialect.
-    async fn evaluate(
-        &self,
-        view: &Arc<View>,
-        expressions: Vec<Expr>,
-        memory: &Arc<QueryMemory>,
-    ) -> Result<Vec<Value<'static>>, Error> {
-        if expressions.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut statement = Cursor::of("SELECT 1")?.statement()?;
-        if let Ast::Query(query) = &mut statement
-            && let SetExpr::Select(select) = query.body.as_mut()
-        {
-            let item = |(position, expr)| SelectItem::ExprWithAlias { expr, alias: name(&column_name(position)) };
-            select.projection = expressions.into_iter().enumerate().map(item).collect();
-        }
-        if let Some(function) = first_call(&statement) {
-            let why = format!("{function}() cannot be used to compute a time or an argument; store the value with SET");
-            return Err(Error::Invalid(why));
-        }
-        let select = Select::uncached(statement, ColumnNames::default());
-        let session = self.session(Arc::clone(view), memory)?;
-        let (planned, _) = self.plan(view, &session, &select).await?;
-        let runnable = plan::bound_once(Arc::clone(&planned.physical), view)?;
-        let batches = datafusion::physical_plan::collect(runnable, session.task_ctx()).await?;
-        let Some(row) = batches.iter().find(|batch| batch.num_rows() > 0) else {
-            return Err(Error::Invalid("times and arguments must be constant expressions".into()));
-        };
-        let value = |array| Ok(Column::new(&canonical(array)?, false)?.get(0).into_owned());
-        row.columns().iter().map(value).collect()
-    }
+/// The only row of a SELECT.
+async fn evaluate(view: &Arc<View>, session: &SessionState, select: &Select) -> Result<Vec<Value<'static>>, Error> {
+    let (planned, _) = Planner::plan_with(Expansion::of_arguments(), view, session, select).await?;
+    let runnable = plan::bound_once(Arc::clone(&planned.physical), view)?;
+    let batches = datafusion::physical_plan::collect(runnable, session.task_ctx()).await?;
+    let Some(row) = batches.iter().find(|batch| batch.num_rows() > 0) else {
+        return Err(Error::Invalid("times and arguments must be constant expressions".into()));
+    };
+    let value = |array| Ok(Column::new(&canonical(array)?, false)?.get(0).into_owned());
+    row.columns().iter().map(value).collect()
 }

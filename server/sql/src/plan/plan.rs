@@ -12,10 +12,10 @@ use super::origins::Origins;
 use crate::statement::ResultKind;
 use crate::syntax::Fingerprint;
 use crate::tables::lookup::Lookup;
-use crate::tables::parameter;
 use crate::tables::parameter::Parameter;
 use crate::tables::scan::TableScan;
 use crate::tables::view::{Coverage, View};
+use crate::tables::{parameter, past};
 
 /// A plan that serves all statements of one fingerprint, or all of those that share some values.
 #[derive(Debug)]
@@ -28,6 +28,8 @@ pub(crate) struct Plan {
     pub origins: Origins,
     /// Schema and name of what it reads.
     pub tables: Vec<(String, String)>,
+    /// The tables that it reads with `AS OF`, each with the view of its sample.
+    pub past_tables: Vec<(Arc<View>, String, String)>,
     /// What the reader of its result is told.
     pub kind: ResultKind,
     /// Whether it gives other queries their turn within moments ([`crate::optimizer::cooperative_joins`]).
@@ -78,8 +80,15 @@ impl Plan {
             ResultKind::NodeRows => {
                 let read: Vec<_> =
                     self.tables.iter().map(|(schema, table)| (schema.as_str(), table.as_str())).collect();
-                let mut coverage = view.coverage(&read);
-                view.add_widening_warnings(&read, &self.physical, &mut coverage.warnings);
+                let past = self.past_tables.iter();
+                let past = past.map(|(view, schema, table)| (&**view, vec![(schema.as_str(), table.as_str())]));
+                let mut coverage = match self.past_tables.is_empty() {
+                    true => view.coverage(&read),
+                    false => past::coverage(&past.clone().chain([(view, read.clone())]).collect::<Vec<_>>()),
+                };
+                for (view, read) in past.chain([(view, read)]) {
+                    view.add_widening_warnings(&read, &self.physical, &mut coverage.warnings);
+                }
                 coverage
             }
             ResultKind::Metadata => Coverage::default(),

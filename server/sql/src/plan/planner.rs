@@ -117,15 +117,24 @@ impl Planner {
 
     /// A plan of a SELECT, and what it may be kept under.
     pub(crate) async fn plan<'a>(
-        &self,
-        view: &View,
+        view: &Arc<View>,
+        session: &SessionState,
+        select: &'a Select,
+    ) -> Result<(Arc<Plan>, Option<&'a KeptUnder>), Error> {
+        Self::plan_with(Expansion::default(), view, session, select).await
+    }
+
+    pub(super) async fn plan_with<'a>(
+        mut expansion: Expansion,
+        view: &Arc<View>,
         session: &SessionState,
         select: &'a Select,
     ) -> Result<(Arc<Plan>, Option<&'a KeptUnder>), Error> {
         let of = |ast: &Ast| DfStatement::Statement(Box::new(ast.clone()));
-        let schema = current_schema(&view.session);
-        let mut expansion = Expansion::default();
-        expansion.add(view, session, schema, &select.statement).await?;
+        let kept_under = select.kept_under.as_ref();
+        let resolved = expansion.resolve_history(view, session, select).await?;
+        let (view, session, select) = resolved.as_ref().map_or((view, session, select), |resolved| resolved.parts());
+        expansion.add(view, session, &select.statement).await?;
         let mut statement = analyzed(select, view, session)?;
         group_keys::mark(&mut statement);
         let logical = session.statement_to_plan(of(&statement)).await.and_then(group_keys::unmark);
@@ -155,14 +164,15 @@ impl Planner {
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),
                 tables: tables.clone(),
+                past_tables: expansion.past_tables.clone(),
                 kind: select.kind,
                 lookup: Lookup::of(&physical),
                 physical,
                 parameters,
             })
         };
-        let reads_history = tables.iter().any(|(schema, _)| schema == HISTORY);
-        let kept_under = select.kept_under.as_ref().filter(|_| !expansion.uses_session && !reads_history);
+        let reads_history = expansion.generated_names > 0 || tables.iter().any(|(schema, _)| schema == HISTORY);
+        let kept_under = kept_under.filter(|_| !expansion.uses_session && !reads_history);
         let kept_under = if is_timeless(&logical)? && !lowering.asked_for_now { kept_under } else { None };
         if let Some(kept_under) = kept_under
             && !apply::has_any(&logical)
@@ -205,10 +215,14 @@ impl Planner {
     }
 }
 
+/// The schema of unqualified table names. A view definition has its own.
+pub(super) fn default_schema(session: &SessionState) -> &str {
+    &session.config().options().catalog.default_schema
+}
+
 /// A statement or view definition with its names resolved by MySQL's rules.
-pub(super) fn analyzed(select: &Select, view: &View, session: &SessionState) -> Result<Ast, Error> {
-    // A view has its own default schema.
-    let schema = session.config().options().catalog.default_schema.as_str();
+pub(super) fn analyzed(select: &Select, view: &Arc<View>, session: &SessionState) -> Result<Ast, Error> {
+    let schema = default_schema(session);
     let catalog = Catalog {
         schema,
         columns_of: &|name| columns_of(view, schema, name),
@@ -261,7 +275,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
 }
 
 /// The columns of a table, in lower case, and which of them the catalog adds; none if there is no such table.
-fn columns_of(view: &View, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
+fn columns_of(view: &Arc<View>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
     let names: Vec<String> =
         name.0.iter().filter_map(|part| part.as_ident()).map(|part| part.value.to_lowercase()).collect();
     let (schema, table) = match names.as_slice() {
@@ -270,6 +284,7 @@ fn columns_of(view: &View, schema: &str, name: &ObjectName) -> Option<Vec<(Strin
         [] => return None,
     };
     let schema = ALL_SCHEMAS.into_iter().find(|known| *known == schema)?;
+    let (view, table) = view.locate(schema, table);
     let columns = ViewTable::of(view, schema, table)?.schema();
     let is_provenance = |name: &str| view.is_provenance(schema, table, name);
     Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())
@@ -347,9 +362,10 @@ pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Res
     }
 }
 
-pub(super) fn check_reads(view: &View, schema: &str, references: &[TableReference]) -> Result<(), Error> {
+pub(super) fn check_reads(view: &Arc<View>, schema: &str, references: &[TableReference]) -> Result<(), Error> {
     for reference in references {
         let (schema, table) = resolve(reference, schema)?;
+        let (view, table) = view.locate(schema, table);
         view.may_read(schema, table)?;
         if !view.has_table(schema, table) {
             if schema == HISTORY {

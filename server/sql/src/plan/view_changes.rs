@@ -1,13 +1,14 @@
 //! Validation of `CREATE VIEW` and `DROP VIEW` against the catalog, with MySQL's errors.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
+use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{self, CreateView, DropViews};
 
-use super::Planner;
 use super::views::{self, Expansion};
+use super::{Planner, history};
 use crate::exec::memory::QueryMemory;
 use crate::statement::NewView;
 use crate::syntax::Tokens;
@@ -38,17 +39,26 @@ pub(crate) async fn create(
     }
     let session = planner.session(Arc::clone(&view), memory)?;
     let (select, _) = views::parse(&view, &Tokens::parse(&new.definition)?)?;
-    let (plan, _) = planner.plan(&view, &session, &select).await?;
+    if let Some(used) = history::first_use(&select.statement) {
+        // Replicas of the previous release could not read the view.
+        let allowed = view.state.level().require(FeatureLevel::V3, &format!("{used} in a view"));
+        allowed.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
+    }
+    let (plan, _) = Planner::plan(&view, &session, &select).await?;
     if plan.tables.iter().any(|(schema, table)| schema == DEFAULT_SCHEMA && table == name) {
         let why = format!("view {name} would read itself; remove the cycle from the definition");
         return Err(Error::Wrong(Mistake::ViewCycle, why));
     }
     let schema = current_schema(&view.session);
-    let reads = views::references(&view, &session, schema, &select.statement)?;
-    let reference = |(schema, table): (String, String)| stored::TableReference {
-        columns: view.column_names(&schema, &table),
-        schema,
-        table,
+    let reads = BTreeSet::from_iter(history::named_tables(&session, schema, &select.statement)?);
+    let reference = |(schema, table): (String, String)| {
+        let mut columns = view.column_names(&schema, &table);
+        for (past, ..) in plan.past_tables.iter().filter(|read| read.1 == schema && read.2 == table) {
+            let mut dropped = past.column_names(&schema, &table);
+            dropped.retain(|column| !columns.contains(column));
+            columns.extend(dropped);
+        }
+        stored::TableReference { schema, table, columns }
     };
     let definition = stored::View {
         definition: new.definition.clone(),

@@ -20,8 +20,8 @@ use sqlparser::ast::Statement as Ast;
 use sqlparser::tokenizer::TokenWithSpan;
 use unum_proto::stored;
 
-use super::planner::{analyzed, check_reads, named, resolve};
-use super::{errors, history};
+use super::errors;
+use super::planner::{analyzed, check_reads, default_schema, named, resolve};
 use crate::optimizer::workarounds::group_keys;
 use crate::statement::{self, Select};
 use crate::syntax::modes::SQL_MODE;
@@ -35,12 +35,18 @@ use crate::{Error, Mistake};
 /// What one statement reads, directly and through views.
 #[derive(Debug, Default)]
 pub(super) struct Expansion {
-    /// The schema and name of each table and view.
+    /// The schema and name of each table and view that is read without `AS OF`.
     pub tables: BTreeSet<(String, String)>,
+    /// The others, each with the view of its sample.
+    pub past_tables: Vec<(Arc<View>, String, String)>,
+    /// The number of `AS OF` clauses and history function calls.
+    pub generated_names: usize,
+    /// Whether the statement computes the arguments of such clauses and calls.
+    pub is_argument: bool,
     /// Whether a view uses the session, as `CURRENT_USER()` does. The plan must then not be cached.
     pub uses_session: bool,
-    /// The plans of the expanded views, by name.
-    plans: HashMap<String, Arc<LogicalPlan>>,
+    /// The plan of each expanded view and the number of tables that it reads, by name and sample.
+    plans: HashMap<(String, Option<u64>), (Arc<LogicalPlan>, usize)>,
     /// The tokens of all expanded views, which share the limits of one statement.
     tokens: Vec<TokenWithSpan>,
     /// The number of tables that each expanded view reads, under each spelling of its name.
@@ -48,8 +54,8 @@ pub(super) struct Expansion {
 }
 
 /// The tables and views that a statement names, if the reader may read them all. `schema` is the default schema.
-pub(super) fn references(
-    view: &View,
+fn references(
+    view: &Arc<View>,
     session: &SessionState,
     schema: &str,
     statement: &Ast,
@@ -68,51 +74,68 @@ pub(super) fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Erro
     let own = view.own.to_string();
     let context = Context::new(&session, &view.limits, &own, &view.user, view.query_id);
     let select = statement::view::select(tokens, &context)?;
-    if let Some(function) = history::first_call(&select.statement) {
-        return Err(Error::Invalid(format!("a view cannot call {function}(); call it in the query instead")));
-    }
     Ok((select, context.was_asked()))
 }
 
 impl Expansion {
+    pub(super) fn of_arguments() -> Self {
+        Self { is_argument: true, ..Self::default() }
+    }
+
+    /// Records that a table is read. Returns whether that is new.
+    fn insert(&mut self, view: &Arc<View>, schema: &str, name: &str) -> bool {
+        if view.sample_id().is_none() {
+            return self.tables.insert((schema.to_owned(), name.to_owned()));
+        }
+        let mut known = self.past_tables.iter().map(|(view, schema, name)| (view.sample_id(), &**schema, &**name));
+        let is_new = !known.any(|known| known == (view.sample_id(), schema, name));
+        self.past_tables.extend(is_new.then(|| (Arc::clone(view), schema.to_owned(), name.to_owned())));
+        is_new
+    }
+
     /// Checks a statement's references, and registers its views in the session. Returns the number of tables read.
     pub(super) fn add<'a>(
         &'a mut self,
-        view: &'a View,
+        view: &'a Arc<View>,
         session: &'a SessionState,
-        schema: &'a str,
         statement: &'a Ast,
     ) -> BoxFuture<'a, Result<usize, Error>> {
         async move {
-            let references = references(view, session, schema, statement)?;
-            for (schema, name) in &references {
+            let references = references(view, session, default_schema(session), statement)?;
+            for (schema, referenced) in &references {
+                let (view, name) = view.locate(schema, referenced);
                 // Inserting first also ends the recursion.
-                let is_new = self.tables.insert((schema.clone(), name.clone()));
+                let is_new = self.insert(view, schema, name);
                 let Some(definition) = view.stored_view(schema, name) else { continue };
+                let key = (name.to_owned(), view.sample_id());
                 if is_new {
                     let plan = self.plan(view, session, name, definition).await;
-                    self.plans.insert(name.clone(), plan.map_err(|error| unreadable(view, name, definition, error))?);
+                    self.plans.insert(key.clone(), plan.map_err(|error| unreadable(view, name, definition, error))?);
                 }
-                let plan = self.plans.get(name).ok_or_else(|| Error::Internal(format!("view {name} reads itself")))?;
+                let (plan, reads) =
+                    self.plans.get(&key).ok_or_else(|| Error::Internal(format!("view {name} reads itself")))?;
+                for qualifier in [String::new(), format!("{DEFAULT_SCHEMA}."), format!("{CATALOG}.{DEFAULT_SCHEMA}.")] {
+                    self.reads.insert(qualifier + referenced, *reads);
+                }
                 let columns = view.column_names(schema, name).into_iter();
                 let columns = columns.map(|column| Expr::Column(Column::new_unqualified(column)));
                 let plan = LogicalPlan::Projection(Projection::try_new(columns.collect(), Arc::clone(plan))?);
-                let provider = session.schema_for_ref(TableReference::partial(DEFAULT_SCHEMA, name.as_str()))?;
-                provider.register_table(name.clone(), Arc::new(InlinedPlan::new(plan, None)))?;
+                let provider = session.schema_for_ref(TableReference::partial(DEFAULT_SCHEMA, name))?;
+                provider.register_table(referenced.clone(), Arc::new(InlinedPlan::new(plan, None)))?;
             }
             complexity::count_reads(statement, self.reads.clone())
         }
         .boxed()
     }
 
-    /// The logical plan of a view, before lowering.
+    /// The logical plan of a view before lowering, and the number of tables that it reads.
     pub(super) async fn plan(
         &mut self,
         view: &View,
         session: &SessionState,
         name: &str,
         definition: &stored::View,
-    ) -> Result<Arc<LogicalPlan>, Error> {
+    ) -> Result<(Arc<LogicalPlan>, usize), Error> {
         let tokens = Tokens::parse(&definition.definition)?;
         self.tokens.extend_from_slice(tokens.all());
         complexity::check_tokens(&self.tokens)
@@ -125,17 +148,22 @@ impl Expansion {
         let mut session = session.clone();
         session.register_catalog_list(ViewCatalog::list(Arc::clone(view)));
         session.config_mut().options_mut().catalog.default_schema.clone_from(schema);
-        let reads = self.add(view, &session, schema, &select.statement).await?.max(1);
-        for qualifier in [String::new(), format!("{DEFAULT_SCHEMA}."), format!("{CATALOG}.{DEFAULT_SCHEMA}.")] {
-            self.reads.insert(qualifier + name, reads);
-        }
-        let mut statement = analyzed(&select, view, &session)?;
+        let resolved = self.resolve_history(view, &session, &select).await.map_err(|error| match error {
+            // The definition needs no repair if a sample is missing.
+            Error::Invalid(ref why) if !error.is_unavailable() => {
+                Error::Wrong(Mistake::InvalidView, format!("cannot read view {name}: {why}"))
+            }
+            other => other,
+        })?;
+        let (view, session, select) = resolved.as_ref().map_or((view, &session, &select), |resolved| resolved.parts());
+        let reads = self.add(view, session, &select.statement).await?.max(1);
+        let mut statement = analyzed(select, view, session)?;
         group_keys::mark(&mut statement);
         let statement = DfStatement::Statement(Box::new(statement));
         let plan = session.statement_to_plan(statement).await.and_then(group_keys::unmark);
-        let plan = plan.map_err(|error| errors::explain(error, &select.statement, &session))?;
+        let plan = plan.map_err(|error| errors::explain(error, &select.statement, session))?;
         let result = named(plan.schema().as_arrow(), &select.column_names, &[]);
-        project(plan, &result, &definition.columns).map(Arc::new)
+        Ok((Arc::new(project(plan, &result, &definition.columns)?), reads))
     }
 }
 
@@ -177,6 +205,7 @@ fn unreadable(view: &View, name: &str, definition: &stored::View, error: Error) 
         // A column that the reader may not see looks like one that does not exist.
         (_, Err(denied)) => denied.into(),
         (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(Mistake::InvalidView, _)), _) => error,
+        (error, _) if error.is_unavailable() => error,
         (error, _) => Error::Wrong(
             Mistake::InvalidView,
             format!("view {name} is invalid ({error}); repair it with CREATE OR REPLACE VIEW"),

@@ -15,6 +15,7 @@ use crate::plan::named_tables;
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use crate::tables::inspection;
+use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
 use crate::tables::view::{Reads, View};
 
@@ -52,6 +53,10 @@ impl Inputs {
             view.may_read(&schema, &name)?;
             if let Some(definition) = view.stored_view(&schema, &name) {
                 view.may_see_view(definition)?;
+                if has_as_of(definition) {
+                    let why = format!("a rule cannot read view {name}, because it uses AS OF; use schema history");
+                    return Err(Error::Invalid(why));
+                }
                 open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
             } else if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
                 if inspection::has_findings(table) {

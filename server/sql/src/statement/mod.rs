@@ -41,7 +41,6 @@ pub use self::set::{NewSession, with_values};
 pub use self::text::StatementText;
 pub use self::view::{NewView, ViewChange};
 use crate::Error;
-use crate::mysql::rewrite;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::{Fingerprint, Tokens, as_of, complexity};
 use crate::variables::Context;
@@ -101,8 +100,8 @@ pub enum Command {
 
 /// Parses one statement of a session. Its plan is kept under its fingerprint, if it asks for nothing but what is written in it.
 pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Context<'_>) -> Result<Statement, Error> {
-    if let Some(split) = as_of::split(tokens)? {
-        return parse_as_of(split, context);
+    if as_of::is_in(tokens.all()) {
+        return parse_as_of(tokens, context);
     }
     let mut statement = parse_any(tokens, context)?;
     if let Statement::Select(select) = &mut statement
@@ -115,26 +114,32 @@ pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Contex
     Ok(statement)
 }
 
-/// A query with `AS OF` clauses. Its plan is never cached.
-fn parse_as_of(mut split: as_of::Split, context: &Context<'_>) -> Result<Statement, Error> {
-    let refused = || {
-        let why = "AS OF is supported only in SELECT and EXPLAIN; elsewhere, such as in a view or rule, use the tables of \
-                   schema history";
-        Error::Invalid(why.to_owned())
-    };
-    let head = heads::find(split.tokens.all()).map(|(head, _)| &head.grammar);
-    if !matches!(head, None | Some(Grammar::Sql | Grammar::Describe)) {
-        return Err(refused());
+/// A statement with `AS OF` clauses. Its plan is never cached.
+fn parse_as_of(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
+    match heads::find(tokens.all()).map(|(head, _)| &head.grammar) {
+        Some(Grammar::CreateView) => parse_any(tokens, context),
+        None | Some(Grammar::Sql | Grammar::Describe) => {
+            let (statement, column_names) = tree(tokens)?;
+            classify(statement, column_names, context)
+        }
+        Some(_) => Err(Error::Invalid(
+            "AS OF is supported only in SELECT, EXPLAIN and views; elsewhere, use the tables of schema history".into(),
+        )),
     }
-    let select = match parse_any(&split.tokens, context)? {
-        Statement::Select(select) => Some(select).filter(|select| select.kind == ResultKind::NodeRows),
-        Statement::Command(_) => None,
-    };
-    let mut select = select.ok_or_else(refused)?;
-    split.check(&split.tokens.tree()?)?;
-    rewrite::to_datafusion(&mut split.as_of.value, context)?;
-    select.as_of = Some(split.as_of.into());
-    Ok(Statement::Select(select))
+}
+
+/// The AST of a statement in standard syntax, with its `AS OF` clauses, and the names of its result columns.
+fn tree(tokens: &Tokens) -> Result<(Ast, ColumnNames), Error> {
+    let split = as_of::split(tokens)?;
+    let tokens = split.as_ref().map_or(tokens, |split| &split.tokens);
+    let typed = tokens.tree()?;
+    complexity::check_reads(&typed)?;
+    let column_names = ColumnNames::of(&typed, &tokens.items());
+    let mut statement = tokens.tree_in_lower_case().unwrap_or(Ok(typed))?;
+    if let Some(split) = split {
+        split.attach(&mut statement)?;
+    }
+    Ok((statement, column_names))
 }
 
 fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
@@ -235,10 +240,8 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
     if tokens.is_comment() {
         return Ok(Statement::Command(Command::Nothing { why: None, session: None }));
     }
-    let typed = tokens.tree()?;
-    complexity::check_reads(&typed)?;
-    let column_names = ColumnNames::of(&typed, &tokens.items());
-    classify(tokens.tree_in_lower_case().unwrap_or(Ok(typed))?, column_names, context)
+    let (statement, column_names) = tree(tokens)?;
+    classify(statement, column_names, context)
 }
 
 /// What changes something that is replicated, from behind its head of so many words.

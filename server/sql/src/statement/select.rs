@@ -8,7 +8,6 @@ use super::column_names::ColumnNames;
 use crate::Error;
 use crate::mysql::rewrite;
 use crate::opaque::Opaque;
-use crate::syntax::as_of::AsOf;
 use crate::syntax::{Digest, Fingerprint};
 use crate::variables::Context;
 
@@ -24,8 +23,6 @@ pub struct Select {
     pub(crate) kept_under: Option<KeptUnder>,
     /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
     pub(crate) if_view: Option<(String, Box<Select>)>,
-    /// The time at which it reads its tables, if not now.
-    pub(crate) as_of: Option<Opaque<AsOf>>,
 }
 
 /// What a plan is kept under, and what the statements that find it there have in common for people.
@@ -62,7 +59,6 @@ impl Select {
             is_status: false,
             kept_under: None,
             if_view: None,
-            as_of: None,
         }
     }
 

@@ -6,10 +6,10 @@ use unum_catalog::views::DEFINITION_BYTES_MAX;
 use unum_proto::model::TableName;
 use unum_proto::stored::DropViews;
 
-use super::{ColumnNames, Select};
+use super::Select;
+use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
-use crate::syntax::{Tokens, complexity};
 use crate::variables::Context;
 use crate::{Error, Mistake};
 
@@ -190,10 +190,7 @@ pub(crate) fn quoted_text(value: &str) -> String {
 
 /// Parses a view's definition.
 pub(crate) fn select(tokens: &Tokens, context: &Context<'_>) -> Result<Select, Error> {
-    let typed = tokens.tree()?;
-    complexity::check_reads(&typed)?;
-    let column_names = ColumnNames::of(&typed, &tokens.items());
-    let mut statement = tokens.tree_in_lower_case().unwrap_or(Ok(typed))?;
+    let (mut statement, column_names) = super::tree(tokens)?;
     let Ast::Query(query) = &mut statement else {
         return Err(Error::Syntax("a view must be defined by a SELECT".into()));
     };

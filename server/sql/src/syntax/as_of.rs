@@ -1,12 +1,15 @@
 //! The `AS OF` clause of a table.
 //!
-//! DataFusion ignores a table version in the AST and would return current rows, so the clause is removed from the
-//! tokens and never reaches it.
+//! The parser does not know the clause, so it is removed from the tokens and then attached to its table in the AST.
+//! It becomes a table argument, which DataFusion rejects if it is left unresolved. A table version would be ignored.
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-use sqlparser::ast::{Expr, Query, Statement as Ast, TableFactor, Visit, Visitor};
+use sqlparser::ast::{
+    Expr, FunctionArg, FunctionArgExpr, FunctionArgOperator, Ident, Query, Statement as Ast, TableFactor,
+    TableFunctionArgs, VisitMut, VisitorMut,
+};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 use super::Tokens;
@@ -28,13 +31,17 @@ pub(crate) enum Unit {
 const UNITS: [(&str, Unit); 3] =
     [("TIMESTAMP", Unit::Timestamp), ("SAMPLE", Unit::Sample), ("REVISION", Unit::Revision)];
 
-/// The time at which a statement reads its tables.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct AsOf {
-    /// The keyword after `AS OF`.
-    pub unit: Unit,
-    /// The expression after the keyword.
-    pub value: Expr,
+/// Precedes the unit in the name of an attached clause.
+const ARGUMENT_PREFIX: &str = "#AS OF ";
+
+/// The clause that [`Split::attach`] gave a table.
+pub(crate) fn clause_of(factor: &TableFactor) -> Option<(Unit, &Expr)> {
+    let TableFactor::Table { args: Some(list), .. } = factor else { return None };
+    let [FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }] = list.args.as_slice() else {
+        return None;
+    };
+    let keyword = name.value.strip_prefix(ARGUMENT_PREFIX)?;
+    UNITS.iter().find(|(word, _)| *word == keyword).map(|(_, unit)| (*unit, value))
 }
 
 /// A statement whose `AS OF` clauses were removed.
@@ -42,10 +49,8 @@ pub(crate) struct AsOf {
 pub(crate) struct Split {
     /// The remaining tokens.
     pub tokens: Tokens,
-    /// The clause, which is the same for all tables.
-    pub as_of: AsOf,
-    /// The position of the token before each clause.
-    owners: Vec<Location>,
+    /// The clauses, by the position of the preceding token.
+    clauses: BTreeMap<Location, FunctionArg>,
 }
 
 fn is_word(token: &Token, expected: &str) -> bool {
@@ -72,7 +77,7 @@ pub(crate) fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
     // The cursor applies the same spellings, so its positions are valid in `all`.
     let all = spelling::known(tokens.all().to_vec());
     let mut cursor = Cursor::new(tokens.in_lower_case());
-    let (mut found, mut owners, mut removed) = (None, Vec::new(), Vec::<Range<usize>>::new());
+    let (mut clauses, mut removed) = (BTreeMap::new(), Vec::<Range<usize>>::new());
     while cursor.peek().token != Token::EOF {
         let (start, owner) = (cursor.position(), cursor.last().span.start);
         if !cursor.take("AS") {
@@ -80,19 +85,15 @@ pub(crate) fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
             continue;
         }
         let unit = cursor.take("OF").then(|| UNITS.iter().find(|(word, _)| cursor.take(word))).flatten();
-        let Some(&(_, unit)) = unit else { continue };
+        let Some((keyword, _)) = unit else { continue };
         let value_start = cursor.position();
-        let clause = AsOf { unit, value: cursor.condition()? };
+        let arg = FunctionArgExpr::Expr(cursor.condition()?);
         let end = cursor.position().min(all.len());
         if is_in(&all[value_start..end]) {
             return Err(Error::Invalid("AS OF cannot be nested; use a constant or a variable".into()));
         }
-        if *found.get_or_insert_with(|| clause.clone()) != clause {
-            let why = "the statement has different AS OF clauses; use the same one for all tables, or compare two \
-                       samples with diff()";
-            return Err(Error::Invalid(why.into()));
-        }
-        owners.push(owner);
+        let name = Ident::new(format!("{ARGUMENT_PREFIX}{keyword}"));
+        clauses.insert(owner, FunctionArg::Named { name, arg, operator: FunctionArgOperator::RightArrow });
         removed.push(start..end);
     }
     let mut kept = Vec::with_capacity(all.len());
@@ -102,57 +103,75 @@ pub(crate) fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
         next = range.end;
     }
     kept.extend_from_slice(&all[next..]);
-    Ok(found.map(|as_of| Split { tokens: tokens.with_tokens(kept), as_of, owners }))
+    Ok((!clauses.is_empty()).then(|| Split { tokens: tokens.with_tokens(kept), clauses }))
 }
 
 impl Split {
-    /// Checks that every table of the parsed statement had a clause, and that every clause followed a table.
-    pub(crate) fn check(&self, statement: &Ast) -> Result<(), Error> {
-        let mut tables = Tables { owners: self.owners.iter().copied().collect(), common: HashSet::new() };
-        if let ControlFlow::Break(error) = statement.visit(&mut tables) {
-            return Err(error);
-        }
-        match tables.owners.iter().min() {
-            None => Ok(()),
-            Some(Location { line, column }) => Err(Error::Syntax(format!(
+    /// Attaches each clause to its table in the statement that was parsed from the remaining tokens.
+    pub(crate) fn attach(self, statement: &mut Ast) -> Result<(), Error> {
+        let mut tables = Tables { unclaimed: self.clauses, ..Tables::default() };
+        let _ = statement.visit(&mut tables);
+        if let Some(Location { line, column }) = tables.unclaimed.keys().next() {
+            return Err(Error::Syntax(format!(
                 "syntax error: AS OF must follow a table name or its alias, near Line: {line}, Column: {column}"
+            )));
+        }
+        // A clause on a common table expression is redundant if every table has the same one.
+        match tables.common_with_clause.filter(|_| tables.times.windows(2).any(|pair| pair[0] != pair[1])) {
+            Some(name) => Err(Error::Invalid(format!(
+                "AS OF does not apply to the common table expression {name}; add it to the tables in its definition"
             ))),
+            None => Ok(()),
         }
     }
 }
 
+#[derive(Default)]
 struct Tables {
-    /// The owners that no table has claimed yet.
-    owners: HashSet<Location>,
-    /// The names of common table expressions, which need no clause.
-    common: HashSet<String>,
+    unclaimed: BTreeMap<Location, FunctionArg>,
+    /// For each enclosing query, the names of its common table expressions and how many of them are in scope.
+    scopes: Vec<(Vec<String>, usize)>,
+    /// Every claimed clause, and `None` for each table without one.
+    times: Vec<Option<FunctionArg>>,
+    common_with_clause: Option<String>,
 }
 
-impl Visitor for Tables {
-    type Break = Error;
+impl VisitorMut for Tables {
+    type Break = ();
 
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Error> {
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         let named = query.with.iter().flat_map(|with| &with.cte_tables);
-        self.common.extend(named.map(|cte| cte.alias.name.value.to_lowercase()));
+        let is_recursive = query.with.as_ref().is_some_and(|with| with.recursive);
+        self.scopes.push((named.map(|cte| cte.alias.name.value.to_lowercase()).collect(), usize::from(is_recursive)));
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Error> {
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.scopes.pop();
+        // The first subqueries of a query are its common table expressions.
+        if let Some((_, in_scope)) = self.scopes.last_mut() {
+            *in_scope += 1;
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
         let TableFactor::Table { name, alias, args, .. } = factor else { return ControlFlow::Continue(()) };
         if args.is_some() {
-            let why = format!("{name}() cannot be combined with AS OF; run two statements");
-            return ControlFlow::Break(Error::Invalid(why));
+            self.times.push(None);
+            return ControlFlow::Continue(());
         }
         let last = name.0.last().and_then(|part| part.as_ident());
         let mut names = last.into_iter().chain(alias.iter().map(|alias| &alias.name));
-        let has_clause = names.any(|name| self.owners.remove(&name.span.start));
+        let clause = names.find_map(|name| self.unclaimed.remove(&name.span.start));
         let bare = last.filter(|_| name.0.len() == 1).map(|name| name.value.to_lowercase());
-        if has_clause || bare.is_some_and(|bare| bare == "dual" || self.common.contains(&bare)) {
-            return ControlFlow::Continue(());
+        let mut common = self.scopes.iter().flat_map(|(names, in_scope)| names.iter().take(*in_scope));
+        match bare.filter(|bare| bare == "dual" || common.any(|name| name == bare)) {
+            Some(_) if clause.is_none() => return ControlFlow::Continue(()),
+            Some(name) => self.common_with_clause = Some(name),
+            None => *args = clause.clone().map(|clause| TableFunctionArgs { args: vec![clause], settings: None }),
         }
-        ControlFlow::Break(Error::Invalid(format!(
-            "table {name} has no AS OF clause, but a statement reads all tables at one time; add the same clause, or \
-             join the current rows with a table of schema history"
-        )))
+        self.times.push(clause);
+        ControlFlow::Continue(())
     }
 }

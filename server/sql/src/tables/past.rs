@@ -1,19 +1,72 @@
 //! Resolves table names to history tables.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use unum_catalog::State;
+use unum_catalog::{NodeStatus, State};
 use unum_proto::model::SqlSession;
+use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
 use super::reader::Reader;
-use super::view::{Source, View};
+use super::view::{Coverage, Source, View};
 use crate::history::{HistoryTable, Past};
 
+/// A history function call.
+#[derive(Debug)]
+pub(crate) struct Call {
+    /// The name in schema `history` that replaces the call in the statement.
+    pub(crate) generated: String,
+    /// The first argument.
+    pub(crate) table: String,
+    pub(crate) result: Arc<HistoryTable>,
+}
+
+/// A table or view with an `AS OF` clause.
+#[derive(Debug)]
+pub(crate) struct TableAsOf {
+    /// The name in `schema` that replaces it in the statement.
+    pub(crate) generated: String,
+    pub(crate) schema: String,
+    pub(crate) name: String,
+    /// The catalog at its sample.
+    pub(crate) view: Arc<View>,
+}
+
+/// The coverage of tables that are read at different times. A node is up if it is up at each time that has its rows.
+pub(crate) fn coverage(reads: &[(&View, Vec<(&str, &str)>)]) -> Coverage {
+    let (mut nodes, mut warnings) = (BTreeMap::new(), Vec::new());
+    for (view, tables) in reads {
+        for key in view.nodes_of(tables.iter().copied()) {
+            let is_up = view.state.nodes.get(key).is_some_and(|node| view.status_in(node, tables) == NodeStatus::Up);
+            *nodes.entry(key).or_insert(true) &= is_up;
+        }
+        for warning in view.coverage(tables).warnings {
+            if warnings.len() < SESSION_WARNINGS_MAX && !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+    }
+    let nodes_up = nodes.values().filter(|is_up| **is_up).count() as u32;
+    Coverage { nodes_up, nodes_total: nodes.len() as u32, warnings }
+}
+
 impl View {
+    /// The ID of the sample that this view shows, or `None` for the present.
+    pub(crate) fn sample_id(&self) -> Option<u64> {
+        self.reader.past.as_of.map(|sample| sample.id)
+    }
+
+    /// The view that has a table of the statement, and the table's name there. Both differ for a table with `AS OF`.
+    pub(crate) fn locate<'a>(self: &'a Arc<Self>, schema: &str, name: &'a str) -> (&'a Arc<Self>, &'a str) {
+        let past = self.reader.past.tables.iter().find(|table| table.schema == schema && table.generated == name);
+        past.map_or((self, name), |table| (&table.view, &table.name))
+    }
+
     /// The same reader's view of `state`, for a statement that reads past data.
     pub(crate) fn with_past(&self, state: Arc<State>, past: Past) -> Self {
         let mut reader = Reader::new(self.rights().clone());
         reader.past = past;
+        reader.frozen.clone_from(&self.reader.frozen);
         self.with(state, reader)
     }
 
@@ -24,14 +77,16 @@ impl View {
         self
     }
 
-    /// The result of one of the statement's history function calls, by its generated name.
-    pub(super) fn history_call(&self, name: &str) -> Option<&Arc<HistoryTable>> {
-        self.reader.past.calls.iter().find(|(generated, _)| generated == name).map(|(_, table)| table)
+    /// One of the statement's history function calls, by its generated name.
+    pub(super) fn history_call(&self, name: &str) -> Option<&Call> {
+        self.reader.past.calls.iter().find(|call| call.generated == name)
     }
 
     /// A table of schema `history`.
     pub(super) fn history_table(&self, name: &str) -> Option<Arc<HistoryTable>> {
-        self.history_call(name).cloned().or_else(|| HistoryTable::named(self, name).map(Arc::new))
+        self.history_call(name)
+            .map(|call| Arc::clone(&call.result))
+            .or_else(|| HistoryTable::named(self, name).map(Arc::new))
     }
 
     /// The history table that has the rows of `source`, if they come from samples.

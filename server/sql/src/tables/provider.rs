@@ -7,7 +7,10 @@ use async_trait::async_trait;
 use datafusion::catalog::{
     CatalogProvider, CatalogProviderList, MemoryCatalogProviderList, SchemaProvider, TableProvider,
 };
+use datafusion::common::TableReference;
+use datafusion::datasource::{ViewTable as InlinedPlan, provider_as_source};
 use datafusion::error::DataFusionError;
+use datafusion::logical_expr::LogicalPlanBuilder;
 use parking_lot::Mutex;
 
 use super::scan::ViewTable;
@@ -61,7 +64,18 @@ impl SchemaProvider for ViewSchema {
         if let Some(plan) = self.expanded.lock().get(name).filter(|_| self.schema == DEFAULT_SCHEMA) {
             return Ok(Some(Arc::clone(plan)));
         }
-        Ok(ViewTable::of(&self.view, self.schema, name).map(|table| Arc::new(table) as _))
+        let (view, name) = self.view.locate(self.schema, name);
+        let Some(table) = ViewTable::of(view, self.schema, name) else { return Ok(None) };
+        Ok(Some(match view.sample_id() {
+            Some(id) => {
+                // DataFusion compares scans by name, and evaluates equal subqueries only once.
+                let unique = TableReference::full(format!("sample#{id}"), self.schema, name);
+                let source = provider_as_source(Arc::new(table.pinned_to(view)));
+                Arc::new(InlinedPlan::new(LogicalPlanBuilder::scan(unique, source, None)?.build()?, None))
+            }
+            None if view.history_call(name).is_some() => Arc::new(table.pinned_to(view)),
+            None => Arc::new(table),
+        }))
     }
 
     fn register_table(
@@ -73,6 +87,7 @@ impl SchemaProvider for ViewSchema {
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        self.view.has_table(self.schema, name)
+        let (view, name) = self.view.locate(self.schema, name);
+        view.has_table(self.schema, name)
     }
 }

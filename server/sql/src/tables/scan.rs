@@ -54,6 +54,8 @@ pub struct ViewTable {
     positions: Option<Vec<usize>>,
     /// About how many there are: for the order of joins, and never for an answer.
     rows: Option<usize>,
+    /// The view to scan instead of the one that the plan is bound to.
+    pinned: Option<Arc<View>>,
 }
 
 /// Schema and table.
@@ -73,7 +75,12 @@ impl ViewTable {
             Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => None,
             Source::Cluster(table) => view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table)),
         };
-        Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows })
+        Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows, pinned: None })
+    }
+
+    /// Makes its scans read `view`. Their plan must not be cached.
+    pub(super) fn pinned_to(self, view: &Arc<View>) -> Self {
+        Self { pinned: Some(Arc::clone(view)), ..self }
     }
 }
 
@@ -155,7 +162,7 @@ impl TableProvider for ViewTable {
             predicate,
             limit,
             rows: self.rows,
-            view: None,
+            view: self.pinned.clone(),
             properties: Arc::new(properties),
         }))
     }
@@ -211,14 +218,14 @@ pub struct TableScan {
 }
 
 impl TableScan {
-    /// The same scan of a view, its condition with the values in it that it waits for.
+    /// Binds the scan to a view, unless it is pinned to one, and fills in the parameters of its condition.
     pub fn bound(
         &self,
         view: &Arc<View>,
         fill: impl Fn(&Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let predicate = self.predicate.as_ref().map(fill).transpose()?;
-        Ok(Arc::new(Self { predicate, view: Some(Arc::clone(view)), ..self.clone() }))
+        Ok(Arc::new(Self { predicate, view: Some(Arc::clone(self.view.as_ref().unwrap_or(view))), ..self.clone() }))
     }
 
     /// The rows that may fulfil the condition.

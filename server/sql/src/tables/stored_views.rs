@@ -13,7 +13,8 @@ use unum_proto::stored;
 use super::reader::Reader;
 use super::view::{SHOWN_AS, Source, View, column_type, seen_of};
 use crate::mysql::types::Type;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use crate::syntax::{Tokens, as_of};
 
 /// The type of a result column as a view stores it.
 pub(crate) fn stored_type(arrow: &ArrowType) -> String {
@@ -40,6 +41,16 @@ pub(super) fn columns(definition: &stored::View) -> SchemaRef {
     Arc::new(Schema::new(definition.columns.iter().map(field).collect::<Vec<_>>()))
 }
 
+/// Whether the view's own text has an `AS OF` clause.
+pub(crate) fn has_as_of(definition: &stored::View) -> bool {
+    Tokens::parse(&definition.definition).is_ok_and(|tokens| as_of::is_in(tokens.all()))
+}
+
+/// The names that a column can have in the result of a history function.
+fn result_names(column: &str) -> [String; 3] {
+    ["", "old_", "new_"].map(|prefix| format!("{prefix}{column}"))
+}
+
 /// Whether showing the view would reveal this column name.
 fn mentions(definition: &stored::View, column: &str) -> bool {
     let words = definition.definition.split(|c: char| !c.is_alphanumeric() && c != '_');
@@ -57,17 +68,28 @@ impl View {
     pub(crate) fn for_definition(&self, definition: &stored::View) -> Self {
         let mut reader = Reader::new(self.rights().clone());
         reader.frozen.clone_from(&definition.reads);
+        reader.past.as_of = self.reader.past.as_of;
+        reader.past.memory.clone_from(&self.reader.past.memory);
         self.with(Arc::clone(&self.state), reader)
     }
 
     /// Like [`View::positions`], and further restricted inside a view's definition.
     pub(super) fn planned_positions(&self, schema: &str, table: &str, source: &Source<'_>) -> Option<Vec<usize>> {
         let visible = self.positions(source);
+        let call = self.history_call(table);
+        let table = call.map_or(table, |call| &call.table);
         let frozen = self.reader.frozen.iter().find(|read| read.schema == schema && read.table == table);
         let Some(frozen) = frozen else { return visible };
         let columns = source.columns();
-        let positions = frozen.columns.iter().filter_map(|name| columns.index_of(name).ok());
-        Some(positions.filter(|at| visible.as_ref().is_none_or(|visible| visible.contains(at))).collect())
+        let positions: Vec<usize> = match call.and_then(|call| self.history_table(&call.table)) {
+            Some(sampled) => {
+                let gained = sampled.schema.fields().iter().filter(|field| !frozen.columns.contains(field.name()));
+                let gained: BTreeSet<String> = gained.flat_map(|field| result_names(field.name())).collect();
+                (0..columns.fields().len()).filter(|at| !gained.contains(columns.field(*at).name())).collect()
+            }
+            None => frozen.columns.iter().filter_map(|name| columns.index_of(name).ok()).collect(),
+        };
+        Some(positions.into_iter().filter(|at| visible.as_ref().is_none_or(|visible| visible.contains(at))).collect())
     }
 
     /// The lowercase names of the columns that a statement can use. Empty if the table does not exist.
@@ -103,7 +125,11 @@ impl View {
                 let Some(visible) = self.positions(&source) else { continue };
                 let columns = source.columns();
                 let mut hidden = columns.fields().iter().enumerate().filter(|(at, _)| !visible.contains(at));
-                if hidden.any(|(_, field)| mentions(definition, field.name())) {
+                let is_mentioned = |column: &str| match schema == HISTORY {
+                    true => result_names(column).iter().any(|name| mentions(definition, name)),
+                    false => mentions(definition, column),
+                };
+                if hidden.any(|(_, field)| is_mentioned(field.name())) {
                     return Err(self.rights().unseen(cluster_table(table).unwrap_or(table), table));
                 }
             }

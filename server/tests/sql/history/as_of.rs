@@ -1,8 +1,10 @@
 //! `AS OF`.
 
+use unum_catalog::rbac::ActiveRoles;
 use unum_catalog::{Command, NodeStatus, Silence};
-use unum_proto::model::{Kept, NodeKey, Value};
+use unum_proto::model::{FeatureLevel, Kept, NodeKey, Value};
 use unum_proto::stored::history_change::Kind;
+use unum_sql::Error;
 
 use super::{Fixture, JOBS, LIMITS, Replica, START_US, three_samples};
 
@@ -145,19 +147,131 @@ async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
         replica.fails(&format!("SELECT * FROM {table} AS OF SAMPLE 1"), "does not support AS OF").await;
     }
     for (sql, expected) in [
-        ("SELECT * FROM cluster_jobs AS OF SAMPLE 1, nodes", "table nodes has no AS OF clause"),
-        ("SELECT * FROM cluster_jobs AS OF SAMPLE 1, nodes AS OF SAMPLE 2", "different AS OF clauses"),
+        ("WITH n AS (SELECT * FROM nodes) SELECT * FROM n AS OF SAMPLE 1", "common table expression n"),
         ("SELECT * FROM (SELECT 1) d AS OF SAMPLE 1", "must follow a table name"),
         ("SELECT * FROM nodes AS OF SAMPLE (SELECT 1 FROM nodes AS OF SAMPLE 1)", "cannot be nested"),
-        ("SELECT * FROM nodes AS OF SAMPLE 1, changes('jobs', 1, 2)", "cannot be combined with AS OF"),
+        ("SELECT * FROM changes('jobs', 1, 2) c AS OF SAMPLE 1", "must follow a table name"),
         ("SELECT * FROM nodes FOR SYSTEM_TIME AS OF '2026-01-01'", "syntax error"),
         ("SELECT * FROM nodes AS OF '2026-01-01'", "syntax error"),
-        ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT and EXPLAIN"),
-        ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT and EXPLAIN"),
-        ("CREATE VIEW past AS SELECT * FROM nodes AS OF SAMPLE 1", "only in SELECT and EXPLAIN"),
-        ("CREATE VIEW past AS SELECT * FROM changes('jobs', 1, 2)", "a view cannot call changes()"),
+        ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
+        ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
+        ("CREATE VIEW past AS SELECT * FROM nodes AS OF SAMPLE 1", "requires feature level 3"),
+        ("CREATE VIEW past AS SELECT * FROM changes('jobs', 1, 2)", "requires feature level 3"),
     ] {
         replica.fails(sql, expected).await;
     }
     assert!(replica.query("EXPLAIN SELECT * FROM nodes AS OF SAMPLE 1").await.contains("TableScan"));
+}
+
+#[tokio::test]
+async fn one_statement_reads_several_times() {
+    let mut replica = three_samples();
+    replica.query("CREATE VIEW deepest AS SELECT (SELECT MAX(depth) FROM cluster_jobs) AS depth").await;
+    for (sql, expected) in [
+        (
+            "SELECT a.depth, b.depth, c.depth FROM cluster_jobs a AS OF SAMPLE 1
+             JOIN cluster_jobs b AS OF SAMPLE 2 USING (node_id, name) JOIN cluster_jobs c USING (node_id, name)",
+            "1,2,99",
+        ),
+        (
+            "SELECT a.depth, b.depth, c.depth FROM deepest a AS OF SAMPLE 1, deepest b AS OF SAMPLE 2, deepest c",
+            "5,7,99",
+        ),
+        ("SELECT id FROM nodes EXCEPT SELECT id FROM nodes AS OF SAMPLE 2", "c"),
+        (
+            "SELECT (SELECT SUM(depth) FROM cluster_jobs AS OF SAMPLE 2 WHERE node_id = id) FROM nodes ORDER BY id",
+            "7; 7; ",
+        ),
+        ("SELECT id, new_depth FROM nodes AS OF SAMPLE 1 JOIN diff('jobs', 1, 2, 'name') ON node_id = id", "a,2"),
+        ("WITH nodes AS (SELECT unum.nodes.id FROM nodes AS OF SAMPLE 1) SELECT * FROM nodes AS OF SAMPLE 1", "a"),
+    ] {
+        replica.check(sql, expected).await;
+    }
+    let answer = replica.fixture.answer("SELECT 1 FROM cluster_jobs a AS OF SAMPLE 2, cluster_jobs b").await;
+    assert_eq!(answer.unwrap().unwrap().nodes, (3, 3));
+}
+
+/// [`three_samples`] with views over the latest samples.
+async fn with_views() -> Replica {
+    const LATEST: &str = "(SELECT MAX(sample_id) FROM information_schema.history_samples)";
+    let mut replica = three_samples();
+    replica.apply(Command::SetLevel { at_us: replica.now_us(), level: FeatureLevel::V3 });
+    for view in [
+        format!("sampled AS SELECT MAX(depth) AS n FROM cluster_jobs AS OF SAMPLE {LATEST}"),
+        format!("changed AS SELECT MAX(new_depth) AS n FROM diff('jobs', {LATEST} - 1, {LATEST}, 'name')"),
+    ] {
+        replica.query(&format!("CREATE VIEW {view}")).await;
+    }
+    replica
+}
+
+#[tokio::test]
+async fn views_over_history_follow_new_samples_and_keep_their_columns() {
+    let mut replica = with_views().await;
+    replica
+        .query("CREATE VIEW early AS SELECT * FROM deltas('jobs', '2020-01-01', '2020-01-02', 'name', 'depth')")
+        .await;
+    replica.check("SELECT COUNT(*) FROM early", "0").await;
+    replica
+        .query("CREATE VIEW owned AS SELECT DISTINCT owner FROM changes('jobs', 1, NOW()), (SELECT 'me' owner) o")
+        .await;
+    let both = "SELECT sampled.n, changed.n FROM sampled, changed";
+    replica.check(both, "7,3").await;
+    replica.sample();
+    replica.check(both, "99,99").await;
+    replica.push("app/a", "jobs(name text, depth int, owner text)", "mail,1,ann");
+    replica.sample();
+    replica.check("SELECT * FROM owned", "me").await;
+    replica.skip_sample();
+    for view in ["sampled", "changed"] {
+        replica.fails(&format!("SELECT * FROM {view} AS OF SAMPLE 1"), "does not support AS OF").await;
+        replica.fails(&format!("SELECT * FROM nodes AS OF SAMPLE (SELECT n FROM {view})"), "to compute a time").await;
+        assert!(replica.fails(&format!("SELECT * FROM {view}"), "not available").await.is_unavailable());
+    }
+}
+
+#[tokio::test]
+async fn views_over_history_need_the_readers_privileges() {
+    let mut replica = with_views().await;
+    replica.fixture.change("CREATE USER ann");
+    for (grant, listed) in [("ON nodes", "0"), ("(name) ON cluster_jobs", "0"), ("ON cluster_jobs", "2")] {
+        replica.fixture.change(&format!("GRANT SELECT {grant} TO ann"));
+        replica.fixture.ask_as("ann", &ActiveRoles::All);
+        replica.check("SELECT COUNT(*) FROM information_schema.views", listed).await;
+        for view in ["sampled", "changed"] {
+            let result = replica.try_query(&format!("SELECT * FROM {view}"), &[]).await;
+            assert!(matches!((&result, listed), (Ok(_), "2") | (Err(Error::Denied(_)), "0")), "{grant}: {result:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_step_can_be_an_interval_of_fixed_length() {
+    let mut replica = three_samples();
+    let buckets =
+        |step: &str| format!("SELECT COUNT(DISTINCT bucket) FROM rates('jobs', 1, 3, {step}, 'name', 'depth')");
+    replica.check(&buckets("INTERVAL 1 MINUTE"), "2").await;
+    replica.check(&buckets("INTERVAL 2 + 3 MINUTE"), "1").await;
+    replica.fails(&buckets("INTERVAL 1 MONTH"), "cannot be in months").await;
+    replica.fails(&buckets("INTERVAL -1 DAY"), "use a positive interval").await;
+}
+
+#[tokio::test]
+async fn instants_stay_distinct_in_the_repeated_hour() {
+    let mut replica = Replica::new();
+    // From `TZ=Europe/Berlin date -d @SECONDS`: 02:00 and 02:30 CEST, then 02:00 CET, on 2026-10-25.
+    for (depth, at_s) in [(1, 1_792_886_400), (2, 1_792_888_200), (3, 1_792_890_000)] {
+        replica.now_s = at_s - START_US / 1_000_000;
+        replica.push("app/a", JOBS, &format!("mail,{depth}"));
+        replica.sample();
+    }
+    replica.query("SET time_zone = 'Europe/Berlin'").await;
+    replica.query("CREATE VIEW s AS SELECT depth AS n, sampled_at AS t FROM history.jobs").await;
+    let mut wrong = Vec::new();
+    for line in std::fs::read_to_string("tests/sql/history/instants.tsv").unwrap().lines() {
+        let (sql, expected) = line.split_once('\t').unwrap();
+        let found = replica.try_query(sql, &[]).await;
+        wrong.extend((found.as_deref() != Ok(expected)).then(|| format!("{line}: {found:?}")));
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
