@@ -40,6 +40,11 @@ pub mod values;
 mod variables;
 pub mod watch;
 
+/// Maintenance of the stored counter increases that history queries read.
+pub mod increases {
+    pub use crate::history::increases::{Merge, SampleWriter, discard_invalid, missing_files};
+}
+
 pub use engine::{Asked, Engine, KeptLookup, LookedUp, Request};
 pub use error::{Error, Mistake, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};

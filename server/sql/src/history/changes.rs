@@ -1,8 +1,7 @@
 //! The multiset difference between two consecutive steps, for `changes()` and `diff()`.
 
 use std::collections::HashMap;
-
-use bytes::Bytes;
+use std::hash::Hash;
 
 use super::output::{Event, Events};
 use super::timeline::{RowId, Timeline};
@@ -11,8 +10,14 @@ use super::timeline::{RowId, Timeline};
 pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: Option<&[usize]>, events: &mut Events) {
     let mut removed: Vec<RowId> = before.iter().copied().filter(|row| !timeline.exists_at(*row, step)).collect();
     let mut added = timeline.starting_at(step).to_vec();
+    // Equal rows of an append-only table are different events if they came with different pushes.
+    let is_log = key.is_none() && removed.iter().chain(&added).any(|row| timeline.came[*row as usize].is_some());
+    let revision = |row: RowId| {
+        let reading = timeline.steps[timeline.last_step(row).min(step)].reading.filter(|_| is_log)?;
+        Some(timeline.came[row as usize].unwrap_or(reading.came).revision)
+    };
     // A new version can equal the old one: at a block boundary, or if only hidden columns changed.
-    pair(&mut removed, &mut added, |row| timeline.encode(0..timeline.columns.len(), row), |_, _| true);
+    pair(&mut removed, &mut added, |row| (timeline.encode(0..timeline.columns.len(), row), revision(row)), |_, _| true);
     let event = |old, new, kind| Event { step, old, new, kind, ..Event::default() };
     if let Some(key) = key {
         let is_unique = |removed, added| removed == 1 && added == 1;
@@ -24,17 +29,17 @@ pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: O
 }
 
 /// Takes pairs of rows with the same identity out of both lists. `accepts` gets the numbers of such rows.
-fn pair(
+fn pair<I: Eq + Hash>(
     removed: &mut Vec<RowId>,
     added: &mut Vec<RowId>,
-    identity: impl Fn(RowId) -> Bytes,
+    identity: impl Fn(RowId) -> I,
     accepts: impl Fn(usize, usize) -> bool,
 ) -> Vec<(RowId, RowId)> {
     let mut pairs = Vec::new();
     if removed.is_empty() || added.is_empty() {
         return pairs;
     }
-    let mut groups: HashMap<Bytes, (Vec<RowId>, Vec<RowId>)> = HashMap::new();
+    let mut groups: HashMap<I, (Vec<RowId>, Vec<RowId>)> = HashMap::new();
     removed.drain(..).for_each(|row| groups.entry(identity(row)).or_default().0.push(row));
     added.drain(..).for_each(|row| groups.entry(identity(row)).or_default().1.push(row));
     for (old, new) in groups.into_values() {

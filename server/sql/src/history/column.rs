@@ -53,17 +53,40 @@ impl ColumnType {
         }
     }
 
-    /// Converts an array of a narrower type.
+    pub(super) fn nulls(self, count: usize) -> ArrayRef {
+        new_null_array(self.field("", "").data_type(), count)
+    }
+
+    /// Converts an array of a narrower type, or parses text as numbers.
     pub(super) fn widen(self, array: &ArrayRef) -> ArrayRef {
         let wanted = self.field("", "").data_type().clone();
         match array.data_type() {
             same if *same == wanted => Arc::clone(array),
-            ArrowType::Null => new_null_array(&wanted, array.len()),
+            ArrowType::Null => self.nulls(array.len()),
+            ArrowType::Utf8 if self.is_number() => {
+                self.build(array.as_string::<i32>().iter().map(|text| text.and_then(parse).unwrap_or(ValueRef::Null)))
+            }
             _ => {
                 let values = Values::of(array);
                 self.build((0..array.len()).map(|row| values.get(row)))
             }
         }
+    }
+}
+
+fn parse(text: &str) -> Option<ValueRef<'static>> {
+    let whole = text.parse().ok().map(from_integer).filter(|value| *value != ValueRef::Null);
+    whole.or_else(|| text.parse().ok().filter(|number: &f64| number.is_finite()).map(ValueRef::Float64))
+}
+
+/// A numeric value.
+#[inline]
+pub(super) fn float(value: ValueRef<'_>) -> Option<f64> {
+    match value {
+        ValueRef::Float64(value) => Some(value),
+        ValueRef::Int64(value) => Some(value as f64),
+        ValueRef::UInt64(value) => Some(value as f64),
+        _ => None,
     }
 }
 
@@ -101,6 +124,7 @@ impl Values {
     pub(super) fn of(array: &ArrayRef) -> Self {
         match array.data_type() {
             ArrowType::Null => Self::Null,
+            _ if array.null_count() == array.len() => Self::Null,
             ArrowType::Boolean => Self::Bool(array.as_boolean().clone()),
             ArrowType::Int64 => Self::Int64(array.as_primitive().clone()),
             ArrowType::UInt64 => Self::UInt64(array.as_primitive().clone()),
@@ -113,6 +137,7 @@ impl Values {
         }
     }
 
+    #[inline]
     pub(super) fn get(&self, row: usize) -> ValueRef<'_> {
         match self {
             Self::Bool(array) if array.is_valid(row) => ValueRef::Bool(array.value(row)),

@@ -1,6 +1,10 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
+use unum_proto::model::DataType;
+
+use super::column::ColumnType;
 use super::functions::Columns;
+use super::increases::Grain;
 use super::keys;
 use crate::Error;
 
@@ -10,8 +14,19 @@ pub(super) struct Counters {
     pub(super) key: Vec<usize>,
     /// The first one counts events, and decreases only by a reset.
     pub(super) counters: Vec<usize>,
-    /// Only rows that have one of these values in this column are counters.
-    pub(super) filter: Option<(usize, &'static [&'static str])>,
+    /// The columns that describe a series in `totals()` and in derived files.
+    pub(super) labels: Vec<usize>,
+    /// Those that `node_totals()` keeps.
+    pub(super) node_labels: Vec<usize>,
+    /// The counter whose peaks are kept, and the one that counts its events if it is a time.
+    pub(super) main: Option<usize>,
+    pub(super) events: Option<usize>,
+    /// Whether derived files have these increases. They are computed from all columns.
+    pub(super) is_stored: bool,
+    /// Whether a row disappears only after it has been idle, so that no counts are lost with it.
+    pub(super) drops_idle_rows: bool,
+    /// For a table with one row per variable, of which only some are counters.
+    pub(super) variables: Option<Variables>,
     /// The time at which a row's counters started.
     pub(super) first_seen: Option<usize>,
     /// A key column that can change while a row keeps its counts and its `first_seen`, which is by the agent's clock.
@@ -21,6 +36,26 @@ pub(super) struct Counters {
     /// Whether the counters restart with the database server.
     pub(super) is_from_server: bool,
     pub(super) statements: Option<Statements>,
+}
+
+/// The columns of `status` and `metrics` that classify a row.
+#[derive(Debug)]
+pub(super) struct Variables {
+    pub(super) name: Option<usize>,
+    pub(super) kind: usize,
+    pub(super) is_prometheus: bool,
+}
+
+impl Variables {
+    pub(super) fn is_counter(&self, name: &str, kind: &str) -> bool {
+        match kind {
+            "counter" => true,
+            "histogram" => self.is_prometheus,
+            // The quantiles of a summary are gauges.
+            "summary" => self.is_prometheus && (name.ends_with("_count") || name.ends_with("_sum")),
+            _ => false,
+        }
+    }
 }
 
 /// The columns of `statements_summary` that have rules of their own.
@@ -36,19 +71,48 @@ pub(super) struct Statements {
     pub(super) wrapping: Vec<usize>,
 }
 
-fn is_counter(table: &str, column: &str) -> bool {
-    match table {
-        "statements_summary" => matches!(column, "exec_count" | "plan_cache_hits") || column.starts_with("sum_"),
-        "status" => column == "number",
-        "metrics" => column == "value",
-        "session_samples" => matches!(column, "samples" | "db_time_s"),
-        "wait_events" => matches!(column, "wait_count" | "wait_s"),
-        "io_stats" => ["read_", "write_", "other_"].iter().any(|prefix| column.starts_with(prefix)),
-        "table_activity" => column.starts_with("rows_") || matches!(column, "table_scans" | "index_scans"),
-        "index_usage" => matches!(column, "rows_read" | "scans"),
-        "client_errors" => matches!(column, "error_count" | "warning_count"),
-        _ => false,
-    }
+/// The test for the names of a built-in table's counters.
+fn counter_names(table: &str) -> Option<fn(&str) -> bool> {
+    Some(match table {
+        "statements_summary" => |name| matches!(name, "exec_count" | "plan_cache_hits") || name.starts_with("sum_"),
+        "status" => |name| name == "number",
+        "metrics" => |name| name == "value",
+        "session_samples" => |name| matches!(name, "samples" | "db_time_s"),
+        "wait_events" => |name| matches!(name, "wait_count" | "wait_s"),
+        "io_stats" => |name| ["read_", "write_", "other_"].iter().any(|prefix| name.starts_with(prefix)),
+        "table_activity" => |name| name.starts_with("rows_") || matches!(name, "table_scans" | "index_scans"),
+        "index_usage" => |name| matches!(name, "rows_read" | "scans"),
+        "client_errors" => |name| matches!(name, "error_count" | "warning_count"),
+        _ => return None,
+    })
+}
+
+pub(super) fn has_counters(table: &str) -> bool {
+    counter_names(table).is_some()
+}
+
+pub(super) fn is_counter(table: &str, column: &str) -> bool {
+    counter_names(table).is_some_and(|is_counter| is_counter(column))
+}
+
+/// Labels must rarely change, so they leave out the summary window and example texts.
+fn labels(columns: &Columns, key: &[&str]) -> Vec<usize> {
+    let is_label = |position: &usize| {
+        let column = &columns.visible[*position];
+        let name = column.name.as_str();
+        match columns.table.as_str() {
+            "statements_summary" => {
+                matches!(name, "digest_text" | "stmt_type" | "is_monitoring")
+                    || (key.contains(&name) && !matches!(name, "summary_begin_time" | "prev_sample_text"))
+            }
+            "status" => matches!(name, "name" | "metric" | "kind" | "unit" | "schema_name"),
+            "metrics" => matches!(name, "name" | "labels" | "type"),
+            _ => {
+                key.contains(&name) || matches!(column.column_type, ColumnType::Plain(DataType::Text | DataType::Bool))
+            }
+        }
+    };
+    (0..columns.visible.len()).filter(is_label).collect()
 }
 
 impl Counters {
@@ -62,16 +126,26 @@ impl Counters {
         let counters: Vec<usize> = (0..columns.visible.len()).filter(is_counter).collect();
         let Some(key) = keys::of(table).filter(|_| !counters.is_empty()) else {
             return Err(Error::Invalid(format!(
-                "table {table} has no built-in counters that you may read; name them: deltas('{table}', from, to, \
-                 'key columns', 'counter columns')"
+                "table {table} has no built-in counters that you may read; name them in the last two arguments, as in \
+                 deltas('{table}', from, to, 'key columns', 'counter columns')"
             )));
         };
-        let filter = match table {
-            "status" => Some((columns.named("kind")?, &["counter"][..])),
-            "metrics" => Some((columns.named("type")?, &["counter", "histogram"][..])),
+        let visible = |name: &str| columns.position(name);
+        let variables = match table {
+            "status" => Some(Variables { name: visible("name"), kind: columns.named("kind")?, is_prometheus: false }),
+            "metrics" => Some(Variables { name: visible("name"), kind: columns.named("type")?, is_prometheus: true }),
             _ => None,
         };
-        let visible = |name: &str| columns.position(name);
+        let counter = |name: &str| visible(name).filter(|column| counters.contains(column));
+        let (main, events) = match table {
+            "statements_summary" => (counter("sum_latency"), counter("exec_count")),
+            "session_samples" => (counter("db_time_s"), counter("samples")),
+            "wait_events" => (counter("wait_s"), counter("wait_count")),
+            _ => (counters.first().copied(), None),
+        };
+        let labels = labels(columns, key);
+        // Adding up the scopes of `client_errors` would count each error several times.
+        let node_labels = ["is_top_level", "is_monitoring", "wait_class", "scope"].into_iter().filter_map(visible);
         let statements = (table == "statements_summary").then(|| Statements {
             digest: visible("digest"),
             is_top_level: visible("is_top_level"),
@@ -84,7 +158,13 @@ impl Counters {
         Ok(Self {
             key: columns.existing(key)?,
             counters,
-            filter,
+            node_labels: node_labels.filter(|column| labels.contains(column)).collect(),
+            labels,
+            main,
+            events,
+            is_stored: columns.are_all_visible(),
+            drops_idle_rows: table == "session_samples",
+            variables,
             first_seen: columns.existing(&["first_seen"])?.pop(),
             // The agent replaces its own digest with the server's once the statement has completed.
             movable_key: visible("digest").filter(|_| table == "session_samples"),
@@ -98,7 +178,7 @@ impl Counters {
     pub(super) fn named(columns: &Columns, key: &str, counters: &str) -> Result<Self, Error> {
         let (key, counters) = (columns.list(key)?, columns.list(counters)?);
         if counters.is_empty() {
-            return Err(Error::Invalid("deltas() needs at least one counter column".into()));
+            return Err(Error::Invalid("specify at least one counter column".into()));
         }
         for position in &counters {
             let column = &columns.visible[*position];
@@ -109,13 +189,21 @@ impl Counters {
                 )));
             }
         }
-        Ok(Self { key, counters, ..Self::default() })
+        Ok(Self { labels: key.clone(), main: counters.first().copied(), key, counters, ..Self::default() })
+    }
+
+    pub(super) fn labels_of(&self, grain: Grain) -> &[usize] {
+        match grain {
+            Grain::Key => &self.labels,
+            Grain::Node => &self.node_labels,
+        }
     }
 
     /// The columns that the rules read.
     pub(super) fn inputs(&self) -> impl Iterator<Item = usize> {
         let statements = self.statements.iter().flat_map(|columns| [columns.window_end, columns.last_seen]);
-        let markers = [self.filter.map(|(column, _)| column), self.first_seen].into_iter().chain(statements);
+        let markers =
+            [self.variables.as_ref().map(|columns| columns.kind), self.first_seen].into_iter().chain(statements);
         self.key.iter().chain(&self.counters).copied().chain(markers.flatten())
     }
 }

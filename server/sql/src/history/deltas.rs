@@ -2,9 +2,13 @@
 //!
 //! An increase is either exact or marked as a lower bound. Where the rules cannot tell whether a value accrued in the
 //! interval, they leave it out.
+//!
+//! Derived files store the results, so a change to these rules needs a new `increases::stored::VERSION`.
 
-use std::collections::{HashMap, HashSet};
+use std::cell::OnceCell;
+use std::collections::HashSet;
 
+use datafusion::common::HashMap;
 use unum_proto::model::{CellsWriter, ValueRef};
 
 use super::column::{from_integer, integer};
@@ -46,6 +50,9 @@ struct Interval<'a> {
     timeline: &'a Timeline,
     rules: &'a Counters,
     step: usize,
+    /// The rows of the previous step, and the names of their variables.
+    before: &'a [RowId],
+    names_before: OnceCell<HashSet<&'a str>>,
     /// All counters are known to have restarted.
     was_reset: bool,
     /// Some counters may have restarted.
@@ -60,9 +67,17 @@ fn timestamp(value: ValueRef<'_>) -> Option<i64> {
     if let ValueRef::Timestamp(at_us) = value { Some(at_us) } else { None }
 }
 
+fn text(timeline: &Timeline, column: Option<usize>, row: RowId) -> &str {
+    if let Some(ValueRef::Text(text)) = column.map(|column| timeline.value(column, row)) { text } else { "" }
+}
+
 /// `new - old`; `None` if either is NULL or the counter decreased.
 fn difference(old: ValueRef<'_>, new: ValueRef<'_>) -> Option<ValueRef<'static>> {
     match (old, new) {
+        // An unchanged NaN or infinity is idle too.
+        (ValueRef::Float64(old), ValueRef::Float64(new)) if old.to_bits() == new.to_bits() => {
+            Some(ValueRef::Float64(0.0))
+        }
         (ValueRef::Float64(old), ValueRef::Float64(new)) => (new >= old).then_some(ValueRef::Float64(new - old)),
         _ => Some(integer(new)? - integer(old)?).filter(|increase| *increase >= 0).map(from_integer),
     }
@@ -81,10 +96,10 @@ fn is_positive(value: &ValueRef<'_>) -> bool {
 
 impl Deltas {
     pub(super) fn new(timeline: &Timeline, rules: &Counters, resets: Vec<Reset>) -> Self {
-        let mut numbers = HashMap::new();
+        let mut numbers: HashMap<_, usize> = HashMap::default();
         let number = |row: RowId| {
-            if let Some((column, accepted)) = rules.filter
-                && !matches!(timeline.value(column, row), ValueRef::Text(kind) if accepted.contains(&kind))
+            if let Some(columns) = &rules.variables
+                && !columns.is_counter(text(timeline, columns.name, row), text(timeline, Some(columns.kind), row))
             {
                 return None;
             }
@@ -95,6 +110,10 @@ impl Deltas {
         };
         let keys = (0..timeline.rows() as RowId).map(number).collect();
         Self { keys, key_count: numbers.len(), resets }
+    }
+
+    pub(super) fn is_counter(&self, row: RowId) -> bool {
+        self.keys[row as usize].is_some()
     }
 
     fn slots(&self, rows: &[RowId]) -> Vec<Slot> {
@@ -126,20 +145,23 @@ impl Deltas {
         // A statement whose database or user was renamed reappears under another key, with its old totals.
         let vanished_digests: HashSet<&str> = vanished.iter().filter_map(|row| interval.digest(*row)).collect();
         let (mut unknown, mut remainder) = (Vec::new(), None);
+        // Of several rows without a digest, the choice must not depend on their order in a file.
+        let candidates = after.iter().copied().filter(|row| interval.is_remainder(*row));
+        let chosen = candidates.min_by_key(|row| timeline.encode(rules.key.iter().copied(), *row));
         for slots in slots {
             match slots {
                 (Slot::Empty, Slot::Empty) => {}
                 (Slot::One(old) | Slot::Several(old), Slot::Empty) => interval.vanished(old, events),
-                (Slot::Empty, Slot::One(new)) if interval.is_remainder(new) && remainder.is_none() => {
+                (Slot::Empty, Slot::One(new)) if Some(new) == chosen => {
                     remainder = Some((None, new));
                 }
-                (Slot::One(old), Slot::One(new)) if interval.is_remainder(new) && remainder.is_none() => {
+                (Slot::One(old), Slot::One(new)) if Some(new) == chosen => {
                     remainder = Some((Some(old), new));
                 }
                 (Slot::One(old), Slot::One(new)) => interval.continued(old, new, events),
                 (Slot::Empty, Slot::One(new)) => {
                     let was_renamed = interval.digest(new).is_some_and(|digest| vanished_digests.contains(digest));
-                    if interval.started_from_zero(new, was_renamed) {
+                    if interval.started_from_zero(new, was_renamed) || interval.is_new_variable(new, &vanished) {
                         interval.whole(new, "new", false, events);
                     } else if !interval.moved(new, &vanished, events) {
                         unknown.push(new);
@@ -169,18 +191,21 @@ fn key_value<'a>(timeline: &'a Timeline, rules: &Counters, column: usize, row: R
 }
 
 impl<'a> Interval<'a> {
-    fn new(timeline: &'a Timeline, rules: &'a Counters, step: usize, before: &[RowId], resets: &[Reset]) -> Self {
+    fn new(timeline: &'a Timeline, rules: &'a Counters, step: usize, before: &'a [RowId], resets: &[Reset]) -> Self {
         let previous = &timeline.steps[step - 1];
         let (start_us, end_us) = (previous.collected_at_us(), timeline.steps[step].collected_at_us());
         let happened = |cause: Cause| {
             let is_inside = |at_us| start_us.zip(end_us).is_some_and(|(start, end)| start < at_us && at_us <= end);
-            resets.iter().any(|reset| reset.cause == cause && is_inside(reset.at_us))
+            let is_known = |reset: &&Reset| reset.is_known_between(&previous.sample, &timeline.steps[step].sample);
+            resets.iter().filter(is_known).any(|reset| reset.cause == cause && is_inside(reset.at_us))
         };
         let is_statements = rules.statements.is_some();
         let mut interval = Self {
             timeline,
             rules,
             step,
+            before,
+            names_before: OnceCell::new(),
             was_reset: happened(Cause::Restart) || (is_statements && happened(Cause::StatementsReset)),
             is_uncertain: !is_statements && happened(Cause::PartialReset),
             new_after_us: start_us.unwrap_or(previous.sample.at_us),
@@ -189,13 +214,8 @@ impl<'a> Interval<'a> {
         if let Some(statements) = &rules.statements {
             // `last_seen` is by the same clock as `first_seen`, which may be ahead of the agent's.
             let last_seen = before.iter().filter_map(|row| timestamp(interval.get(statements.last_seen, *row))).max();
-            let is_cut = match before.first() {
-                None => true,
-                Some(row) if interval.get(statements.is_top_level, *row) == ValueRef::Null => {
-                    before.len() >= SILENT_LIMIT_ROWS
-                }
-                Some(_) => false,
-            };
+            let is_unmarked = before.iter().all(|row| interval.get(statements.is_top_level, *row) == ValueRef::Null);
+            let is_cut = before.is_empty() || (is_unmarked && before.len() >= SILENT_LIMIT_ROWS);
             let is_complete = !is_cut && !before.iter().any(|row| interval.is_remainder(*row));
             interval.new_after_us = interval.new_after_us.max(last_seen.unwrap_or(i64::MIN));
             interval.complete_at_us = start_us.filter(|_| is_complete);
@@ -230,6 +250,18 @@ impl<'a> Interval<'a> {
             Some(first_seen) => self.complete_at_us.is_some_and(|at| first_seen >= at.saturating_sub(CLOCK_SKEW_US)),
             None => self.was_reset || (self.complete_at_us.is_some() && !was_renamed),
         }
+    }
+
+    /// Whether a variable was absent because it was zero. Others return with their old totals after a collector has
+    /// failed, or take the place of a `vanished` row in a truncated list.
+    fn is_new_variable(&self, row: RowId, vanished: &[RowId]) -> bool {
+        let Some(columns) = &self.rules.variables else { return false };
+        let name = |row: &RowId| text(self.timeline, columns.name, *row);
+        if !columns.is_prometheus {
+            return name(&row).starts_with("errorstat_") && !self.before.is_empty();
+        }
+        vanished.is_empty()
+            && self.names_before.get_or_init(|| self.before.iter().map(name).collect()).contains(name(&row))
     }
 
     fn push(

@@ -1,23 +1,30 @@
-//! The table functions `deltas`, `diff`, `changes` and `readings`: their arguments and result columns.
+//! The table functions over history: their arguments and result columns.
+
+use std::sync::Arc;
 
 use unum_catalog::history::{History, Sample};
 use unum_catalog::rbac::Denied;
 use unum_proto::model::TableName;
 
-use super::counters::Counters;
-use super::keys;
-use super::samples::{self, Point};
-use super::table::{self, Function, HistoryTable, Origin, Stored};
-use crate::mysql::functions::zone::Zone;
+use super::counters::{Counters, is_counter};
+use super::increases::Grain;
+use super::increases::buckets::{Buckets, Step};
+use super::increases::totals::Summing;
+use super::samples::Selected;
+use super::table::{self, Function, HistoryTable, Origin};
+use super::types::{self, ALL_IDS, Ids, Stored};
+use super::{keys, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
-use crate::statement::history::timestamp;
 use crate::syntax::names::cluster_table;
 use crate::tables::view::View;
-use crate::{Error, Named, suggest, variables};
+use crate::{Error, Named, suggest};
 
 /// Each function's name, the argument counts that it accepts, and its usage.
-const SIGNATURES: [(&str, &[usize], &str); 4] = [
+const SIGNATURES: [(&str, &[usize], &str); 7] = [
+    ("totals", &[3, 4, 6], "totals('table', from, to [, step [, 'key columns', 'counter columns']])"),
+    ("rates", &[3, 4, 6], "rates('table', from, to [, step [, 'key columns', 'counter columns']])"),
+    ("node_totals", &[3, 4], "node_totals('table', from, to [, step])"),
     ("deltas", &[3, 5], "deltas('table', from, to [, 'key columns', 'counter columns'])"),
     ("diff", &[3, 4], "diff('table', from, to [, 'key columns'])"),
     ("changes", &[3], "changes('table', from, to)"),
@@ -35,44 +42,6 @@ pub(crate) fn usage(function: &str) -> Error {
     Error::Invalid(format!("wrong arguments for {function}(); use {usage}"))
 }
 
-/// A value as a time. Without an offset, it is in the session's zone.
-pub(crate) fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
-    let zone = variables::time_zone(&view.session);
-    // MySQL's conversion ignores trailing text, such as an offset, and would select another sample.
-    if let Some(text) = value.to_text().filter(|_| value.is_textual()) {
-        return timestamp(&text, zone).map(Point::Time);
-    }
-    let zone = Zone::parse(zone);
-    let utc = value.to_datetime().and_then(|(local, _)| zone?.utc(local));
-    utc.map(|utc| Point::Time(utc.and_utc().timestamp_micros())).ok_or_else(|| {
-        Error::Invalid(format!(
-            "{} is not a valid time; use '2026-01-31 03:12:00' or an expression such as NOW() - INTERVAL 10 MINUTE",
-            shown(value)
-        ))
-    })
-}
-
-/// A value as a sample ID or revision.
-pub(crate) fn number(value: &Value<'_>, what: &str) -> Result<u64, Error> {
-    let number = value.to_text().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| {
-        Error::Invalid(format!("{} is not a valid {what}; see information_schema.history_samples", shown(value)))
-    })
-}
-
-fn shown(value: &Value<'_>) -> String {
-    const CHARS_MAX: usize = 64;
-    value.to_text().map_or_else(|| "NULL".to_owned(), |text| format!("'{text:.CHARS_MAX$}'"))
-}
-
-/// A number is a sample ID, also if a driver binds it as a string. Anything else is a time.
-fn point(view: &View, value: &Value<'_>) -> Result<Point, Error> {
-    match value.to_text().is_some_and(|text| text.parse::<f64>().is_ok()) {
-        true => number(value, "sample ID").map(Point::Sample),
-        false => time(view, value),
-    }
-}
-
 /// The columns of a sampled table, split by the reader's privileges.
 pub(super) struct Columns {
     pub(super) table: TableName,
@@ -81,17 +50,42 @@ pub(super) struct Columns {
     denied: Denied,
 }
 
+/// The sampled table that a user names, and the error for its hidden columns.
+fn resolve(view: &View, typed: &str) -> Result<(TableName, Denied), Error> {
+    let granted_as = cluster_table(typed).unwrap_or(typed);
+    let denied = view.rights().unseen(granted_as, typed);
+    if !table::is_visible(view, granted_as) {
+        return Err(denied.into());
+    }
+    Ok((table::sampled_name(view, granted_as).ok_or_else(|| unknown_table(view, typed))?, denied))
+}
+
 impl Columns {
-    fn of(view: &View, typed: &str) -> Result<Self, Error> {
-        let granted_as = cluster_table(typed).unwrap_or(typed);
-        let denied = view.rights().unseen(granted_as, typed);
-        if !table::is_visible(view, granted_as) {
-            return Err(denied.into());
-        }
-        let table = table::sampled_name(view, granted_as).ok_or_else(|| unknown_table(view, typed))?;
+    fn of(view: &View, table: TableName, denied: Denied, ids: &Ids) -> Self {
         let is_visible = |column: &Stored| view.rights().sees(table.as_str(), &column.name);
-        let (visible, hidden) = table::stored_columns(view, &table).into_iter().partition(is_visible);
-        Ok(Self { table, visible, hidden, denied })
+        let (visible, hidden) = table::stored_columns(view, &table, ids).into_iter().partition(is_visible);
+        Self { table, visible, hidden, denied }
+    }
+
+    /// The columns for a reader with all privileges.
+    pub(super) fn all(history: &History, table: &TableName, ids: &Ids) -> Self {
+        let visible = types::columns(history, table, ids);
+        Self { table: table.clone(), visible, hidden: Vec::new(), denied: Denied(String::new()) }
+    }
+
+    pub(super) fn are_all_visible(&self) -> bool {
+        self.hidden.is_empty()
+    }
+
+    /// The built-in counters, or those of a key list and a counter list. A bad value does not disqualify a counter.
+    fn counters(&mut self, lists: Option<(String, String)>) -> Result<Counters, Error> {
+        let Some((key, counters)) = lists else {
+            let counters = self.visible.iter_mut().filter(|column| is_counter(self.table.as_str(), &column.name));
+            counters.for_each(Stored::read_as_number);
+            return Counters::built_in(self);
+        };
+        self.list(&counters)?.into_iter().for_each(|position| self.visible[position].read_as_number());
+        Counters::named(self, &key, &counters)
     }
 
     pub(super) fn position(&self, name: &str) -> Option<usize> {
@@ -145,20 +139,30 @@ pub(crate) fn call(view: &View, function: &str, arguments: &[Value<'_>]) -> Resu
         Value::Bytes(bytes) => Ok(String::from_utf8_lossy(bytes).to_lowercase()),
         _ => Err(usage(function)),
     };
-    let columns = Columns::of(view, &text(0)?)?;
-    let (from, to) = (point(view, &arguments[1])?, point(view, &arguments[2])?);
-    let history = view.state.history();
-    let samples = match function {
-        "diff" => vec![samples::at(history, from)?, samples::at(history, to)?],
-        _ => samples::between(history, from, to)?,
-    };
-    if samples.first().map(|first| first.id) > samples.last().map(|last| last.id) {
-        return Err(samples::reversed());
-    }
-    let samples = comparable(history, &columns.table, samples, function != "readings")?;
+    let (table, denied) = resolve(view, &text(0)?)?;
+    let (from, to) = (time::point(view, &arguments[1])?, time::point(view, &arguments[2])?);
+    let samples = select_samples(view, function, &table, from, to)?;
+    let ids = samples.first().zip(samples.last()).map_or(ALL_IDS, |(first, last)| first.id..=last.id);
+    let mut columns = Columns::of(view, table, denied, &ids);
+    let lists = |first: usize| (arguments.len() > first).then(|| Ok::<_, Error>((text(first)?, text(first + 1)?)));
+    let mut summing = None;
     let (function, origins) = match function {
-        "deltas" if arguments.len() == 3 => deltas(&columns, Counters::built_in(&columns)?),
-        "deltas" => deltas(&columns, Counters::named(&columns, &text(3)?, &text(4)?)?),
+        "deltas" => {
+            let counters = columns.counters(lists(3).transpose()?)?;
+            deltas(&columns, counters)
+        }
+        "totals" | "rates" | "node_totals" if table::is_nodes(&columns.table) => {
+            return Err(Error::Invalid(format!("{function}() reads only pushed tables; use deltas() for nodes")));
+        }
+        "totals" | "rates" | "node_totals" => {
+            let is_dense = function != "totals";
+            let step =
+                arguments.get(3).map_or(Ok(if is_dense { Step::Samples(1) } else { Step::Whole }), Step::parse)?;
+            let grain = if function == "node_totals" { Grain::Node } else { Grain::Key };
+            summing = Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, is_dense)?, is_dense }));
+            let counter = if function == "rates" { Origin::Rate } else { Origin::Increase };
+            totals(columns.counters(lists(4).transpose()?)?, grain, counter)
+        }
         "diff" if arguments.len() == 4 => diff(&columns, Some(columns.list(&text(3)?)?)),
         // Without access to the whole key, rows can still be compared on the visible columns.
         "diff" => diff(&columns, keys::of(columns.table.as_str()).and_then(|key| columns.existing(key).ok())),
@@ -172,7 +176,51 @@ pub(crate) fn call(view: &View, function: &str, arguments: &[Value<'_>]) -> Resu
             (Function::Readings, Origin::PROVENANCE.into_iter().chain(more).collect())
         }
     };
-    Ok(HistoryTable { samples: Some(samples), ..HistoryTable::new(columns.table, columns.visible, function, origins) })
+    let table = HistoryTable::new(columns.table, columns.visible, function, origins);
+    Ok(HistoryTable { samples: Some(samples), summing, ..table })
+}
+
+fn select_samples(
+    view: &View,
+    function: &str,
+    table: &TableName,
+    from: samples::Point,
+    to: samples::Point,
+) -> Result<Vec<Sample>, Error> {
+    let history = view.state.history();
+    let samples = match function {
+        "diff" => match (samples::at(history, from)?, samples::at(history, to)?) {
+            (first, last) if first.id > last.id => return Err(samples::reversed()),
+            (first, last) => Ok(vec![first, last]),
+        },
+        _ => samples::between(history, from, to)?,
+    };
+    let is_absent = samples.as_ref().is_ok_and(|all| !all.iter().any(|sample| is_stored(history, table, sample)));
+    let samples = match is_absent {
+        true => Err(format!("no sample in this range has table {table}; see information_schema.history_tables")),
+        false => samples.and_then(|samples| comparable(history, table, samples, function != "readings")),
+    };
+    // For a rule, no rows would mean that all is well.
+    let is_rule = view.reader.now_us.is_some();
+    match samples {
+        Ok(samples) => Ok(samples),
+        Err(why) if is_absent && (is_rule || function == "diff") => Err(Error::Unknown(Named::Table, why)),
+        Err(why) if is_rule => Err(Error::Invalid(why)),
+        Err(why) => {
+            warnings::add(why);
+            Ok(Vec::new())
+        }
+    }
+}
+
+fn totals(counters: Counters, grain: Grain, counter: fn(usize) -> Origin) -> (Function, Vec<Origin>) {
+    let mut origins = vec![Origin::Bucket, Origin::NodeType, Origin::NodeId];
+    origins.extend(counters.labels_of(grain).iter().copied().map(Origin::Stored));
+    origins.extend((0..counters.counters.len()).map(counter));
+    origins.extend([Origin::PeakRate, Origin::PeakAverage, Origin::IsLowerBound, Origin::Covered]);
+    origins.extend([Origin::PreviousSampleId, Origin::SampleId, Origin::SampledAt]);
+    origins.extend([Origin::FirstSampleId, Origin::LastSampleId]);
+    (Function::Deltas(Arc::new(counters)), origins)
 }
 
 fn deltas(columns: &Columns, counters: Counters) -> (Function, Vec<Origin>) {
@@ -182,7 +230,7 @@ fn deltas(columns: &Columns, counters: Counters) -> (Function, Vec<Origin>) {
     }
     origins.extend([Origin::SampleId, Origin::SampledAt, Origin::PreviousSampleId, Origin::Interval]);
     origins.extend([Origin::DeltaKind, Origin::IsLowerBound]);
-    (Function::Deltas(Box::new(counters)), origins)
+    (Function::Deltas(Arc::new(counters)), origins)
 }
 
 fn diff(columns: &Columns, key: Option<Vec<usize>>) -> (Function, Vec<Origin>) {
@@ -211,27 +259,22 @@ pub(super) fn warn_of_absence(history: &History, table: &TableName, samples: &[S
 }
 
 /// Drops the samples in which the table's contents are unknown. A table that did not exist counts as empty.
-fn comparable(
-    history: &History,
-    table: &TableName,
-    mut samples: Vec<Sample>,
-    compares: bool,
-) -> Result<Vec<Sample>, Error> {
-    if !samples.iter().any(|sample| is_stored(history, table, sample)) {
-        let why = format!("no sample in this range has table {table}; see information_schema.history_tables");
-        return Err(Error::Unknown(Named::Table, why));
-    }
-    warn_of_absence(history, table, &samples);
+pub(super) fn retain_known(history: &History, table: &TableName, samples: &mut Vec<Sample>) {
     let is_excluded = history.policy().excluded_tables.iter().any(|excluded| excluded == table.as_str());
     let purged_through = history.purged_through(table).unwrap_or(0);
     samples.retain(|sample| is_stored(history, table, sample) || (!is_excluded && sample.id > purged_through));
+}
+
+fn comparable(history: &History, table: &TableName, mut samples: Vec<Sample>, compares: bool) -> Selected {
+    warn_of_absence(history, table, &samples);
+    retain_known(history, table, &mut samples);
     samples.dedup_by_key(|sample| sample.id);
     match samples.as_slice() {
-        [only] if compares => Err(Error::Invalid(format!(
+        [only] if compares => Err(format!(
             "the range has table {table} only in {}, but a comparison needs two samples; widen the range or run \
              CREATE SAMPLE",
             samples::describe(only)
-        ))),
+        )),
         _ => Ok(samples),
     }
 }

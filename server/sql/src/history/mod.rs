@@ -1,8 +1,9 @@
 //! Queries over past samples: `AS OF`, the tables of schema `history`, and the table functions.
 //!
 //! All of them are a [`HistoryTable`], which defines its columns from the replicated sample index and the reader's
-//! current privileges. Planning therefore needs no file access. At execution, `scan` prunes samples and nodes and reads
-//! one node's block at a time into a `timeline`, from which `changes` and `deltas` derive their rows.
+//! current privileges. Planning therefore needs no file access. At execution, `scan` prunes samples and nodes, and
+//! `versions` reads one node's block at a time into a `timeline`, from which `changes` and `deltas` derive their rows.
+//! `increases` stores the results of `deltas`, and answers the counter functions from them.
 
 pub(crate) mod as_of;
 mod changes;
@@ -11,6 +12,7 @@ mod counters;
 mod deltas;
 mod files;
 pub(crate) mod functions;
+pub(crate) mod increases;
 mod keys;
 mod output;
 mod pruning;
@@ -18,7 +20,10 @@ mod resets;
 pub(crate) mod samples;
 pub(crate) mod scan;
 mod table;
+pub(crate) mod time;
 mod timeline;
+mod types;
+mod versions;
 
 use std::sync::Arc;
 
@@ -29,19 +34,22 @@ use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::table::HistoryTable;
 use crate::Error;
+use crate::tables::past::{Call, TableAsOf};
 
 /// Fails if the cluster's feature level has no history.
 pub(crate) fn check_level(state: &State) -> Result<(), Error> {
     state.level().require(FeatureLevel::V2, FEATURE).map_err(|invalid| Error::Invalid(invalid.to_string()))
 }
 
-/// The past data that one statement reads.
+/// The past data that one statement or view definition reads.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
-    /// The sample of its `AS OF` clause.
+    /// Its table function calls.
+    pub(crate) calls: Vec<Call>,
+    /// Its tables that have an `AS OF` clause.
+    pub(crate) tables: Vec<TableAsOf>,
+    /// The sample that the state was loaded from.
     pub(crate) as_of: Option<Sample>,
-    /// Its table function calls, under generated names in schema `history`.
-    pub(crate) calls: Vec<(String, Arc<HistoryTable>)>,
     /// Accounts for the state at `as_of` until the statement ends.
-    pub(crate) _memory: Option<MemoryReservation>,
+    pub(crate) memory: Option<Arc<MemoryReservation>>,
 }

@@ -83,7 +83,7 @@ fn value<'a>(timeline: &'a Timeline, event: &Event, origin: Origin) -> ValueRef<
         Origin::Interval => timeline.interval_s(event.step).map(ValueRef::Float64),
         Origin::ChangeType | Origin::DeltaKind => Some(ValueRef::Text(event.kind)),
         Origin::IsLowerBound => Some(ValueRef::Bool(event.is_lower_bound)),
-        Origin::Stored(_) | Origin::Old(_) | Origin::New(_) | Origin::Increase(_) => None,
+        _ => None,
     };
     value.unwrap_or(ValueRef::Null)
 }

@@ -137,13 +137,23 @@ impl Pruning {
         Ok(nodes.into_iter().zip(matches).filter_map(|(node, matches)| matches.then_some(node)).collect())
     }
 
+    /// Tests rows, given their stored columns.
+    pub(super) fn match_rows(
+        &self,
+        rows: usize,
+        stored: impl Fn(usize) -> Option<ArrayRef>,
+    ) -> Result<Vec<bool>, Error> {
+        self.evaluate(
+            &self.rows,
+            rows,
+            |origin| if let Origin::Stored(column) = origin { stored(column) } else { None },
+        )
+    }
+
     /// Hides the row versions that do not match, before they are repeated for each sample.
     pub(super) fn filter_rows(&self, timeline: &mut Timeline) -> Result<(), Error> {
         if self.rows.is_some() {
-            let keep = self.evaluate(&self.rows, timeline.rows(), |origin| match origin {
-                Origin::Stored(column) => timeline.columns[column].clone(),
-                _ => None,
-            })?;
+            let keep = self.match_rows(timeline.rows(), |column| timeline.columns[column].clone())?;
             timeline.retain(&keep);
         }
         Ok(())

@@ -3,28 +3,33 @@
 //! A counter that was reset can overtake its old value between two samples, so a decrease alone is not enough.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
-use unum_history::{NodeHistory, Reading, ScanRequest, Store};
+use unum_catalog::State;
+use unum_catalog::history::{BLOCK_SAMPLES, History, Sample};
+use unum_history::{NodeHistory, Reading, ScanRequest, Store, scan_state};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
 
 use super::files;
 use super::functions::is_stored;
 use crate::Error;
-use crate::exec::shared_memory::Account;
-use crate::tables::view::View;
 
 /// Uptimes are whole seconds, and are read shortly before the reading's time.
 const UPTIME_ERROR_S: f64 = 2.0;
+
+/// A table that is collected less often than `status` shows a reset later. This many samples before an interval count.
+const LOOKBACK_SAMPLES: u64 = BLOCK_SAMPLES;
+
+/// Redis does not record `CONFIG RESETSTAT`, but nothing else decreases these counters.
+const REDIS_TOTALS: [&str; 3] = ["total_commands_processed", "total_connections_received", "total_net_output_bytes"];
 
 /// What happened to a server's counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
     /// MySQL or Redis restarted, which resets all counters. PostgreSQL keeps them and reports no uptime.
     Restart,
-    /// `pg_stat_statements` was reset.
+    /// `pg_stat_statements` or Redis's command statistics were reset.
     StatementsReset,
-    /// Some other PostgreSQL statistics were reset.
+    /// Some other statistics were reset.
     PartialReset,
 }
 
@@ -34,18 +39,29 @@ pub(super) struct Reset {
     /// Its estimated time, by the node's clock.
     pub(super) at_us: i64,
     pub(super) cause: Cause,
+    /// The IDs of the two samples whose comparison revealed it.
+    samples: (u64, u64),
+}
+
+impl Reset {
+    /// Whether an interval may use it. The limits make an increase independent of the range that is read with it.
+    pub(super) fn is_known_between(&self, start: &Sample, end: &Sample) -> bool {
+        self.samples.0 + LOOKBACK_SAMPLES >= start.id && self.samples.1 <= end.id
+    }
 }
 
 /// The status variables of one reading that reveal a reset.
+#[derive(Debug)]
 struct Markers {
     reading: Reading,
     uptime_s: Option<f64>,
     statements_reset: Option<String>,
     other_resets: Vec<(String, String)>,
+    redis_totals: [Option<u64>; REDIS_TOTALS.len()],
 }
 
 fn is_marker(name: &str) -> bool {
-    matches!(name, "Uptime" | "uptime_in_seconds") || name.ends_with(".stats_reset")
+    matches!(name, "Uptime" | "uptime_in_seconds") || name.ends_with(".stats_reset") || REDIS_TOTALS.contains(&name)
 }
 
 fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
@@ -58,12 +74,21 @@ fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
     };
     let versions: Vec<_> = item.versions.iter().enumerate().filter_map(marker).collect();
     item.readings.iter().map(move |&reading| {
-        let mut markers = Markers { reading, uptime_s: None, statements_reset: None, other_resets: Vec::new() };
+        let mut markers = Markers {
+            reading,
+            uptime_s: None,
+            statements_reset: None,
+            other_resets: Vec::new(),
+            redis_totals: Default::default(),
+        };
         for &(_, name, value) in versions.iter().filter(|(samples, ..)| samples.contains(&reading.sample)) {
             match name {
                 "Uptime" | "uptime_in_seconds" => markers.uptime_s = value.parse().ok(),
                 "statements.stats_reset" => markers.statements_reset = Some(value.to_owned()),
-                _ => markers.other_resets.push((name.to_owned(), value.to_owned())),
+                _ => match REDIS_TOTALS.iter().position(|total| *total == name) {
+                    Some(position) => markers.redis_totals[position] = value.parse().ok(),
+                    None => markers.other_resets.push((name.to_owned(), value.to_owned())),
+                },
             }
         }
         markers.other_resets.sort_unstable();
@@ -74,54 +99,92 @@ fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
 impl Markers {
     fn resets_since(&self, before: &Self) -> impl Iterator<Item = Reset> + use<> {
         let (start, end) = (before.reading.came, self.reading.came);
+        let samples = (before.reading.sample, self.reading.sample);
         let restart = before.uptime_s.zip(self.uptime_s).and_then(|(uptime_before_s, uptime_s)| {
             // A jump of one clock is not a restart.
             let by_node = end.collected_at_us.saturating_sub(start.collected_at_us);
             let elapsed_s = by_node.min(end.received_at_us.saturating_sub(start.received_at_us)) as f64 / 1e6;
             let started_at_us = end.collected_at_us.saturating_sub((uptime_s * 1e6) as i64);
             let at_us = started_at_us.max(start.collected_at_us.saturating_add(1));
-            (uptime_s + UPTIME_ERROR_S < elapsed_s.max(uptime_before_s))
-                .then_some(Reset { at_us, cause: Cause::Restart })
+            (uptime_s + UPTIME_ERROR_S < elapsed_s.max(uptime_before_s)).then_some(Reset {
+                at_us,
+                cause: Cause::Restart,
+                samples,
+            })
         });
         // The reset times themselves are by the server's clock.
         let at_us = start.collected_at_us.midpoint(end.collected_at_us);
         let times = before.statements_reset.as_ref().zip(self.statements_reset.as_ref());
-        let statements = times.filter(|(old, new)| old != new).map(|_| Reset { at_us, cause: Cause::StatementsReset });
-        let others = (before.other_resets != self.other_resets).then_some(Reset { at_us, cause: Cause::PartialReset });
+        let mut totals = before.redis_totals.iter().zip(&self.redis_totals);
+        let is_redis_reset = restart.is_none() && totals.any(|(old, new)| new.is_some() && new < old);
+        let reset = |cause, happened: bool| (happened || is_redis_reset).then_some(Reset { at_us, cause, samples });
+        let statements = reset(Cause::StatementsReset, times.is_some_and(|(old, new)| old != new));
+        let others = reset(Cause::PartialReset, before.other_resets != self.other_resets);
         [restart, statements, others].into_iter().flatten()
     }
 }
 
-/// The resets of the nodes that `request` reads, within its samples.
-pub(super) async fn find(
-    view: &View,
-    store: &Store,
-    account: &Arc<Account>,
-    request: &ScanRequest,
-) -> Result<HashMap<NodeKey, Vec<Reset>>, Error> {
-    let history = view.state.history();
-    let mut resets: HashMap<NodeKey, Vec<Reset>> = HashMap::new();
-    let Ok(status) = "status".parse::<TableName>() else { return Ok(resets) };
-    let has_status = |id: u64| history.sample(id).is_some_and(|sample| is_stored(history, &status, sample));
-    let samples: Vec<_> = request.samples.iter().copied().filter(|sample| has_status(sample.id)).collect();
-    if samples.is_empty() {
-        return Ok(resets);
+/// The resets of some nodes, and each node's latest markers.
+#[derive(Debug, Default)]
+pub(super) struct Resets(HashMap<NodeKey, (Markers, Vec<Reset>)>);
+
+fn status_table() -> TableName {
+    "status".parse().expect("the name is valid")
+}
+
+fn marker_columns() -> Vec<String> {
+    vec!["name".to_owned(), "value".to_owned()]
+}
+
+impl Resets {
+    /// The resets for the nodes and intervals that `request` reads. Blocks.
+    pub(super) fn read(store: &Store, history: &History, request: &ScanRequest) -> Result<Self, Error> {
+        let (mut resets, table) = (Self::default(), status_table());
+        let Some((first, last)) = request.samples.first().zip(request.samples.last()) else { return Ok(resets) };
+        let samples = history.samples_in(first.id.saturating_sub(LOOKBACK_SAMPLES)..=last.id).filter(|sample| {
+            !sample.is_lost
+                && is_stored(history, &table, sample)
+                && (sample.id >= first.id || store.has((*sample).into()))
+        });
+        let samples = files::references(samples);
+        for item in store.scan(ScanRequest { table, samples, columns: marker_columns(), ..request.clone() })? {
+            resets.add(&item?);
+        }
+        Ok(resets)
     }
-    let mut markers_request = ScanRequest::new(status, samples);
-    markers_request.columns = vec!["name".to_owned(), "value".to_owned()];
-    markers_request.nodes.clone_from(&request.nodes);
-    markers_request.node_bytes_max = request.node_bytes_max;
-    markers_request.budget.clone_from(&request.budget);
-    let mut scan = Some(store.scan(markers_request)?);
-    let mut latest: HashMap<NodeKey, Markers> = HashMap::new();
-    while let Some(item) = files::next(account, &mut scan).await? {
-        let mut before = latest.remove(&item.node);
-        for now in markers(&item) {
-            let found = before.iter().flat_map(|before| now.resets_since(before));
-            resets.entry(item.node.clone()).or_default().extend(found);
+
+    /// The resets of all nodes up to a sample, to continue with [`Self::add_state`]. Blocks.
+    pub(super) fn through(store: &Store, history: &History, sample: &Sample) -> Result<Self, Error> {
+        Self::read(store, history, &ScanRequest::new(status_table(), vec![sample.into()]))
+    }
+
+    /// Adds the next sample, and forgets what no later interval may use.
+    pub(super) fn add_state(&mut self, state: &State, sample: &Sample) -> Result<(), Error> {
+        let is_recent = |id: u64| id + LOOKBACK_SAMPLES + 1 >= sample.id;
+        self.0.retain(|_, (markers, resets)| {
+            resets.retain(|reset| is_recent(reset.samples.0));
+            is_recent(markers.reading.sample)
+        });
+        let name = status_table();
+        if let Some(table) = state.tables.get(&name).filter(|_| is_stored(state.history(), &name, sample)) {
+            for item in scan_state(state, table, sample.id, &marker_columns()) {
+                self.add(&item?);
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, item: &NodeHistory) {
+        let (mut before, resets) = self.0.remove(&item.node).unzip();
+        let mut resets = resets.unwrap_or_default();
+        for now in markers(item) {
+            resets.extend(before.iter().flat_map(|before| now.resets_since(before)));
             before = Some(now);
         }
-        latest.extend(before.map(|markers| (item.node.clone(), markers)));
+        self.0.extend(before.map(|markers| (item.node.clone(), (markers, resets))));
     }
-    Ok(resets)
+
+    pub(super) fn of(&self, node: &NodeKey) -> Vec<Reset> {
+        self.0.get(node).map(|(_, resets)| resets.clone()).unwrap_or_default()
+    }
 }

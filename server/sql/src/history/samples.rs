@@ -107,6 +107,10 @@ pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
 
 /// The error for a point without a sample. `is_after` finds the samples around it.
 fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> bool) -> Error {
+    Error::Invalid(with_nearest(history, &cause, is_after))
+}
+
+fn with_nearest(history: &History, cause: &str, is_after: impl Fn(&Sample) -> bool) -> String {
     let before = readable(history).rfind(|sample| !is_after(sample));
     let after = readable(history).find(|sample| is_after(sample));
     let remedy = match (before, after) {
@@ -115,7 +119,7 @@ fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> boo
         (None, Some(after)) => format!("the oldest is {}", describe(after)),
         (None, None) => "the cluster has no samples; run CREATE SAMPLE".to_owned(),
     };
-    Error::Invalid(format!("{cause}; {remedy}"))
+    format!("{cause}; {remedy}")
 }
 
 /// The sample that stands for a point.
@@ -153,32 +157,37 @@ pub(super) fn reversed() -> Error {
     Error::Invalid("the range ends before it starts; pass the earlier point first".into())
 }
 
+/// The samples of a range, or the reason why it has none to read.
+pub(super) type Selected = Result<Vec<Sample>, String>;
+
 /// The readable samples of a range. A time without a sample moves inward, with a warning.
-pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Vec<Sample>, Error> {
+pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Selected, Error> {
     if matches!((from, to), (Point::Time(from_us), Point::Time(to_us)) if from_us > to_us) {
         return Err(reversed());
     }
     let mut moved = Vec::new();
     let mut bound = |point: Point, is_start: bool| match (at(history, point), point) {
-        (Err(error), Point::Time(at_us)) => {
+        (Err(_), Point::Time(at_us)) => {
             let (nearest, verb) = match is_start {
                 true => (readable(history).find(|sample| sample.at_us > at_us), "starts"),
                 false => (readable(history).rfind(|sample| sample.at_us <= at_us), "ends"),
             };
-            let nearest = nearest.ok_or(error)?;
+            let Some(nearest) = nearest else { return Ok(None) };
             moved.push(format!("there is no sample at {}, so the range {verb} at {}", time(at_us), describe(nearest)));
-            Ok(*nearest)
+            Ok(Some(*nearest))
         }
-        (found, _) => found,
+        (found, _) => found.map(Some),
     };
-    let (first, last) = (bound(from, true)?, bound(to, false)?);
-    if first.id > last.id && moved.is_empty() {
-        return Err(reversed());
-    } else if first.id > last.id {
-        return Err(no_sample(history, "the range has no samples".to_owned(), |sample| sample.id > last.id));
-    }
+    let (first, last) = match (bound(from, true)?, bound(to, false)?) {
+        (Some(first), Some(last)) if first.id <= last.id => (first, last),
+        (Some(_), Some(_)) if moved.is_empty() => return Err(reversed()),
+        (_, last) => {
+            let is_after = |sample: &Sample| last.is_none_or(|last| sample.id > last.id);
+            return Ok(Err(with_nearest(history, "the range has no samples", is_after)));
+        }
+    };
     moved.into_iter().for_each(warnings::add);
     let is_inside = |id: Option<u64>| id.is_some_and(|id| (first.id..=last.id).contains(&id));
     warn_of_gaps(gaps(history).into_iter().filter(|gap| is_inside(gap.previous) && is_inside(gap.next)));
-    Ok(history.samples_in(first.id..=last.id).filter(|sample| !sample.is_lost).copied().collect())
+    Ok(Ok(history.samples_in(first.id..=last.id).filter(|sample| !sample.is_lost).copied().collect()))
 }

@@ -10,17 +10,11 @@ use unum_proto::model::{CONFIG_TABLE, DataType, NodeKey, TableName};
 
 use super::column::ColumnType;
 use super::counters::Counters;
+use super::increases::totals::Summing;
+use super::types::{self, ALL_IDS, Ids, Stored};
 use crate::syntax::names::cluster_table;
 use crate::tables::unum::nodes;
 use crate::tables::view::View;
-
-/// A column of the sampled table.
-#[derive(Debug, Clone)]
-pub(super) struct Stored {
-    pub(super) name: String,
-    pub(super) column_type: ColumnType,
-    pub(super) comment: String,
-}
 
 /// Where the values of a result column come from. Numbers are positions in [`HistoryTable::stored`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +25,8 @@ pub(super) enum Origin {
     New(usize),
     /// A position in [`Counters::counters`].
     Increase(usize),
+    /// The same per second.
+    Rate(usize),
     NodeType,
     NodeId,
     Status,
@@ -45,6 +41,12 @@ pub(super) enum Origin {
     ChangeType,
     DeltaKind,
     IsLowerBound,
+    Bucket,
+    Covered,
+    FirstSampleId,
+    LastSampleId,
+    PeakRate,
+    PeakAverage,
 }
 
 impl Origin {
@@ -56,7 +58,7 @@ impl Origin {
     fn definition(self) -> Option<(&'static str, DataType, &'static str)> {
         use DataType::{Bool, Float64, Text, Timestamp, UInt64};
         Some(match self {
-            Self::Stored(_) | Self::Old(_) | Self::New(_) | Self::Increase(_) => return None,
+            Self::Stored(_) | Self::Old(_) | Self::New(_) | Self::Increase(_) | Self::Rate(_) => return None,
             Self::NodeType => ("node_type", Text, "Type of the node that pushed the row"),
             Self::NodeId => ("node_id", Text, "ID of the node that pushed the row"),
             Self::Status => ("status", Text, "Status of the node at the sample: up, stale or down"),
@@ -71,6 +73,12 @@ impl Origin {
             Self::ChangeType => ("change_type", Text, "Type of change: added, removed or changed"),
             Self::DeltaKind => ("delta_kind", Text, "How the increase was determined"),
             Self::IsLowerBound => ("is_lower_bound", Bool, "Whether the true increase may be larger"),
+            Self::Bucket => ("bucket", Timestamp, "Start of the bucket (leader clock)"),
+            Self::Covered => ("interval_s", Float64, "Seconds that the node's readings cover in the bucket"),
+            Self::FirstSampleId => ("first_sample_id", UInt64, "First sample of the bucket with an increase"),
+            Self::LastSampleId => ("last_sample_id", UInt64, "Last sample of the bucket with an increase"),
+            Self::PeakRate => ("peak_rate", Float64, "Highest increase per second of the main counter in one interval"),
+            Self::PeakAverage => ("peak_average", Float64, "Highest time per event in one interval"),
         })
     }
 }
@@ -85,7 +93,7 @@ pub(super) enum Function {
     Changes {
         key: Option<Vec<usize>>,
     },
-    Deltas(Box<Counters>),
+    Deltas(Arc<Counters>),
 }
 
 /// A table whose rows come from samples.
@@ -95,6 +103,8 @@ pub(crate) struct HistoryTable {
     pub(super) name: TableName,
     pub(super) stored: Vec<Stored>,
     pub(super) function: Function,
+    /// How the increases of `Function::Deltas` are summed, if they are.
+    pub(super) summing: Option<Arc<Summing>>,
     /// The origin and type of each column of `schema`.
     pub(super) columns: Vec<(Origin, ColumnType)>,
     pub(crate) schema: SchemaRef,
@@ -130,34 +140,22 @@ pub(super) fn is_visible(view: &View, name: &str) -> bool {
     }
 }
 
-/// All columns that the table has in any retained sample, in the order in which they appeared.
-pub(super) fn stored_columns(view: &View, name: &TableName) -> Vec<Stored> {
+/// The table's columns with their descriptions, typed for the samples `ids`.
+pub(super) fn stored_columns(view: &View, name: &TableName, ids: &Ids) -> Vec<Stored> {
     if is_nodes(name) {
-        let column = |&(name, data_type, comment): &(&str, DataType, &str)| Stored {
-            name: name.to_owned(),
-            column_type: ColumnType::Plain(data_type),
-            comment: comment.to_owned(),
-        };
-        return nodes::TABLE.columns.iter().map(column).collect();
+        return nodes::TABLE
+            .columns
+            .iter()
+            .map(|(name, data_type, comment)| Stored::new(name, *data_type, comment))
+            .collect();
     }
-    // A column has no type as long as it has held only NULL.
-    let mut columns: Vec<(Stored, bool)> = Vec::new();
-    for version in view.state.history().versions(name) {
-        for (column, facts) in version.schema.columns_and_facts() {
-            let column_type = ColumnType::Plain(column.data_type);
-            match columns.iter_mut().find(|(known, _)| known.name == column.name.as_str()) {
-                Some((known, has_type)) if !*has_type => (known.column_type, *has_type) = (column_type, facts.has_type),
-                Some((known, _)) if facts.has_type => known.column_type = known.column_type.merged(column_type),
-                Some(_) => {}
-                None => {
-                    let comment = view.live.built_in_comment(name.as_str(), column.name.as_str());
-                    let comment = comment.unwrap_or(&column.comment).to_owned();
-                    columns.push((Stored { name: column.name.to_string(), column_type, comment }, facts.has_type));
-                }
-            }
+    let mut columns = types::columns(view.state.history(), name, ids);
+    for column in &mut columns {
+        if let Some(comment) = view.live.built_in_comment(name.as_str(), &column.name) {
+            column.comment = comment.to_owned();
         }
     }
-    columns.into_iter().map(|(column, _)| column).collect()
+    columns
 }
 
 /// The stored columns in their order, then those of `provenance` that they do not replace.
@@ -178,7 +176,9 @@ impl HistoryTable {
                 (Origin::Stored(position), _) => ("", &stored[position]),
                 (Origin::Old(position), _) => ("old_", &stored[position]),
                 (Origin::New(position), _) => ("new_", &stored[position]),
-                (Origin::Increase(counter), Function::Deltas(counters)) => ("", &stored[counters.counters[counter]]),
+                (Origin::Increase(counter) | Origin::Rate(counter), Function::Deltas(counters)) => {
+                    ("", &stored[counters.counters[counter]])
+                }
                 _ => {
                     let (name, data_type, comment) = origin.definition().expect("only deltas() has increases");
                     fields.push(ColumnType::Plain(data_type).field(name, comment));
@@ -192,18 +192,21 @@ impl HistoryTable {
                     name.push('_');
                 }
             }
-            fields.push(column.column_type.field(&name, &column.comment));
-            columns.push((origin, column.column_type));
+            let is_rate = matches!(origin, Origin::Rate(_));
+            let column_type = if is_rate { ColumnType::Plain(DataType::Float64) } else { column.column_type };
+            fields.push(column_type.field(&name, &column.comment));
+            columns.push((origin, column_type));
             taken.push(name);
         }
         let schema = Arc::new(Schema::new(fields));
-        Self { name, stored, function, columns, schema, visible: None, samples: None, node: None }
+        Self { name, stored, function, summing: None, columns, schema, visible: None, samples: None, node: None }
     }
 
     /// `history.t`, if it exists and the reader may see it.
     pub(crate) fn named(view: &View, name: &str) -> Option<Self> {
         let name = sampled_name(view, name).filter(|name| is_visible(view, name.as_str()))?;
-        let stored = stored_columns(view, &name);
+        let mut stored = stored_columns(view, &name, &ALL_IDS);
+        stored.iter_mut().filter(|column| column.was_temporarily_text()).for_each(Stored::read_as_number);
         let mut origins = with_provenance(&stored, if is_nodes(&name) { &[] } else { &Origin::PROVENANCE });
         origins.extend([Origin::SampleId, Origin::SampledAt]);
         let mut table = Self::new(name, stored, Function::Rows, origins);
@@ -242,11 +245,7 @@ impl HistoryTable {
 
     /// `cluster_T` at one sample, or `T` if a node is given. `table` has the schema of that sample.
     pub(crate) fn at_sample(table: &Table, sample: Sample, node: Option<NodeKey>) -> Self {
-        let column = |column: &unum_proto::model::Column| Stored {
-            name: column.name.to_string(),
-            column_type: ColumnType::Plain(column.data_type),
-            comment: String::new(),
-        };
+        let column = |column: &unum_proto::model::Column| Stored::new(column.name.as_str(), column.data_type, "");
         let stored: Vec<Stored> = table.schema.columns.iter().map(column).collect();
         let origins = with_provenance(&stored, &Origin::PROVENANCE);
         Self {

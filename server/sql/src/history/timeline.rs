@@ -15,6 +15,9 @@ use unum_proto::model::{CellsWriter, NodeKey, ValueRef};
 use super::column::{self, Values};
 use crate::Error;
 
+/// Bookkeeping per row version, estimated.
+pub(super) const ROW_OVERHEAD_BYTES: usize = 96;
+
 /// The position of a row version in a timeline's columns.
 pub(super) type RowId = u32;
 
@@ -38,9 +41,18 @@ pub(super) struct Carry {
     /// Its position among the samples of the scan.
     pub(super) position: usize,
     reading: Option<Reading>,
-    rows: usize,
+    /// By row: its own provenance.
+    came: Vec<Option<Came>>,
     columns: Vec<Option<ArrayRef>>,
     pub(super) bytes: usize,
+}
+
+impl Carry {
+    /// The rows at the first sample of a scan.
+    pub(super) fn first(reading: Reading, columns: Vec<Option<ArrayRef>>) -> Self {
+        let bytes = columns.iter().flatten().map(column::bytes).sum();
+        Self { position: 0, reading: Some(reading), came: vec![None; reading.rows as usize], columns, bytes }
+    }
 }
 
 /// One node's row versions and the steps in which they exist.
@@ -117,7 +129,7 @@ impl Timeline {
 
     fn start_with(&mut self, carry: &Carry) {
         (self.steps[0].reading, self.is_continued) = (carry.reading, true);
-        (0..carry.rows).for_each(|_| self.add_row(0..1, None));
+        carry.came.iter().for_each(|came| self.add_row(0..1, *came));
     }
 
     fn add_row(&mut self, steps: std::ops::Range<usize>, came: Option<Came>) {
@@ -158,11 +170,16 @@ impl Timeline {
         self.ends[row as usize] >= step
     }
 
+    pub(super) fn last_step(&self, row: RowId) -> usize {
+        self.ends[row as usize]
+    }
+
     /// The row versions that start at a step.
     pub(super) fn starting_at(&self, step: usize) -> &[RowId] {
         &self.starts[step]
     }
 
+    #[inline]
     pub(super) fn value(&self, column: usize, row: RowId) -> ValueRef<'_> {
         self.values[column].get(row as usize)
     }
@@ -189,6 +206,7 @@ impl Timeline {
         let copy = |column: &Option<ArrayRef>| column.as_ref().map(|column| take(column, &rows, None)).transpose();
         let columns = self.columns.iter().map(copy).collect::<Result<Vec<_>, _>>().map_err(arrow_failed)?;
         let bytes = columns.iter().flatten().map(column::bytes).sum();
-        Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, rows: rows.len(), columns, bytes })
+        let came = rows.values().iter().map(|row| self.came[*row as usize]).collect();
+        Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, came, columns, bytes })
     }
 }

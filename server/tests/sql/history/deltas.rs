@@ -105,6 +105,7 @@ async fn the_status_table_reveals_resets_that_the_counters_hide() {
         ("a restart", ["uptime_in_seconds,500", "uptime_in_seconds,40"], "a,25,300,reset,true"),
         ("a restart with a longer uptime", ["Uptime,10", "Uptime,40"], "a,25,300,reset,true"),
         ("a reset", ["statements.stats_reset,monday", "statements.stats_reset,friday"], "a,25,300,reset,true"),
+        ("CONFIG RESETSTAT", ["total_commands_processed,500", "total_commands_processed,40"], "a,25,300,reset,true"),
         ("a reset of other statistics", ["app.stats_reset,monday", "app.stats_reset,friday"], "a,15,200,growth,false"),
     ] {
         let mut replica = Replica::new();
@@ -125,6 +126,7 @@ async fn only_status_counters_have_increases() {
         (["q,,10,counter; Uptime,900,,", "q,,10,counter; Uptime,20,,"], "q,10.0,reset,true"),
         (["q,,10,counter; app.stats_reset,a,,", "q,,15,counter; app.stats_reset,b,,"], "q,5.0,growth,true"),
         (["q,,10,counter", "q,,10,counter; r,,500,counter"], "r,,unknown,true"),
+        (["q,,10,counter", "q,,10,counter; errorstat_OOM.count,,7,counter"], "errorstat_OOM.count,7.0,new,false"),
     ] {
         sampled(STATUS, &readings).check(sql, expected).await;
     }
@@ -170,4 +172,22 @@ async fn an_unchanged_reading_is_no_data_and_a_gap_loses_no_counts() {
                FROM deltas('statements_summary', 1, 5) ORDER BY 1, 2";
     replica.check(sql, "a,2,3,30,120.0,false; a,3,5,5,120.0,false; late,3,5,,,true").await;
     replica.check_warnings(&["(lost)"]);
+}
+
+#[tokio::test]
+async fn prometheus_summaries_and_new_label_values_are_counted() {
+    let sql = "SELECT name, labels, value, delta_kind FROM deltas('metrics', 1, 2) ORDER BY 1, 2";
+    for (readings, expected) in [
+        (
+            [
+                "rpc,0.9,1,summary; rpc_count,,5,summary; rpc_sum,,2,summary",
+                "rpc,0.9,3,summary; rpc_count,,9,summary; rpc_sum,,4.5,summary",
+            ],
+            "rpc_count,,4.0,growth; rpc_sum,,2.5,growth",
+        ),
+        (["req,200,9,counter", "req,200,9,counter; req,500,400,counter"], "req,500,400.0,new"),
+        (["up,,0,gauge", "up,,1,gauge; req,200,9000,counter"], "req,200,,unknown"),
+    ] {
+        sampled("metrics(name text, labels text, value double, type text)", &readings).check(sql, expected).await;
+    }
 }

@@ -4,8 +4,11 @@ mod as_of;
 mod clause;
 mod deltas;
 mod grants;
+mod increases;
 mod memory;
 mod model;
+mod rates;
+mod report;
 mod tables;
 
 use std::sync::Arc;
@@ -17,6 +20,7 @@ use unum_history::{SampleRef, Store, Writer};
 use unum_proto::model::{DataType, FeatureLevel, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{HistoryChange, SampleRange, change, history_change};
+use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files};
 use unum_sql::running::{Running, scope};
 use unum_sql::{Error, Limits};
 
@@ -30,6 +34,7 @@ struct Replica {
     fixture: Fixture,
     store: Store,
     writer: Writer,
+    increases: SampleWriter,
     /// Seconds since [`START_US`].
     now_s: i64,
     /// The warnings of the last query.
@@ -48,7 +53,15 @@ impl Replica {
         let mut fixture = Fixture::of(State::default(), limits);
         fixture.store = Some(store.clone());
         let writer = Writer::new(store.clone());
-        let mut replica = Self { fixture, store, writer, now_s: 0, warnings: Vec::new(), _directory: directory };
+        let mut replica = Self {
+            fixture,
+            store,
+            writer,
+            increases: SampleWriter::default(),
+            now_s: 0,
+            warnings: Vec::new(),
+            _directory: directory,
+        };
         replica.apply(Command::SetLevel { at_us: START_US, level: FeatureLevel::V2 });
         replica
     }
@@ -115,6 +128,32 @@ impl Replica {
             let samples = history.samples_in(samples_of(block_of(sample.id))).filter(|sample| !sample.is_lost);
             self.store.seal(&samples.map(SampleRef::from).collect::<Vec<_>>()).unwrap();
         }
+    }
+
+    /// Stores the increases of the latest sample.
+    fn derive_sample(&mut self) {
+        for file in self.increases.write(&self.store, &self.fixture.state).unwrap() {
+            self.store.add_derived(file).unwrap();
+        }
+    }
+
+    /// Deletes the invalid derived files, and builds the missing ones.
+    fn maintain_derived(&self) {
+        let (store, history) = (&self.store, self.fixture.state.history());
+        store.rescan_derived().unwrap();
+        discard_invalid(store, history);
+        store.delete_discarded();
+        for header in missing_files(store, history, history.latest_id()) {
+            store.add_derived(Merge::start(store, history, &header).unwrap().finish().unwrap()).unwrap();
+        }
+        assert_eq!(missing_files(store, history, history.latest_id()), []);
+    }
+
+    /// Restarts the store with the files of a directory.
+    fn open_store(&mut self, directory: &std::path::Path, key: Option<&unum_history::StoreKey>) {
+        self.store = Store::open(directory, key).unwrap();
+        (self.fixture.store, self.writer) = (Some(self.store.clone()), Writer::new(self.store.clone()));
+        self.increases = SampleWriter::default();
     }
 
     /// Takes a sample that no replica has.

@@ -1,5 +1,6 @@
 //! The tables of schema `history`, the index tables, `diff()`, `changes()` and `readings()`.
 
+use unum_proto::model::Kept;
 use unum_proto::stored::CreateBaseline;
 use unum_proto::stored::history_change::Kind;
 use unum_sql::{Error, Limits};
@@ -82,8 +83,6 @@ async fn gaps_are_listed_and_declared() {
         replica.check_warnings(warnings);
     }
     for (call, expected) in [
-        ("changes('jobs', '2026-01-01 00:08:00', '2026-01-01 00:12:00')", "the range has no samples"),
-        ("changes('jobs', 2, 2)", "a comparison needs two samples"),
         ("changes('jobs', 3, 1)", "ends before it starts"),
         ("diff('jobs', 3, 1)", "ends before it starts"),
         ("diff('jobs', 1, 4)", "is lost"),
@@ -161,4 +160,71 @@ async fn changes_and_readings_follow_each_sample() {
     let two = "SELECT COUNT(*) FROM changes('jobs', ?, ?) UNION ALL SELECT COUNT(*) FROM readings('jobs', '1', 1)";
     let bounds = ["2026-01-01 00:01:00".into(), 3u64.into()];
     assert_eq!(replica.try_query(&format!("{two} ORDER BY 1"), &bounds).await.unwrap(), "1; 3");
+}
+
+#[tokio::test]
+async fn empty_and_short_ranges_return_no_rows_and_a_warning() {
+    let mut replica = three_samples();
+    replica.fixture.change("DROP TABLE cluster_jobs");
+    replica.now_s += 600;
+    replica.sample();
+    replica.sample();
+    for (range, warning) in [
+        ("'2025-01-01', '2025-01-02'", "the range has no samples; the oldest is sample 1"),
+        ("'2027-01-01', '2027-01-02'", "the range has no samples; the latest is sample 5"),
+        ("'2026-01-01 00:08:00', '2026-01-01 00:12:00'", "the range has no samples; the nearest are sample 3"),
+        ("'2026-01-01 00:01:10', '2026-01-01 00:01:20'", "a comparison needs two samples"),
+        ("4, 5", "no sample in this range has table jobs"),
+    ] {
+        for call in
+            ["changes('jobs', {})", "deltas('jobs', {}, 'name', 'depth')", "rates('jobs', {}, '1m', 'name', 'depth')"]
+        {
+            replica.check(&format!("SELECT COUNT(*) FROM {}", call.replace("{}", range)), "0").await;
+            replica.check_warnings(&[warning]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_corrected_text_value_leaves_a_column_numeric() {
+    let mut replica = Replica::new();
+    for (kind, rows) in [("int", "x,9; y,100"), ("text", "x,N/A; y,110"), ("int", "x,9; y,120"), ("int", "x,9; y,125")]
+    {
+        replica.fixture.change("DROP TABLE IF EXISTS cluster_lat");
+        replica.push("app/a", &format!("lat(k text, ms {kind})"), rows);
+        replica.sample();
+        if kind == "text" {
+            replica.query("SELECT MAX(ms) FROM history.lat").await;
+            replica.check_warnings(&["its numbers sort as text"]);
+        }
+    }
+    for (sql, expected, warnings) in [
+        ("MAX(ms) FROM history.lat WHERE sample_id = 4", "125", &[][..]),
+        ("k, ms FROM deltas('lat', 3, 4, 'k', 'ms')", "y,5", &[]),
+        ("MAX(ms), COUNT(ms) FROM history.lat WHERE sample_id = 2", "110,1", &["column ms was TEXT"]),
+        (
+            "k, ms, is_lower_bound FROM totals('lat', 1, 4, NULL, 'k', 'ms') ORDER BY k",
+            "x,,true; y,25,false",
+            &["was TEXT"],
+        ),
+        ("new_ms FROM diff('lat', 1, 2, 'k') WHERE k = 'x'", "N/A", &["sort as text"]),
+    ] {
+        replica.check(&format!("SELECT {sql}"), expected).await;
+        replica.check_warnings(warnings);
+    }
+}
+
+#[tokio::test]
+async fn identical_appended_rows_are_separate_changes() {
+    let mut replica = Replica::new();
+    for sample in 1..=62 {
+        if sample <= 2 {
+            let table = replica.table("log(m text)", "boom; boom");
+            replica.push_table("app/a", table.added(Kept { rows: 2, bytes: 1000, age_ms: 86_400_000 }));
+        }
+        replica.sample();
+    }
+    // The rows are stored again in the second block, which is not a change.
+    let sql = "SELECT sample_id, COUNT(*) FROM changes('log', 1, 62) WHERE change_type = 'added' GROUP BY 1";
+    replica.check(sql, "2,2").await;
 }

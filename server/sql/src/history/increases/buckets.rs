@@ -1,0 +1,92 @@
+//! Divides the intervals of a range into buckets. An interval belongs to the bucket of the sample at its end.
+
+use std::ops::Range;
+
+use unum_catalog::history::Sample;
+
+use crate::Error;
+use crate::history::samples::validity_us;
+use crate::mysql::value::Value;
+
+/// The buckets of one call, including those in gaps. It exceeds the number of samples that a cluster keeps.
+const BUCKETS_MAX: usize = 200_000;
+
+/// The width of a bucket.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::history) enum Step {
+    Whole,
+    Samples(u64),
+    Microseconds(i64),
+}
+
+impl Step {
+    pub(in crate::history) fn parse(value: &Value<'_>) -> Result<Self, Error> {
+        let Some(text) = value.to_text() else { return Ok(Self::Whole) };
+        let step = match text.parse() {
+            Ok(samples) => (samples > 0).then_some(Self::Samples(samples)),
+            Err(_) => {
+                let micros = humantime::parse_duration(&text).ok().and_then(|step| step.as_micros().try_into().ok());
+                micros.filter(|micros| *micros > 0).map(Self::Microseconds)
+            }
+        };
+        step.ok_or_else(|| {
+            let hint = "use a duration such as '5m' or INTERVAL 5 MINUTE, or a number of samples";
+            Error::Invalid(format!("'{text:.64}' is not a valid step; {hint}"))
+        })
+    }
+
+    fn number(self, sample: &Sample) -> i64 {
+        match self {
+            Self::Whole => 0,
+            Self::Samples(samples) => ((sample.id - 1) / samples) as i64,
+            Self::Microseconds(micros) => sample.at_us.div_euclid(micros),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Bucket {
+    pub(super) start_us: i64,
+    /// The positions of the samples at which its intervals end. Empty in a gap.
+    pub(super) ends: Range<usize>,
+}
+
+/// The buckets of a range, in time order.
+#[derive(Debug, Default)]
+pub(in crate::history) struct Buckets(pub(super) Vec<Bucket>);
+
+impl Buckets {
+    /// A bucket between two regular samples is left out, so that a short step does not look like missing data.
+    pub(in crate::history) fn new(samples: &[Sample], step: Step, includes_gaps: bool) -> Result<Self, Error> {
+        let mut buckets: Vec<Bucket> = Vec::new();
+        for (end, pair) in (1..).zip(samples.windows(2)) {
+            let (before, after) = (&pair[0], &pair[1]);
+            let (previous, number) = (step.number(before), step.number(after));
+            if let Some(last) = buckets.last_mut().filter(|_| number <= previous) {
+                last.ends.end = end + 1;
+                continue;
+            }
+            let mut start_us = before.at_us;
+            if let Step::Microseconds(micros) = step {
+                start_us = number.saturating_mul(micros);
+                let is_late = after.at_us.saturating_sub(before.at_us) > validity_us(before).max(validity_us(after));
+                if includes_gaps && (is_late || before.id + 1 != after.id) {
+                    let gap = (previous + 1..number).map(|number| Bucket { start_us: number * micros, ends: end..end });
+                    buckets.extend(gap.take(BUCKETS_MAX));
+                }
+            }
+            buckets.push(Bucket { start_us, ends: end..end + 1 });
+            if buckets.len() > BUCKETS_MAX {
+                return Err(Error::Invalid(format!(
+                    "the range has more than {BUCKETS_MAX} buckets; use a longer step"
+                )));
+            }
+        }
+        Ok(Self(buckets))
+    }
+
+    /// The bucket of the interval that ends at a position.
+    pub(super) fn of(&self, end: usize) -> usize {
+        self.0.partition_point(|bucket| bucket.ends.end <= end)
+    }
+}

@@ -1,0 +1,165 @@
+//! Computes parts from the row versions of samples.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use unum_history::{NodeHistory, Reservation, Scan, ScanRequest};
+use unum_proto::model::{NodeKey, ValueRef};
+
+use super::part::{Grain, KINDS, Part, Reading, Records, Selection, SeriesBuilder, array};
+use super::source::Access;
+use super::sums;
+use crate::Error;
+use crate::history::deltas::Deltas;
+use crate::history::files;
+use crate::history::functions::is_stored;
+use crate::history::output::Events;
+use crate::history::resets::Resets;
+use crate::history::timeline::{Carry, ROW_OVERHEAD_BYTES, Step, Timeline};
+
+/// The parts of some nodes over a stretch of the selection's samples.
+pub(super) struct Computed {
+    selection: Arc<Selection>,
+    positions: RangeInclusive<usize>,
+    scan: Scan,
+    /// Read, but not yet returned.
+    next: Option<NodeHistory>,
+    carries: BTreeMap<NodeKey, Carry>,
+    resets: Resets,
+    memory: Reservation,
+}
+
+impl Computed {
+    pub(super) fn open(
+        access: &Access,
+        selection: &Arc<Selection>,
+        positions: RangeInclusive<usize>,
+        nodes: &[NodeKey],
+    ) -> Result<Self, Error> {
+        let samples = &selection.samples[positions.clone()];
+        let stored = samples.iter().filter(|sample| is_stored(&access.history, &selection.table, sample));
+        let mut request = ScanRequest::new(selection.table.clone(), files::references(stored));
+        request.columns = selection.names(&selection.inputs());
+        request.nodes = files::only(nodes.to_vec());
+        request.node_bytes_max = access.node_bytes_max;
+        request.budget.clone_from(&access.budget);
+        let resets = match selection.rules.is_from_server {
+            true => Resets::read(&access.store, &access.history, &request)?,
+            false => Resets::default(),
+        };
+        let (scan, memory) = (access.store.scan(request)?, Reservation::new(access.budget.clone()));
+        let selection = Arc::clone(selection);
+        Ok(Self { selection, positions, scan, next: None, carries: BTreeMap::new(), resets, memory })
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Part>, Error> {
+        let Some(timeline) = self.next_timeline()? else { return Ok(None) };
+        let carried: usize = self.carries.values().map(|carry| carry.bytes).sum();
+        self.memory.resize(carried + timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES)?;
+        let mut part = part(&self.selection, &timeline, &self.resets, self.memory.new_empty())?;
+        part.offset += self.positions.start();
+        Ok(Some(part))
+    }
+
+    fn next_timeline(&mut self) -> Result<Option<Timeline>, Error> {
+        let samples = &self.selection.samples[self.positions.clone()];
+        let Some(item) = self.next.take().map(Ok).or_else(|| self.scan.next()).transpose()? else {
+            return Ok(self.carries.pop_first().map(|(node, carry)| Timeline::ending(node, samples, carry)));
+        };
+        match self.carries.remove(&item.node) {
+            // The node was absent in between. A part must not span more than a block.
+            Some(carry) if samples[carry.position + 1].id != item.samples[0] => {
+                Ok(Some(Timeline::ending(self.next.insert(item).node.clone(), samples, carry)))
+            }
+            carry => {
+                let timeline = Timeline::new(samples, &item, columns(&self.selection, &item.columns), carry, true)?;
+                if timeline.offset + timeline.steps.len() < samples.len() {
+                    self.carries.insert(item.node, timeline.carry()?);
+                }
+                Ok(Some(timeline))
+            }
+        }
+    }
+}
+
+/// Converts the selection's input columns for a timeline.
+pub(super) fn columns(selection: &Selection, inputs: &[ArrayRef]) -> Vec<Option<ArrayRef>> {
+    let mut columns = vec![None; selection.stored.len()];
+    for (column, values) in selection.inputs().into_iter().zip(inputs) {
+        columns[column] = Some(selection.stored[column].column_type.widen(values));
+    }
+    columns
+}
+
+/// The increases of a timeline.
+pub(super) fn part(
+    selection: &Selection,
+    timeline: &Timeline,
+    resets: &Resets,
+    mut memory: Reservation,
+) -> Result<Part, Error> {
+    let rules = &selection.rules;
+    let deltas = Deltas::new(timeline, rules, resets.of(&timeline.node));
+    let (mut series, mut series_of_row) = (SeriesBuilder::default(), vec![0; timeline.rows()]);
+    let selected = rules.counters.iter().map(|column| selection.counter_position(*column));
+    let selected: Vec<Option<usize>> = selected.collect();
+    let (mut rows, mut events) = (Vec::new(), Events::default());
+    let (mut places, mut counters) = (Vec::<[u64; 3]>::new(), vec![Vec::new(); selection.counters.len()]);
+    for step in 0..timeline.steps.len() {
+        for &row in timeline.starting_at(step).iter().filter(|row| deltas.is_counter(**row)) {
+            let labels = rules.labels_of(selection.grain).iter().map(|column| (*column, timeline.value(*column, row)));
+            let presence = (2 << timeline.last_step(row)) - (1 << step);
+            series_of_row[row as usize] = series.add(selection.hash(labels), presence, row as usize);
+        }
+        let before = rows.clone();
+        timeline.advance(&mut rows, step);
+        if step == 0 {
+            continue;
+        }
+        memory.resize((places.len() + before.len() + rows.len()) * (counters.len() + 1) * size_of::<ValueRef<'_>>())?;
+        deltas.compare(timeline, rules, step, (&before, &rows), &mut events);
+        for (event, increases) in events.rows.drain(..).zip(events.increases.chunks(selected.len())) {
+            for (position, increase) in selected.iter().zip(increases) {
+                // Most counters of a table are NULL for any one kind of database.
+                if let Some(position) = position.filter(|_| !matches!(increase, ValueRef::Null)) {
+                    counters[position].resize(places.len(), ValueRef::Null);
+                    counters[position].push(*increase);
+                }
+            }
+            let row = event.new.or(event.old).expect("an increase has a row");
+            let kind = KINDS.iter().position(|kind| *kind == event.kind).expect("KINDS lists every delta_kind");
+            places.push([
+                series_of_row[row as usize],
+                step as u64,
+                (kind as u64) << 1 | u64::from(event.is_lower_bound),
+            ]);
+        }
+        events.increases.clear();
+    }
+
+    let mut columns: Vec<ArrayRef> = (0..3).map(|column| array(places.iter().map(|place| place[column]))).collect();
+    for (values, column_type) in counters.into_iter().zip(selection.counter_types()) {
+        columns.push(match values.is_empty() {
+            true => column_type.nulls(places.len()),
+            false => column_type.build(values.into_iter().chain(std::iter::repeat(ValueRef::Null)).take(places.len())),
+        });
+    }
+    let labels: Vec<ArrayRef> = selection.labels.iter().flat_map(|column| timeline.columns[*column].clone()).collect();
+    let (series, labels) = series.finish(&labels)?;
+    let reading =
+        |step: &Step| Some(Reading { status: step.reading?.status, collected_at_us: step.collected_at_us()? });
+    let mut part = Part {
+        node: timeline.node.clone(),
+        offset: timeline.offset,
+        readings: timeline.steps.iter().map(reading).collect(),
+        series,
+        labels,
+        records: Records { is_totals: false, columns },
+    };
+    if selection.grain == Grain::Node {
+        part.records = sums::by_step(selection, &part);
+    }
+    Ok(part)
+}

@@ -1,0 +1,149 @@
+//! Builds the derived file of a run of samples, from smaller files or from the samples themselves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, UInt64Array, new_null_array};
+use arrow::compute::{concat, take};
+use unum_catalog::history::History;
+use unum_history::Store;
+use unum_history::derived::{Content, Header, StagedDerived};
+use unum_proto::model::NodeKey;
+
+use super::part::{Part, Records, Selection, SeriesBuilder};
+use super::source::{self, Access, Piece, Source};
+use super::stored::PartWriter;
+use super::sums;
+use crate::Error;
+use crate::history::files;
+use crate::history::functions::is_stored;
+use crate::history::timeline::arrow_failed;
+
+/// The nodes of one step, unless they need too much memory.
+const GROUP_NODES: usize = 8;
+
+/// The limit for the parts of one step, and for one node's row versions in a block.
+const BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// A derived file in progress. It is built in short steps, so that other work can run in between. All calls block.
+pub struct Merge {
+    access: Access,
+    selection: Arc<Selection>,
+    pieces: Arc<[Piece]>,
+    is_totals: bool,
+    /// The nodes that have not been written.
+    nodes: Vec<NodeKey>,
+    group_nodes: usize,
+    writer: PartWriter,
+}
+
+impl Merge {
+    /// Starts one of the [`missing_files`](super::missing_files) of the same index.
+    ///
+    /// # Errors
+    /// If a sample cannot be read, or the file cannot be created.
+    pub fn start(store: &Store, history: &History, header: &Header) -> Result<Self, Error> {
+        let samples = header.samples.iter().map(|sample| history.sample(sample.id).copied()).collect::<Option<_>>();
+        let selection = samples.and_then(|samples| Selection::complete(history, &header.table, samples));
+        let selection = selection.ok_or_else(|| Error::Internal("the samples have no increases to store".into()))?;
+        let stored = selection.samples.iter().filter(|sample| is_stored(history, &header.table, sample));
+        let is_totals = header.content == Content::Totals;
+        Ok(Self {
+            access: Access { store: store.clone(), history: history.clone(), node_bytes_max: BYTES_MAX, budget: None },
+            pieces: source::plan(&selection, &store.derived(), |_, _| is_totals),
+            is_totals,
+            nodes: store.nodes(&header.table, &files::references(stored))?,
+            group_nodes: GROUP_NODES,
+            writer: PartWriter::create(store, &selection, header.content)?,
+            selection: Arc::new(selection),
+        })
+    }
+
+    /// Whether all nodes have been written.
+    pub fn is_complete(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    /// Writes the next few nodes.
+    ///
+    /// # Errors
+    /// If a sample cannot be read, a node is too large, or the file cannot be written.
+    pub fn step(&mut self) -> Result<(), Error> {
+        let count = self.group_nodes.min(self.nodes.len());
+        let mut source = Source::new(&self.access, &self.selection, &self.pieces, self.nodes[..count].to_vec());
+        let (mut by_node, mut bytes) = (BTreeMap::<NodeKey, Vec<Part>>::new(), 0);
+        while let Some(mut part) = source.next()? {
+            if self.is_totals && !part.records.is_totals {
+                part.records = sums::by_series(&self.selection, &part);
+            }
+            bytes += part.bytes();
+            if bytes > BYTES_MAX && count == 1 {
+                return Err(Error::TooLarge(format!("the increases of node {} exceed {BYTES_MAX} bytes", part.node)));
+            } else if bytes > BYTES_MAX {
+                self.group_nodes = count / 2;
+                return Ok(());
+            }
+            by_node.entry(part.node.clone()).or_default().push(part);
+        }
+        for (node, parts) in by_node {
+            let part = self.join(node, parts)?;
+            self.writer.push(&self.selection, part)?;
+        }
+        self.nodes.drain(..count);
+        Ok(())
+    }
+
+    /// Runs any remaining steps, and returns the file for [`Store::add_derived`].
+    ///
+    /// # Errors
+    /// See [`Self::step`].
+    pub fn finish(mut self) -> Result<StagedDerived, Error> {
+        while !self.is_complete() {
+            self.step()?;
+        }
+        self.writer.finish()
+    }
+
+    /// One part that covers all samples. Its records are ordered by series, which makes neighbors similar.
+    fn join(&self, node: NodeKey, mut parts: Vec<Part>) -> Result<Part, Error> {
+        let mut readings = vec![None; self.selection.samples.len()];
+        let (mut series, mut rows) = (SeriesBuilder::default(), 0);
+        for part in &mut parts {
+            let offset = part.offset;
+            readings[offset..offset + part.readings.len()].copy_from_slice(&part.readings);
+            let add = |(hash, presence): (&u64, &u64)| {
+                rows += 1;
+                // Totals are in one bucket, which step 1 identifies. Step 0 belongs to the bucket before.
+                let presence = if self.is_totals { u64::from(*presence != 0) << 1 } else { presence << offset };
+                series.add(*hash, presence, rows - 1)
+            };
+            let numbers: Vec<u64> = part.series.hashes.iter().zip(&part.series.presence).map(add).collect();
+            part.records.map(Records::SERIES, |old| numbers[old as usize]);
+            for column in [Records::STEP].into_iter().chain(self.is_totals.then_some(Records::FIRST_STEP)) {
+                part.records.map(column, |step| step + offset as u64);
+            }
+        }
+        let (series, labels) = series.finish(&concatenate(&parts, |part| &part.labels)?)?;
+        let columns = concatenate(&parts, |part| &part.records.columns)?;
+        drop(parts);
+        let mut records = Records { is_totals: self.is_totals, columns };
+        let (mut order, numbers) = ((0..records.len() as u64).collect::<Vec<_>>(), records.numbers(Records::SERIES));
+        order.sort_by_key(|record| numbers[*record as usize]);
+        let order = UInt64Array::from(order);
+        for column in records.columns.iter_mut().filter(|column| column.null_count() < column.len()) {
+            *column = take(column, &order, None).map_err(arrow_failed)?;
+        }
+        Ok(Part { node, offset: 0, readings, series, labels, records })
+    }
+}
+
+fn concatenate(parts: &[Part], columns: fn(&Part) -> &[ArrayRef]) -> Result<Vec<ArrayRef>, Error> {
+    let column = |position: usize| {
+        let arrays: Vec<&dyn Array> = parts.iter().map(|part| columns(part)[position].as_ref()).collect();
+        match arrays.iter().all(|array| array.null_count() == array.len()) {
+            true => Ok(new_null_array(arrays[0].data_type(), arrays.iter().map(|array| array.len()).sum())),
+            false => concat(&arrays).map_err(arrow_failed),
+        }
+    };
+    (0..parts.first().map_or(0, |part| columns(part).len())).map(column).collect()
+}

@@ -1,0 +1,230 @@
+//! One node's increases over consecutive samples, by column.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, BooleanArray, UInt64Array};
+use arrow::compute::{FilterBuilder, take_arrays};
+use datafusion::common::HashMap;
+use unum_catalog::NodeStatus;
+use unum_catalog::history::{History, Sample};
+use unum_proto::model::{CellsWriter, NodeKey, TableName, ValueRef};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::Error;
+use crate::history::column::{self, ColumnType};
+use crate::history::counters::Counters;
+use crate::history::functions::Columns;
+use crate::history::timeline::arrow_failed;
+use crate::history::types::Stored;
+
+/// The values of `delta_kind`. Files store their positions.
+pub(super) const KINDS: [&str; 7] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other"];
+
+/// What distinguishes the series of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::history) enum Grain {
+    /// All labels.
+    Key,
+    /// The few labels of `node_totals()`. Each series has at most one record per interval.
+    Node,
+}
+
+/// A counter table over some samples, and the columns that its parts have.
+#[derive(Debug, Clone)]
+pub(super) struct Selection {
+    pub(super) table: TableName,
+    pub(super) stored: Vec<Stored>,
+    pub(super) rules: Arc<Counters>,
+    pub(super) samples: Vec<Sample>,
+    pub(super) grain: Grain,
+    /// Positions in `stored`.
+    pub(super) labels: Vec<usize>,
+    /// Positions in `stored`.
+    pub(super) counters: Vec<usize>,
+    /// Whether totals need their peaks.
+    pub(super) has_peaks: bool,
+}
+
+impl Selection {
+    /// Everything that a derived file stores. `None` without built-in counters, or if a column changes its type.
+    pub(super) fn complete(history: &History, table: &TableName, samples: Vec<Sample>) -> Option<Self> {
+        let ids = samples.first()?.id..=samples.last()?.id;
+        let columns = Columns::all(history, table, &ids);
+        let rules = Arc::new(Counters::built_in(&columns).ok()?);
+        columns.visible.iter().all(|column| column.other_types(&ids).next().is_none()).then(|| Self {
+            table: columns.table,
+            stored: columns.visible,
+            samples,
+            grain: Grain::Key,
+            labels: rules.labels.clone(),
+            counters: rules.counters.clone(),
+            has_peaks: true,
+            rules,
+        })
+    }
+
+    /// The stored columns that the parts are computed from.
+    pub(super) fn inputs(&self) -> Vec<usize> {
+        let mut inputs: Vec<usize> = self.rules.inputs().chain(self.rules.labels_of(self.grain).to_vec()).collect();
+        inputs.sort_unstable();
+        inputs.dedup();
+        inputs
+    }
+
+    pub(super) fn names(&self, columns: &[usize]) -> Vec<String> {
+        columns.iter().map(|column| self.stored[*column].name.clone()).collect()
+    }
+
+    pub(super) fn counter_types(&self) -> impl Iterator<Item = ColumnType> {
+        self.counters.iter().map(|column| self.stored[*column].column_type)
+    }
+
+    /// The position in a part's `labels` of a selected column.
+    pub(super) fn label_position(&self, column: usize) -> Option<usize> {
+        self.labels.iter().position(|label| *label == column)
+    }
+
+    /// The position in a part's `counters` of a selected column.
+    pub(super) fn counter_position(&self, column: usize) -> Option<usize> {
+        self.counters.iter().position(|counter| *counter == column)
+    }
+
+    /// Identifies a series within its node. The hash depends neither on NULL columns nor on the order of columns.
+    pub(super) fn hash<'a>(&self, labels: impl Iterator<Item = (usize, ValueRef<'a>)>) -> u64 {
+        let hash = |(column, value): (usize, ValueRef<'a>)| {
+            let seed = xxh3_64(self.stored[column].name.as_bytes());
+            if let ValueRef::Text(text) = value {
+                return xxh3_64_with_seed(text.as_bytes(), seed);
+            }
+            let mut cell = CellsWriter::default();
+            cell.push(value);
+            xxh3_64_with_seed(&cell.finish(), seed)
+        };
+        labels.filter(|(_, value)| *value != ValueRef::Null).map(hash).fold(0, u64::wrapping_add)
+    }
+}
+
+/// The state of a node's table at one sample.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reading {
+    pub(super) status: NodeStatus,
+    pub(super) collected_at_us: i64,
+}
+
+/// One node's increases or totals. A step is a position in `readings`; increases span at most 61 steps.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) node: NodeKey,
+    /// The position of step 0 among the selection's samples. No record ends at step 0.
+    pub(super) offset: usize,
+    /// `None` where the node did not have the table.
+    pub(super) readings: Vec<Option<Reading>>,
+    pub(super) series: SeriesList,
+    /// The selected labels, with one value per series. A source may omit them if it has returned them all before.
+    pub(super) labels: Vec<ArrayRef>,
+    pub(super) records: Records,
+}
+
+impl Part {
+    /// The seconds between the readings of a step and the one before it, if the node's clock advanced.
+    pub(super) fn interval_s(&self, step: usize) -> Option<f64> {
+        let (before, after) = (self.readings[step.checked_sub(1)?]?, self.readings[step]?);
+        let elapsed_us = after.collected_at_us.saturating_sub(before.collected_at_us);
+        (elapsed_us > 0).then(|| elapsed_us as f64 / 1e6)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let arrays = self.labels.iter().chain(&self.records.columns).map(column::bytes).sum::<usize>();
+        arrays + size_of_val(self.readings.as_slice()) + 2 * size_of_val(self.series.hashes.as_slice())
+    }
+}
+
+/// The distinct label values of a part, including those whose counters were idle.
+#[derive(Debug, Default)]
+pub(super) struct SeriesList {
+    pub(super) hashes: Vec<u64>,
+    /// One bit for each step at which the series exists. A file of only totals sets just bit 1.
+    pub(super) presence: Vec<u64>,
+}
+
+/// Numbers series in the order in which they are first added.
+#[derive(Debug, Default)]
+pub(super) struct SeriesBuilder {
+    numbers: HashMap<u64, u64>,
+    list: SeriesList,
+    /// By series: a row that has its labels.
+    rows: Vec<u64>,
+}
+
+impl SeriesBuilder {
+    pub(super) fn add(&mut self, hash: u64, presence: u64, row: usize) -> u64 {
+        let number = *self.numbers.entry(hash).or_insert_with(|| {
+            self.list.hashes.push(hash);
+            self.list.presence.push(0);
+            self.rows.push(row as u64);
+            self.rows.len() as u64 - 1
+        });
+        self.list.presence[number as usize] |= presence;
+        number
+    }
+
+    /// The series, and their rows of `labels`.
+    pub(super) fn finish(self, labels: &[ArrayRef]) -> Result<(SeriesList, Vec<ArrayRef>), Error> {
+        Ok((self.list, take_arrays(labels, &UInt64Array::from(self.rows), None).map_err(arrow_failed)?))
+    }
+}
+
+/// Rows of `deltas()`, or their totals per series.
+#[derive(Debug, Clone)]
+pub(super) struct Records {
+    pub(super) is_totals: bool,
+    /// The series, the step and the flags; for totals, the first step and the two peaks; then the selected counters.
+    pub(super) columns: Vec<ArrayRef>,
+}
+
+impl Records {
+    pub(super) const SERIES: usize = 0;
+    /// The end of the interval, or of the last interval of a total.
+    pub(super) const STEP: usize = 1;
+    /// Bit 0 marks a lower bound. The others are a position in [`KINDS`].
+    pub(super) const FLAGS: usize = 2;
+    pub(super) const FIRST_STEP: usize = 3;
+    pub(super) const PEAK_RATE: usize = 4;
+    pub(super) const PEAK_AVERAGE: usize = 5;
+
+    pub(super) fn len(&self) -> usize {
+        self.columns[Self::SERIES].len()
+    }
+
+    /// One of the integer columns.
+    pub(super) fn numbers(&self, column: usize) -> &[u64] {
+        numbers(&self.columns[column])
+    }
+
+    pub(super) fn counters(&self) -> &[ArrayRef] {
+        &self.columns[1 + if self.is_totals { Self::PEAK_AVERAGE } else { Self::FLAGS }..]
+    }
+
+    /// Replaces the values of an integer column.
+    pub(super) fn map(&mut self, column: usize, map: impl Fn(u64) -> u64) {
+        self.columns[column] = array(self.numbers(column).iter().map(|number| map(*number)));
+    }
+
+    /// Keeps the records whose value in an integer column is accepted.
+    pub(super) fn retain(&mut self, column: usize, accepts: impl Fn(u64) -> bool) -> Result<(), Error> {
+        let keep: Vec<bool> = self.numbers(column).iter().map(|number| accepts(*number)).collect();
+        let filter = FilterBuilder::new(&BooleanArray::from(keep)).optimize().build();
+        for column in &mut self.columns {
+            *column = filter.filter(column).map_err(arrow_failed)?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn array(numbers: impl IntoIterator<Item = u64>) -> ArrayRef {
+    Arc::new(UInt64Array::from_iter_values(numbers))
+}
+
+pub(super) fn numbers(array: &ArrayRef) -> &[u64] {
+    array.as_primitive::<arrow::datatypes::UInt64Type>().values()
+}

@@ -1,0 +1,227 @@
+//! Executes a counter function from parts, one group of nodes at a time.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use unum_catalog::NodeStatus;
+use unum_catalog::history::Sample;
+use unum_history::derived::DerivedWriter;
+use unum_history::{Reservation, Store};
+use unum_proto::model::NodeKey;
+
+use super::part::{Grain, Part, Selection};
+use super::rows::Rows;
+use super::source::{self, Access, Piece, Source};
+use super::totals::Totals;
+use crate::Error;
+use crate::exec::batches::BATCHES_IN_FLIGHT;
+use crate::history::column::{self, ColumnType};
+use crate::history::files;
+use crate::history::pruning::Pruning;
+use crate::history::scan::{Request, StaleNodes};
+use crate::history::table::{Function, Origin};
+use crate::history::timeline::arrow_failed;
+
+/// Small parts are fetched together up to this size, because each fetch changes threads.
+const FETCH_BYTES: usize = 512 * 1024;
+
+/// The columns and pieces that a scan reads.
+pub(in crate::history) struct Plan {
+    selection: Arc<Selection>,
+    pieces: Arc<[Piece]>,
+}
+
+impl Plan {
+    /// `None` if the request is better answered from the row versions alone.
+    pub(in crate::history) async fn new(request: &Request, store: &Store, samples: &[Sample]) -> Option<Self> {
+        let (selection, Request { view, table, .. }) = (Arc::new(select(request, samples)?), request);
+        let plan = || {
+            let files = if selection.rules.is_stored { store.derived() } else { Vec::new() };
+            let buckets = table.summing.as_ref().map(|summing| &summing.buckets);
+            source::plan(&selection, &files, |start, end| buckets.is_some_and(|all| all.of(start + 1) == all.of(end)))
+        };
+        let mut pieces = plan();
+        // The increases of the latest sample follow its file. A rule's time limit is too short to wait for them.
+        let ends_at_latest = samples.last() == view.state.history().latest();
+        if ends_at_latest
+            && view.reader.now_us.is_none()
+            && matches!(*pieces, [.., Piece::Stored(_), Piece::Computed(_)])
+        {
+            view.live.wait_for_history(view.state.revision).await;
+            pieces = plan();
+        }
+        let has_files = pieces.iter().any(|piece| matches!(piece, Piece::Stored(_)));
+        (has_files || table.summing.is_some()).then_some(Self { selection, pieces })
+    }
+}
+
+/// `None` if the request needs a column that parts do not have.
+fn select(request: &Request, samples: &[Sample]) -> Option<Selection> {
+    let table = &request.table;
+    let Function::Deltas(rules) = &table.function else { return None };
+    let (mut labels, mut counters, mut has_peaks) = (Vec::new(), Vec::new(), false);
+    for position in request.columns.iter() {
+        match table.columns[*position].0 {
+            Origin::Stored(column) if rules.labels.contains(&column) => labels.push(column),
+            Origin::Stored(_) | Origin::CollectedAt | Origin::ReceivedAt | Origin::Revision => return None,
+            Origin::Increase(counter) | Origin::Rate(counter) => counters.push(rules.counters[counter]),
+            peak @ (Origin::PeakRate | Origin::PeakAverage) => {
+                has_peaks = true;
+                counters.extend(rules.main.into_iter().chain(rules.events.filter(|_| peak == Origin::PeakAverage)));
+            }
+            _ => {}
+        }
+    }
+    counters.sort_unstable();
+    counters.dedup();
+    Some(Selection {
+        table: table.name.clone(),
+        stored: table.stored.clone(),
+        rules: Arc::clone(rules),
+        samples: samples.to_vec(),
+        grain: table.summing.as_ref().map_or(Grain::Key, |summing| summing.grain),
+        labels,
+        counters,
+        has_peaks,
+    })
+}
+
+enum Consumer {
+    Deltas(Option<Rows>),
+    Totals(Totals),
+}
+
+pub(in crate::history) struct Scanner {
+    request: Request,
+    columns: Vec<(Origin, ColumnType)>,
+    pruning: Pruning,
+    plan: Plan,
+    access: Access,
+    groups: VecDeque<Vec<NodeKey>>,
+    source: Option<Source>,
+    /// Fetched parts. `None` ends a group.
+    fetched: VecDeque<Option<Part>>,
+    fetched_bytes: usize,
+    consumer: Consumer,
+    stale: StaleNodes,
+    batch_memory: Reservation,
+}
+
+impl Scanner {
+    pub(in crate::history) fn new(
+        request: Request,
+        store: Store,
+        pruning: Pruning,
+        plan: Plan,
+        nodes: &[NodeKey],
+    ) -> Self {
+        let Request { view, table, account, .. } = &request;
+        Self {
+            columns: request.columns.iter().map(|position| table.columns[*position]).collect(),
+            access: Access {
+                store,
+                history: view.state.history().clone(),
+                node_bytes_max: view.limits.memory_bytes,
+                budget: Some(Arc::clone(account) as _),
+            },
+            groups: nodes.chunks(DerivedWriter::GROUP_NODES).map(<[NodeKey]>::to_vec).collect(),
+            source: None,
+            fetched: VecDeque::new(),
+            fetched_bytes: 0,
+            consumer: match &table.summing {
+                Some(summing) => Consumer::Totals(Totals::new(Arc::clone(&plan.selection), Arc::clone(summing))),
+                None => Consumer::Deltas(None),
+            },
+            stale: StaleNodes::default(),
+            batch_memory: account.reservation(),
+            pruning,
+            plan,
+            request,
+        }
+    }
+
+    pub(in crate::history) async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
+        loop {
+            self.request.account.check_running()?;
+            if let Some((rows, columns)) = self.ready()? {
+                self.batch_memory.resize(BATCHES_IN_FLIGHT * columns.iter().map(column::bytes).sum::<usize>())?;
+                let options = RecordBatchOptions::new().with_row_count(Some(rows));
+                let batch = RecordBatch::try_new_with_options(Arc::clone(&self.request.schema), columns, &options);
+                return batch.map(Some).map_err(arrow_failed);
+            }
+            if let Some(part) = self.fetched.pop_front() {
+                self.consume(part)?;
+            } else if let Some(source) = self.source.take().or_else(|| self.next_group()) {
+                self.fetch(source).await?;
+            } else {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// The size and columns of the next batch, unless that needs another part.
+    fn ready(&mut self) -> Result<Option<(usize, Vec<ArrayRef>)>, Error> {
+        match &mut self.consumer {
+            Consumer::Totals(totals) => {
+                let rows = totals.advance();
+                Ok((rows > 0).then(|| (rows, totals.take(&self.columns))))
+            }
+            Consumer::Deltas(current) => {
+                let Some((range, rows)) = current.take().and_then(|mut rows| Some((rows.advance()?, rows))) else {
+                    return Ok(None);
+                };
+                let rows = current.insert(rows);
+                let columns =
+                    self.columns.iter().map(|column| rows.column(&self.plan.selection, range.clone(), *column));
+                Ok(Some((range.len(), columns.collect::<Result<_, _>>()?)))
+            }
+        }
+    }
+
+    fn consume(&mut self, part: Option<Part>) -> Result<(), Error> {
+        if let Some(part) = &part
+            && part.readings.iter().flatten().any(|reading| reading.status != NodeStatus::Up)
+        {
+            self.stale.warn(&part.node);
+        }
+        let mut bytes = self.fetched_bytes;
+        match (&mut self.consumer, part) {
+            (Consumer::Totals(totals), Some(part)) => {
+                totals.start(part, &self.pruning)?;
+                bytes += totals.bytes;
+            }
+            (Consumer::Totals(totals), None) => {
+                totals.end_group();
+                bytes += totals.bytes;
+            }
+            (Consumer::Deltas(current), part) => {
+                let rows = |part| Rows::new(&self.plan.selection, part, &self.pruning, self.columns.len());
+                *current = part.map(rows).transpose()?;
+            }
+        }
+        Ok(self.request.memory.try_resize(bytes)?)
+    }
+
+    fn next_group(&mut self) -> Option<Source> {
+        let source = Source::new(&self.access, &self.plan.selection, &self.plan.pieces, self.groups.pop_front()?);
+        Some(if matches!(self.consumer, Consumer::Totals(_)) { source.without_repeated_labels() } else { source })
+    }
+
+    async fn fetch(&mut self, mut source: Source) -> Result<(), Error> {
+        let fetch = move || {
+            let (mut parts, mut bytes) = (VecDeque::new(), 0);
+            while bytes < FETCH_BYTES {
+                let Some(part) = source.next()? else {
+                    parts.push_back(None);
+                    return Ok((None, parts, bytes));
+                };
+                bytes += part.bytes();
+                parts.push_back(Some(part));
+            }
+            Ok::<_, Error>((Some(source), parts, bytes))
+        };
+        (self.source, self.fetched, self.fetched_bytes) = files::blocking(&self.request.account, fetch).await??;
+        Ok(())
+    }
+}

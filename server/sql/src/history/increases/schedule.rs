@@ -1,0 +1,82 @@
+//! Decides from the sample index which derived files should exist.
+
+use std::cmp::Reverse;
+
+use unum_catalog::history::{BLOCK_SAMPLES, History, Sample, block_of};
+use unum_history::derived::{Content, Header};
+use unum_history::{SampleRef, Store};
+use unum_proto::model::TableName;
+
+use super::part::Selection;
+use super::stored::{self, VERSION};
+use crate::history::counters::has_counters;
+use crate::history::functions::{is_stored, retain_known};
+use crate::history::samples;
+
+/// The files of an open block are merged in runs of this many samples, because each repeats the labels.
+const SHORT_RUN: u64 = 6;
+
+/// The samples of a file with only totals. With 12 blocks, a week at the default interval needs the fewest files.
+const LONG_RUN: u64 = 12 * BLOCK_SAMPLES;
+
+/// The files to build for the samples up to `through`, most useful first. Does no I/O.
+pub fn missing_files(store: &Store, history: &History, through: u64) -> Vec<Header> {
+    let tables = history.tables().filter(|table| has_counters(table.as_str()));
+    let mut missing: Vec<Header> = tables.flat_map(|table| missing_of(store, history, table, through)).collect();
+    // Totals are built from the files of their blocks.
+    missing.sort_by_key(|header| (header.content == Content::Totals, Reverse(*header.ids().end())));
+    missing
+}
+
+fn missing_of(store: &Store, history: &History, table: &TableName, through: u64) -> Vec<Header> {
+    let mut samples: Vec<Sample> = samples::readable(history).copied().collect();
+    retain_known(history, table, &mut samples);
+    let mut files = store.derived();
+    files.retain(|file| file.header().table == *table);
+    let mut missing = Vec::new();
+    for length in [SHORT_RUN, BLOCK_SAMPLES, LONG_RUN] {
+        let content = if length == LONG_RUN { Content::Totals } else { Content::IncreasesAndTotals };
+        let mut start = 0;
+        for ends in samples.get(1..).unwrap_or_default().chunk_by(|a, b| a.id.div_ceil(length) == b.id.div_ceil(length))
+        {
+            let (run, last) = (&samples[start..=start + ends.len()], ends[0].id.next_multiple_of(length));
+            start += ends.len();
+            let is_wanted = match length {
+                SHORT_RUN => block_of(last) == block_of(through + 1),
+                // A run that has begun to expire would be rebuilt for every block.
+                LONG_RUN => run[0].id <= last - length + 1,
+                _ => true,
+            };
+            let covers = |header: &Header| {
+                let newest_first = header.samples.iter().rev().take(run.len()).copied();
+                header.content == content && newest_first.eq(run.iter().rev().map(SampleRef::from))
+            };
+            if is_wanted
+                && last <= through
+                && !files.iter().any(|file| covers(file.header()))
+                && run.iter().any(|sample| is_stored(history, table, sample))
+                && run.iter().all(|sample| store.has(sample.into()))
+                && let Some(selection) = Selection::complete(history, table, run.to_vec())
+            {
+                missing.push(stored::header(&selection, content));
+            }
+        }
+    }
+    missing
+}
+
+/// Discards the files of another version, and those with data that was purged, has expired or has left this replica.
+pub fn discard_invalid(store: &Store, history: &History) {
+    // The files are ahead of the index while a restart replays the log.
+    let is_retained = |own: &SampleRef| {
+        (own.id > history.latest_id() || history.sample(own.id).map(SampleRef::from) == Some(*own)) && store.has(*own)
+    };
+    for file in store.derived() {
+        let Header { version, table, samples, .. } = file.header();
+        // Samples expire by block. The first one ends the block before, and may expire earlier.
+        let mut own = samples[1..].iter().step_by(BLOCK_SAMPLES as usize).chain(samples.last());
+        if *version != VERSION || history.purged_through(table) >= Some(samples[0].id) || !own.all(is_retained) {
+            file.discard();
+        }
+    }
+}

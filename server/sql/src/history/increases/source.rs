@@ -1,0 +1,159 @@
+//! Covers a range of samples with stored and computed parts.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use datafusion::common::{HashMap, HashSet};
+use unum_catalog::history::History;
+use unum_history::derived::{Content, DerivedFile};
+use unum_history::{Budget, Reservation, SampleRef, Store};
+use unum_proto::model::NodeKey;
+
+use super::computed::Computed;
+use super::part::{Grain, Part, Selection};
+use super::stored::{PartReader, Stretch, VERSION};
+use crate::Error;
+
+/// The files to read, and the reader's limits.
+#[derive(Debug, Clone)]
+pub(super) struct Access {
+    pub(super) store: Store,
+    pub(super) history: History,
+    pub(super) node_bytes_max: usize,
+    pub(super) budget: Option<Arc<dyn Budget>>,
+}
+
+/// How some consecutive intervals are read. A piece starts at the last sample of the piece before it.
+#[derive(Debug, Clone)]
+pub(super) enum Piece {
+    Stored(Stretch),
+    Computed(RangeInclusive<usize>),
+}
+
+/// Chooses the largest usable files. `accepts_totals` tells whether the intervals between two positions may be summed.
+pub(super) fn plan(
+    selection: &Selection,
+    files: &[Arc<DerivedFile>],
+    accepts_totals: impl Fn(usize, usize) -> bool,
+) -> Arc<[Piece]> {
+    let mut stretches: Vec<Stretch> =
+        files.iter().filter_map(|file| overlap(selection, file, &accepts_totals)).collect();
+    stretches.sort_by_key(|stretch| (*stretch.positions.start(), std::cmp::Reverse(*stretch.positions.end())));
+    let (mut pieces, mut position) = (Vec::new(), 0);
+    for stretch in stretches {
+        let (start, end) = stretch.positions.clone().into_inner();
+        if start >= position {
+            pieces.extend((start > position).then_some(Piece::Computed(position..=start)));
+            pieces.push(Piece::Stored(stretch));
+            position = end;
+        }
+    }
+    let last = selection.samples.len().saturating_sub(1);
+    pieces.extend((last > position).then_some(Piece::Computed(position..=last)));
+    pieces.into()
+}
+
+/// The intervals that a file has exactly as the selection would compute them.
+fn overlap(
+    selection: &Selection,
+    file: &Arc<DerivedFile>,
+    accepts_totals: impl Fn(usize, usize) -> bool,
+) -> Option<Stretch> {
+    let header = Some(file.header()).filter(|header| header.version == VERSION && header.table == selection.table)?;
+    let ids = header.ids();
+    let start = selection.samples.partition_point(|sample| sample.id < *ids.start());
+    let end = selection.samples.partition_point(|sample| sample.id <= *ids.end());
+    let wanted = selection.samples.get(start..end).filter(|wanted| wanted.len() > 1)?;
+    let first_step = header.samples.partition_point(|sample| sample.id < wanted[0].id);
+    let own = header.samples.get(first_step..first_step + wanted.len())?;
+    let is_totals = matches!(header.content, Content::IncreasesAndTotals | Content::Totals)
+        && selection.grain == Grain::Key
+        && own.len() == header.samples.len()
+        && accepts_totals(start, end - 1);
+    let is_usable = (is_totals || matches!(header.content, Content::Increases | Content::IncreasesAndTotals))
+        && wanted.iter().map(SampleRef::from).eq(own.iter().copied())
+        && selection.stored.iter().all(|column| column.other_types(&ids).next().is_none());
+    is_usable.then(|| Stretch { file: Arc::clone(file), positions: start..=end - 1, first_step, is_totals })
+}
+
+enum Reader {
+    Stored(Box<PartReader>),
+    Computed(Box<Computed>),
+}
+
+/// The parts of a group of nodes. Those of one node are in time order. All calls block.
+pub(super) struct Source {
+    access: Access,
+    selection: Arc<Selection>,
+    pieces: Arc<[Piece]>,
+    /// Ascending.
+    nodes: Vec<NodeKey>,
+    /// The current piece, and its next node if it is stored.
+    piece: usize,
+    node: usize,
+    reader: Option<Reader>,
+    /// The series whose labels the consumer has, if it keeps them.
+    known: Option<HashMap<NodeKey, HashSet<u64>>>,
+}
+
+impl Source {
+    pub(super) fn new(access: &Access, selection: &Arc<Selection>, pieces: &Arc<[Piece]>, nodes: Vec<NodeKey>) -> Self {
+        let (access, selection, pieces) = (access.clone(), Arc::clone(selection), Arc::clone(pieces));
+        Self { access, selection, pieces, nodes, piece: 0, node: 0, reader: None, known: None }
+    }
+
+    /// Lets a part omit its labels if earlier parts of its node had them all.
+    pub(super) fn without_repeated_labels(self) -> Self {
+        Self { known: Some(HashMap::default()), ..self }
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Part>, Error> {
+        while let Some(piece) = self.pieces.get(self.piece).cloned() {
+            let part = match (&mut self.reader, piece) {
+                (Some(Reader::Computed(computed)), _) => computed.next()?,
+                (_, Piece::Computed(positions)) => self.compute(positions)?,
+                (_, Piece::Stored(stretch)) => match self.read(&stretch) {
+                    Err(error) if error.is_unavailable() => {
+                        tracing::warn!(%error, "discarding an unreadable derived history file");
+                        stretch.file.discard();
+                        self.compute(stretch.positions)?
+                    }
+                    result => result?,
+                },
+            };
+            if let Some(part) = part {
+                if let Some(known) = self.known.as_mut().filter(|_| !part.labels.is_empty()) {
+                    known.entry(part.node.clone()).or_default().extend(part.series.hashes.iter().copied());
+                }
+                return Ok(Some(part));
+            }
+            (self.piece, self.node, self.reader) = (self.piece + 1, 0, None);
+        }
+        Ok(None)
+    }
+
+    /// Starts to compute the current piece for the nodes that have not been read.
+    fn compute(&mut self, positions: RangeInclusive<usize>) -> Result<Option<Part>, Error> {
+        let mut computed =
+            Box::new(Computed::open(&self.access, &self.selection, positions, &self.nodes[self.node..])?);
+        let part = computed.next();
+        self.reader = Some(Reader::Computed(computed));
+        part
+    }
+
+    fn read(&mut self, stretch: &Stretch) -> Result<Option<Part>, Error> {
+        let mut reader = match self.reader.take() {
+            Some(Reader::Stored(reader)) => reader,
+            _ => Box::new(PartReader::open(&self.selection, stretch, &Reservation::new(self.access.budget.clone()))?),
+        };
+        while let Some(node) = self.nodes.get(self.node) {
+            let part = reader.read(node, self.known.as_ref().and_then(|known| known.get(node)))?;
+            self.node += 1;
+            if part.is_some() {
+                self.reader = Some(Reader::Stored(reader));
+                return Ok(part);
+            }
+        }
+        Ok(None)
+    }
+}

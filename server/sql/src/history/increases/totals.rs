@@ -1,0 +1,286 @@
+//! The rows of `totals()`, `rates()` and `node_totals()`.
+//!
+//! Each node has one open bucket, which becomes result rows when a later interval arrives. Memory therefore depends on
+//! the series of one group of nodes, and not on the number of buckets.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use datafusion::common::HashMap;
+use unum_proto::model::{NodeKey, Value, ValueRef};
+
+use super::buckets::Buckets;
+use super::part::{Grain, Part, Records, Selection};
+use super::sums::{Summary, Sums};
+use crate::Error;
+use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS};
+use crate::history::column::{ColumnType, Values, float};
+use crate::history::pruning::Pruning;
+use crate::history::table::Origin;
+
+/// The hash table entries of one series, here and in the source, estimated.
+const ENTRY_BYTES: usize = 64;
+
+/// How a function sums the increases.
+#[derive(Debug)]
+pub(in crate::history) struct Summing {
+    pub(in crate::history) grain: Grain,
+    pub(in crate::history) buckets: Buckets,
+    /// Whether a series also has rows for its buckets without an increase.
+    pub(in crate::history) is_dense: bool,
+}
+
+/// What the rows of one series share.
+#[derive(Debug)]
+struct Identity {
+    node: NodeKey,
+    labels: Vec<Value>,
+    /// The size of a result row, estimated.
+    row_bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct NodeState {
+    /// By hash: the position in `series`, or `None` if the query's condition rejects the labels.
+    positions: HashMap<u64, Option<usize>>,
+    /// Each with the first bucket in which it exists.
+    series: Vec<(Arc<Identity>, usize)>,
+    /// The open bucket, the seconds that the node's readings cover in it, and its sums by series.
+    bucket: usize,
+    covered_s: Option<f64>,
+    sums: Sums,
+    /// The series of the open bucket that have become result rows.
+    returned: usize,
+}
+
+/// A part's share of one bucket.
+#[derive(Debug, Default)]
+struct Share {
+    bucket: usize,
+    covered_s: Option<f64>,
+    /// Pairs of record and series.
+    pairs: Vec<(usize, usize)>,
+}
+
+#[derive(Debug)]
+struct Row {
+    identity: Arc<Identity>,
+    bucket: usize,
+    covered_s: Option<f64>,
+    summary: Option<Summary>,
+}
+
+/// The rows of the next batch.
+#[derive(Debug, Default)]
+struct Output {
+    rows: Vec<Row>,
+    /// The selected counters, row by row.
+    counters: Vec<ValueRef<'static>>,
+    bytes: usize,
+}
+
+/// Turns parts into result rows.
+#[derive(Debug)]
+pub(super) struct Totals {
+    selection: Arc<Selection>,
+    summing: Arc<Summing>,
+    nodes: BTreeMap<NodeKey, NodeState>,
+    /// The part that is being added, and its remaining shares.
+    current: Option<(Part, VecDeque<Share>)>,
+    /// Whether `nodes` will get no further parts.
+    is_group_complete: bool,
+    output: Output,
+    /// The size of `nodes`, estimated.
+    pub(super) bytes: usize,
+}
+
+fn plus(a: Option<f64>, b: Option<f64>) -> Option<f64> {
+    a.into_iter().chain(b).reduce(|a, b| a + b)
+}
+
+impl Totals {
+    pub(super) fn new(selection: Arc<Selection>, summing: Arc<Summing>) -> Self {
+        let (nodes, current, output) = Default::default();
+        Self { selection, summing, nodes, current, is_group_complete: false, output, bytes: 0 }
+    }
+
+    /// Starts to add a part. The previous one must be finished.
+    pub(super) fn start(&mut self, part: Part, pruning: &Pruning) -> Result<(), Error> {
+        let (mut shares, mut share_of_step) = (Vec::<Share>::new(), vec![0]);
+        for step in 1..part.readings.len() {
+            let bucket = self.summing.buckets.of(part.offset + step);
+            match shares.last_mut().filter(|share| share.bucket == bucket) {
+                Some(share) => share.covered_s = plus(share.covered_s, part.interval_s(step)),
+                None => shares.push(Share { bucket, covered_s: part.interval_s(step), pairs: Vec::new() }),
+            }
+            share_of_step.push(shares.len() - 1);
+        }
+        let positions = self.add_series(&part, pruning)?;
+        let places = part.records.numbers(Records::SERIES).iter().zip(part.records.numbers(Records::STEP));
+        for (record, (series, step)) in places.enumerate() {
+            if let Some(position) = positions[*series as usize] {
+                shares[share_of_step[*step as usize]].pairs.push((record, position));
+            }
+        }
+        self.current = Some((part, shares.into()));
+        Ok(())
+    }
+
+    /// Returns the position of each of the part's series among those of its node.
+    fn add_series(&mut self, part: &Part, pruning: &Pruning) -> Result<Vec<Option<usize>>, Error> {
+        let state = self.nodes.entry(part.node.clone()).or_default();
+        let values: Vec<Values> = part.labels.iter().map(Values::of).collect();
+        let (mut positions, mut matches) = (Vec::with_capacity(part.series.hashes.len()), Vec::new());
+        for (row, (hash, presence)) in part.series.hashes.iter().zip(&part.series.presence).enumerate() {
+            let position = match state.positions.get(hash) {
+                Some(known) => *known,
+                None => {
+                    if matches.is_empty() {
+                        matches = super::rows::matching_series(&self.selection, part, pruning)?;
+                    }
+                    self.bytes += ENTRY_BYTES;
+                    let position = matches[row].then(|| {
+                        let identity = Identity::new(&self.selection, &part.node, &values, row);
+                        self.bytes += identity.memory_bytes(&self.selection);
+                        state.series.push((Arc::new(identity), usize::MAX));
+                        state.series.len() - 1
+                    });
+                    state.positions.insert(*hash, position);
+                    position
+                }
+            };
+            if let Some(position) = position.filter(|at| *presence != 0 && state.series[*at].1 == usize::MAX) {
+                let first = part.offset + presence.trailing_zeros() as usize;
+                state.series[position].1 = self.summing.buckets.of(first);
+            }
+            positions.push(position);
+        }
+        Ok(positions)
+    }
+
+    /// Declares that the nodes so far have no further parts.
+    pub(super) fn end_group(&mut self) {
+        self.is_group_complete = true;
+    }
+
+    /// Works until a batch is ready, and returns its number of rows. Zero means that it needs another part.
+    pub(super) fn advance(&mut self) -> usize {
+        let Self { selection, summing, nodes, output, .. } = self;
+        if let Some((part, shares)) = &mut self.current
+            && let Some(state) = nodes.get_mut(&part.node)
+        {
+            while let Some(share) = shares.front() {
+                if !state.close_before(share.bucket, selection, summing, output) {
+                    return output.rows.len();
+                }
+                state.covered_s = plus(state.covered_s, share.covered_s);
+                state.sums.add(selection, part, &share.pairs);
+                shares.pop_front();
+            }
+        }
+        self.current = None;
+        if !self.is_group_complete {
+            return 0;
+        }
+        while let Some(mut entry) = nodes.first_entry() {
+            if !entry.get_mut().close_before(summing.buckets.0.len(), selection, summing, output) {
+                return output.rows.len();
+            }
+            entry.remove();
+        }
+        (self.is_group_complete, self.bytes) = (false, 0);
+        output.rows.len()
+    }
+
+    /// Takes the batch that is ready.
+    pub(super) fn take(&mut self, columns: &[(Origin, ColumnType)]) -> Vec<ArrayRef> {
+        let output = std::mem::take(&mut self.output);
+        columns.iter().map(|(origin, column_type)| self.column(&output, *origin, *column_type)).collect()
+    }
+
+    fn column(&self, output: &Output, origin: Origin, column_type: ColumnType) -> ArrayRef {
+        let selection = &self.selection;
+        let position = match origin {
+            Origin::Stored(column) => selection.label_position(column),
+            Origin::Increase(counter) | Origin::Rate(counter) => {
+                selection.counter_position(selection.rules.counters[counter])
+            }
+            _ => None,
+        };
+        let id = |position: usize| ValueRef::UInt64(selection.samples[position].id);
+        let value = |number: usize| {
+            let Row { identity, bucket, covered_s, summary } = &output.rows[number];
+            let bucket = &self.summing.buckets.0[*bucket];
+            let ends = Some(&bucket.ends).filter(|ends| !ends.is_empty());
+            let counter = || match summary {
+                Some(_) => Some(output.counters[number * selection.counters.len() + position?]),
+                None => covered_s.map(|_| ValueRef::Int64(0)),
+            };
+            Some(match origin {
+                Origin::Stored(_) => ValueRef::from(&identity.labels[position?]),
+                Origin::Increase(_) => counter()?,
+                Origin::Rate(_) => ValueRef::Float64(float(counter()?)? / (*covered_s)?),
+                Origin::NodeType => ValueRef::Text(identity.node.node_type.as_str()),
+                Origin::NodeId => ValueRef::Text(identity.node.id.as_str()),
+                Origin::Bucket => ValueRef::Timestamp(bucket.start_us),
+                Origin::PreviousSampleId => id(ends?.start - 1),
+                Origin::SampleId => id(ends?.end - 1),
+                Origin::SampledAt => ValueRef::Timestamp(selection.samples[ends?.end - 1].at_us),
+                Origin::Covered => ValueRef::Float64((*covered_s)?),
+                Origin::FirstSampleId => id(summary.as_ref()?.first),
+                Origin::LastSampleId => id(summary.as_ref()?.last),
+                Origin::IsLowerBound => ValueRef::Bool(summary.map_or(covered_s.is_none(), |own| own.is_lower_bound)),
+                Origin::PeakRate => ValueRef::Float64(summary.map_or(covered_s.map(|_| 0.0), |own| own.peak_rate)?),
+                Origin::PeakAverage => ValueRef::Float64(summary.as_ref()?.peak_average?),
+                _ => return None,
+            })
+        };
+        column_type.build((0..output.rows.len()).map(|number| value(number).unwrap_or(ValueRef::Null)))
+    }
+}
+
+impl Identity {
+    fn new(selection: &Selection, node: &NodeKey, labels: &[Values], row: usize) -> Self {
+        let labels: Vec<Value> = labels.iter().map(|values| values.get(row).into()).collect();
+        let size = |label: &Value| match label {
+            Value::Text(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            _ => size_of::<u64>(),
+        };
+        let text_bytes = labels.iter().map(size).sum::<usize>() + node.id.as_str().len();
+        Self { node: node.clone(), labels, row_bytes: text_bytes + size_of::<u64>() * selection.counters.len() }
+    }
+
+    /// Includes the series' sums.
+    fn memory_bytes(&self, selection: &Selection) -> usize {
+        let values = self.labels.len() + selection.counters.len();
+        size_of::<Self>() + size_of::<Row>() + self.row_bytes + values * size_of::<Value>()
+    }
+}
+
+impl NodeState {
+    /// Turns the buckets before `end` into rows. Returns false if the output is full before that is done.
+    fn close_before(&mut self, end: usize, selection: &Selection, summing: &Summing, output: &mut Output) -> bool {
+        while self.bucket < end {
+            while let Some((identity, first_bucket)) = self.series.get(self.returned) {
+                if output.rows.len() >= BATCH_ROWS || output.bytes >= BATCH_BYTES {
+                    return false;
+                }
+                let summary = self.sums.summaries.get(self.returned).copied().flatten();
+                if summary.is_some() || (summing.is_dense && *first_bucket <= self.bucket) {
+                    output.bytes += identity.row_bytes;
+                    output.counters.extend((0..selection.counters.len()).map(|at| self.sums.value(at, self.returned)));
+                    let (identity, bucket, covered_s) = (Arc::clone(identity), self.bucket, self.covered_s);
+                    output.rows.push(Row { identity, bucket, covered_s, summary });
+                }
+                self.returned += 1;
+            }
+            self.sums.clear();
+            let first = || self.series.iter().map(|(_, first)| *first).min().unwrap_or(end);
+            let next = if summing.is_dense { first().clamp(self.bucket + 1, end) } else { end };
+            (self.bucket, self.covered_s, self.returned) = (next, None, 0);
+        }
+        true
+    }
+}
