@@ -50,7 +50,6 @@ pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), S
 
 /// Every metric, with what it is.
 const METRICS: &[(&str, &str)] = &[
-    ("process_cpu_seconds_total", "CPU time used by the process, in seconds"),
     ("process_max_fds", "Limit on open file descriptors, including connections"),
     ("process_open_fds", "Number of open file descriptors"),
     ("process_resident_memory_bytes", "Resident memory of the process, in bytes"),
@@ -75,6 +74,7 @@ const METRICS: &[(&str, &str)] = &[
     ("unum_history_retention_seconds", "The RETENTION of the history policy, in seconds"),
     ("unum_history_retention_unmet", "1 while history samples expire before RETENTION"),
     ("unum_history_table_bytes", "Size of each of the ten largest tables in this replica's history"),
+    ("unum_history_underived_files", "Files of stored counter increases that this replica has yet to build"),
     ("unum_history_write_seconds", "Time to write one history sample, in seconds"),
     ("unum_illegal_entries_total", "Raft log entries ignored because they held an invalid command"),
     ("unum_lag_entries", "Raft log entries by which this replica lags the leader"),

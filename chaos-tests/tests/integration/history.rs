@@ -13,7 +13,7 @@ use unum_client::{Change, Client, Error};
 
 fn files(cluster: &Cluster, replica: u64) -> Vec<PathBuf> {
     let entries = cluster.member(replica).data_dir.join("history").read_dir().unwrap();
-    entries.map(|entry| entry.unwrap().path()).collect()
+    entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()).collect()
 }
 
 fn disk_bytes(cluster: &Cluster, replica: u64) -> u64 {

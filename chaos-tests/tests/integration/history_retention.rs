@@ -28,6 +28,11 @@ async fn until_samples(client: &Client, condition: &str, expected: &[u64]) -> Re
     until(&format!("the samples where {condition} are {expected:?}"), matches).await
 }
 
+fn file_sizes(directory: &std::path::Path) -> Vec<u64> {
+    let entries = directory.read_dir().into_iter().flatten().flatten().flat_map(|entry| entry.metadata());
+    entries.filter(|entry| entry.is_file()).map(|file| file.len()).collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn lost_samples_are_readable_after_their_files_return() -> Result<()> {
@@ -43,8 +48,7 @@ async fn lost_samples_are_readable_after_their_files_return() -> Result<()> {
     assert_eq!(cluster.metric(1, "unum_history_lost_samples"), Some(8.0));
 
     cluster.kill(1)?;
-    for file in away.read_dir()? {
-        let file = file?;
+    for file in away.read_dir()?.flatten().filter(|file| file.path().is_file()) {
         fs::rename(file.path(), directory.join(file.file_name()))?;
     }
     cluster.start_all().await?;
@@ -73,7 +77,7 @@ async fn full_disks_give_up_the_oldest_block_and_expire_it_only_without_a_quorum
     }
     model.samples.insert(61, Vec::new());
     let until_files = async |replica: usize, count: usize| {
-        let has_count = async || (directories[replica - 1].read_dir().ok()?.count() == count).then_some(());
+        let has_count = async || (file_sizes(&directories[replica - 1]).len() == count).then_some(());
         until(&format!("replica {replica} has {count} files"), has_count).await
     };
     // The first block has 1 MB, and a sample needs 5 MiB of free space.
@@ -114,8 +118,8 @@ async fn early_expiry_raises_an_alarm_that_names_the_largest_table_and_node() ->
     let message = until_alarm(&client, "history_retention", true).await?;
     assert!(message.contains("cluster_payload") && message.contains("test/noisy"), "{message}");
     until("the metric has the size of the files", async || {
-        let files = cluster.member(1).data_dir.join("history").read_dir().ok()?;
-        let bytes: u64 = files.flatten().flat_map(|file| file.metadata()).map(|file| file.len()).sum();
+        let directory = cluster.member(1).data_dir.join("history");
+        let bytes: u64 = [directory.join("derived"), directory].iter().flat_map(|one| file_sizes(one)).sum();
         (cluster.metric(1, "unum_history_bytes")? == bytes as f64).then_some(())
     })
     .await?;

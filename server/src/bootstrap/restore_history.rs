@@ -33,7 +33,9 @@ impl HistorySource {
                 let links = tempfile::tempdir_in(data_dir)?;
                 for entry in old.join(DIRECTORY).canonicalize()?.read_dir()? {
                     let entry = entry?;
-                    std::os::unix::fs::symlink(entry.path(), links.path().join(entry.file_name()))?;
+                    if entry.path().is_file() {
+                        std::os::unix::fs::symlink(entry.path(), links.path().join(entry.file_name()))?;
+                    }
                 }
                 archive::copy(&Store::open(links.path(), old_key.as_ref())?, &store, index)?;
             }

@@ -1,6 +1,6 @@
-//! Metrics of the history, and the alarms for lost samples and early expiry.
+//! Metrics of the history, and the alarms for late samples, lost samples and early expiry.
 //!
-//! Every replica tracks both alarms, so that they survive a failover, but only the leader raises them.
+//! Every replica tracks the last two, so that they survive a failover, but only the leader raises them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,12 +21,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long an alarm outlasts its last cause. A loss may have no repair, and must not alert until it expires.
 const ALARM_DURATION: Duration = Duration::from_secs(3600);
 
+/// With a short sample interval, a brief stall of the host must not raise an alarm.
+const LATE_AFTER_MIN: Duration = Duration::from_secs(10);
+
 /// The largest tables, which get a metric each.
 const TABLE_METRICS_MAX: usize = 10;
 
 pub(super) async fn run(service: HistoryService) {
     let (mut losses, mut retention) = (Losses::default(), Retention::default());
     let (mut tables, mut measured_bytes) = (Vec::new(), 0);
+    let mut lag = Lag::default();
+    // The first round may precede the first measurement of the `space` task.
+    service.space().await;
     loop {
         ticker::next(INTERVAL).await;
         let (history, bytes, now) = (service.index(), service.store.disk_bytes(), Instant::now());
@@ -41,8 +47,11 @@ pub(super) async fn run(service: HistoryService) {
         gauge!("unum_history_retention_seconds").set(policy.retention_s as f64);
         gauge!("unum_history_lost_samples").set(losses.ids.len() as f64);
 
-        // Also updates `is_low_on_space`.
-        let disk_bytes = service.space().await.map_or(0, |space| space.free) + bytes;
+        let late_after = Duration::from_secs(policy.interval_s).max(LATE_AFTER_MIN);
+        let late_s = lag.observe(history.latest_id(), service.settled_through(), late_after, now);
+        service.group.raise(AlarmKind::HistoryBehind, late_s);
+
+        let disk_bytes = service.free_bytes() + bytes;
         let limits = Limits { size_bytes: policy.bytes_max, disk_bytes, is_disk_low: service.is_low_on_space() };
         let is_near_limit =
             limits.is_disk_low || bytes > policy.bytes_max / 2 || window.samples > SAMPLES_MAX as u64 / 2;
@@ -83,6 +92,27 @@ async fn describe(service: &HistoryService, largest: Option<&(TableName, u64)>) 
         Err(error) => tracing::warn!(%error, "cannot find the largest node in the history"),
     }
     text
+}
+
+/// Times one pending sample after another, including its wait behind earlier ones.
+#[derive(Default)]
+struct Lag {
+    /// The sample's ID, and when it was first seen.
+    timed: Option<(u64, Instant)>,
+    /// The wait of the last late sample in seconds, and when it was last seen pending.
+    late: Option<(u64, Instant)>,
+}
+
+impl Lag {
+    /// Returns the alarm's value. The alarm lasts until the next sample can be late too, so that it does not flap.
+    fn observe(&mut self, latest: u64, settled: u64, late_after: Duration, now: Instant) -> Option<u64> {
+        self.timed = self.timed.into_iter().chain([(latest, now)]).find(|(id, _)| *id > settled);
+        if let Some(waited) = self.timed.map(|(_, since)| now - since).filter(|waited| *waited >= late_after) {
+            self.late = Some((waited.as_secs(), now));
+        }
+        self.late.take_if(|(_, at)| now - *at >= 2 * late_after);
+        self.late.map(|(waited_s, _)| waited_s)
+    }
 }
 
 #[derive(Default)]
@@ -178,6 +208,23 @@ impl Retention {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lag_alarm_needs_a_sample_that_is_pending_for_an_interval() {
+        let (mut lag, start) = (Lag::default(), Instant::now());
+        for (second, latest, settled, expected, case) in [
+            (0, 1, 0, None, "a new sample"),
+            (59, 1, 0, None, "a slow write"),
+            (60, 3, 1, None, "two new samples"),
+            (125, 4, 2, Some(65), "one has waited behind the other"),
+            (130, 4, 4, Some(65), "between samples"),
+            (245, 6, 5, None, "two intervals without a late sample"),
+            (900, 6, 6, None, "history is off"),
+        ] {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(lag.observe(latest, settled, Duration::from_secs(60), now), expected, "{case}");
+        }
+    }
 
     #[test]
     fn loss_alarm_ends_after_an_hour_or_when_the_samples_return() {

@@ -3,10 +3,11 @@
 //! - `sampler`: on the leader, commits a sample marker once per interval.
 //! - `writer`: writes the state at each marker. It skips samples rather than delay a push or fill the disk.
 //! - `upkeep`: deletes purged data, seals finished blocks, verifies files and enforces the byte budget.
+//! - `derived`: stores the increases of counters, and rebuilds missing ones.
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
 //! - `recovery`: notices files that disappear or return, and commits lost samples as found.
 //! - `space`: deletes expired files, and gives up the oldest blocks when the disk is nearly full.
-//! - `health`: metrics, and alarms for lost samples and early expiry.
+//! - `health`: metrics, and alarms for late or lost samples and early expiry.
 //! - `transfer`: serves the files to other members.
 //! - [`archive`]: the files in backups and recovery.
 //! - `export`: the history as plain Parquet files.
@@ -14,6 +15,7 @@
 
 pub mod archive;
 mod backfill;
+mod derived;
 pub(crate) mod export;
 mod health;
 mod recovery;
@@ -26,11 +28,10 @@ mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use tokio::sync::{Mutex, MutexGuard, Semaphore, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use unum_catalog::change::Changed;
 use unum_catalog::history::{History, Sample, samples_of};
 use unum_catalog::{Proposal, State};
@@ -45,8 +46,7 @@ use unum_raft::Group;
 
 pub use self::removal::check_removal;
 pub use self::transfer::BLOCKS_PER_LIST_MAX;
-
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+use super::proposal::try_commit;
 
 /// One replica's history. Clones share it.
 #[derive(Debug, Clone)]
@@ -61,6 +61,7 @@ pub struct HistoryService {
     deletion: Arc<Mutex<Instant>>,
     /// The last measurement, for other members.
     is_low_on_space: Arc<AtomicBool>,
+    free_bytes: Arc<AtomicU64>,
     export_slots: Arc<Semaphore>,
     /// The state of the latest sample until the rule evaluator takes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
@@ -72,6 +73,9 @@ pub enum Error {
     /// The files are missing, corrupt or cannot be written.
     #[error(transparent)]
     Store(#[from] unum_history::Error),
+    /// Counter increases cannot be computed or stored.
+    #[error(transparent)]
+    Increases(#[from] unum_sql::Error),
     /// Another member did not deliver a file.
     #[error(transparent)]
     Peer(#[from] unum_raft::transport::PeerError),
@@ -104,6 +108,7 @@ impl HistoryService {
             manual_sample: Arc::default(),
             deletion: Arc::new(Mutex::new(Instant::now())),
             is_low_on_space: Arc::default(),
+            free_bytes: Arc::default(),
             export_slots,
             unevaluated,
         })
@@ -114,6 +119,7 @@ impl HistoryService {
         tasks.spawn("history sampler", sampler::run(self.clone()));
         tasks.spawn("history writer", writer::run(self.clone()));
         tasks.spawn("history upkeep", upkeep::run(self.clone()));
+        tasks.spawn("history increases", derived::run(self.clone()));
         tasks.spawn("history backfill", backfill::run(self.clone()));
         tasks.spawn("history recovery", recovery::run(self.clone()));
         tasks.spawn("history space", space::run(self.clone()));
@@ -180,15 +186,19 @@ impl HistoryService {
         Ok(tokio::task::spawn_blocking(move || work(&store)).await??)
     }
 
+    /// Runs a CPU-heavy job in the replica's [background queue](unum_common::background). Later jobs wait for all of it.
+    async fn background<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, unum_history::Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let store = self.store.clone();
+        Ok(self.group.background().run(move |_| work(&store)).await??)
+    }
+
     /// Commits a step. Returns whether it changed the index. Callers decide again in their next round.
     async fn propose(&self, step: Step) -> bool {
         let proposal = Proposal::step_history(clock::now_us(), step);
-        match timeout(PROPOSE_TIMEOUT, self.group.propose_anywhere(&proposal)).await {
-            Ok(Ok(changed)) => return changed == Ok(Changed::Made),
-            Ok(Err(error)) => tracing::debug!(%error, ?step, "cannot commit a history step"),
-            Err(_) => tracing::debug!(?step, "timed out committing a history step"),
-        }
-        false
+        try_commit("a history step", self.group.propose_anywhere(&proposal)).await == Some(Changed::Made)
     }
 }
 

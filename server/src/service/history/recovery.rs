@@ -42,7 +42,7 @@ async fn recover(service: &HistoryService) -> Result<(), Error> {
     for ids in found.chunk_by(|a, b| block_of(*a) == block_of(*b)).collect::<Vec<_>>() {
         let block = block_of(ids[0]);
         // A restart forgets which files are corrupt.
-        service.blocking(move |store| verify(store, block)).await?;
+        service.background(move |store| verify(store, block)).await?;
         for range in ranges(ids) {
             if service.propose(Step::Found(range)).await {
                 tracing::info!(first = range.first, last = range.last, "lost history samples are readable again");

@@ -15,9 +15,10 @@ use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Member;
 use unum_raft::transport::To;
 
+use super::HistoryService;
 use super::transfer::Files;
 use super::upkeep::is_valid;
-use super::{HistoryService, PROPOSE_TIMEOUT};
+use crate::service::proposal::PROPOSE_TIMEOUT;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ const HEADROOM_BYTES_MAX: u64 = 32 * 1024 * 1024;
 /// A measurement of the history's file system, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Space {
-    pub(super) free: u64,
+    free: u64,
     /// Becomes free when the readers of deleted files finish.
     retired: u64,
     /// With less free space, a sample is skipped.
@@ -77,6 +78,11 @@ impl HistoryService {
         self.is_low_on_space.load(Ordering::Relaxed)
     }
 
+    /// The free space at the last measurement.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.free_bytes.load(Ordering::Relaxed)
+    }
+
     /// Measures the file system. `None` if the directory is inaccessible, which `recovery` reports.
     pub(super) async fn space(&self) -> Option<Space> {
         let measure = |store: &Store| Ok((store.retired_bytes(), rustix::fs::statvfs(store.directory())));
@@ -90,6 +96,7 @@ impl HistoryService {
         let minimum = reserve + (reserve / 8).clamp(HEADROOM_BYTES_MIN, HEADROOM_BYTES_MAX) + next_sample;
         let compaction = 2 * self.group.needed_bytes().unwrap_or_else(|| self.group.log_bytes());
         let preferred = reserve + HEADROOM_BYTES_MAX + next_sample + compaction;
+        self.free_bytes.store(free, Ordering::Relaxed);
         self.is_low_on_space.store(free < preferred + next_block.max(HEADROOM_BYTES_MAX), Ordering::Relaxed);
         Some(Space { free, retired, minimum, preferred })
     }
@@ -113,7 +120,7 @@ impl HistoryService {
 
     /// Deletes the files that have no sample of the index. A file stays even if its samples are marked as lost.
     async fn delete_expired(&self) {
-        let history = self.index();
+        let (history, index) = (self.index(), self.index());
         let is_needed = move |info: &UnitInfo| {
             let is_needed = info.samples.iter().any(|sample| is_valid(&history, *sample));
             if !is_needed && history.sample(info.samples[0].id).is_some() {
@@ -121,7 +128,13 @@ impl HistoryService {
             }
             is_needed
         };
-        if let Err(error) = self.blocking(move |store| Ok(store.retain(is_needed))).await {
+        let delete = move |store: &Store| {
+            store.retain(is_needed);
+            unum_sql::increases::discard_invalid(store, &index);
+            store.delete_discarded();
+            Ok(())
+        };
+        if let Err(error) = self.blocking(delete).await {
             tracing::warn!(%error, "cannot delete expired history");
         }
     }

@@ -10,7 +10,7 @@ use unum_history::{SampleRef, Store, Unit, UnitInfo};
 use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::AlarmKind;
 
-use super::HistoryService;
+use super::{Error, HistoryService};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -50,7 +50,7 @@ pub(super) async fn run(service: HistoryService) {
         if Instant::now() >= seal_at
             && service.disk.exhausted().is_none()
             && let Some(samples) = next_to_seal(&service.store, &history)
-            && let Err(error) = service.blocking(move |store| store.seal(&samples)).await
+            && let Err(error) = seal(&service, samples).await
         {
             tracing::warn!(%error, "cannot seal a history block");
             seal_at = Instant::now() + RETRY_AFTER;
@@ -69,11 +69,14 @@ pub(super) async fn run(service: HistoryService) {
 }
 
 impl HistoryService {
-    /// The size of each block on this replica's disk.
+    /// The size of each block on this replica's disk, with its derived files.
     pub(crate) fn block_bytes(&self) -> BTreeMap<u64, u64> {
         let mut bytes = BTreeMap::new();
         for info in self.store.list() {
             *bytes.entry(info.unit.block()).or_default() += info.disk_bytes;
+        }
+        for file in self.store.derived() {
+            bytes.entry(file.header().block()).and_modify(|bytes| *bytes += file.disk_bytes());
         }
         bytes
     }
@@ -117,11 +120,17 @@ fn shared_samples(info: UnitInfo, history: &History) -> Option<Vec<SampleRef>> {
     (!samples.is_empty()).then_some(samples)
 }
 
+/// Sealing a large block takes minutes, so it lets other background jobs run in between.
+async fn seal(service: &HistoryService, samples: Vec<SampleRef>) -> Result<(), Error> {
+    let (store, background) = (service.store.clone(), service.group.background());
+    Ok(background.run(move |turn| store.seal_with_pauses(&samples, &mut || turn.yield_if_due())).await??)
+}
+
 /// Verifies the file that follows `previous`, and returns it. `None` starts the next pass.
 async fn verify_next(service: &HistoryService, previous: Option<Unit>) -> Option<Unit> {
     let intact = service.store.list().into_iter().filter(|info| !info.is_corrupt);
     let unit = intact.map(|info| info.unit).filter(|unit| Some(*unit) > previous).min()?;
-    if let Err(error) = service.blocking(move |store| store.verify(unit)).await {
+    if let Err(error) = service.background(move |store| store.verify(unit)).await {
         tracing::warn!(%error, "a history file failed verification");
     }
     Some(unit)

@@ -1,23 +1,30 @@
 //! Writes the state at each sample marker to this replica's files.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::history::Sample;
 use unum_history::Writer;
 use unum_raft::AlarmKind;
+use unum_sql::increases::SampleWriter;
 
 use super::space::Space;
-use super::{Error, HistoryService};
+use super::{Error, HistoryService, derived};
+
+/// A sample that was written within this time, or a third of the interval, leaves time to store its increases.
+const PROMPT_WRITE: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(service: HistoryService) {
     let pending = service.group.pending_samples();
     // The writer remembers the previous sample. After a failure, a new one starts with a complete sample.
     let mut writer = None;
     let mut skipped = 0;
+    let mut increases = SampleWriter::default();
     loop {
         let state = pending.next().await;
+        let mut has_time = false;
         // A restart replays markers whose files exist.
         if let Some(sample) = state.history().latest().copied().filter(|sample| !service.store.has(sample.into())) {
             let started = Instant::now();
@@ -29,14 +36,21 @@ pub(super) async fn run(service: HistoryService) {
             .ok();
             if writer.is_some() {
                 skipped = 0;
+                has_time = started.elapsed() < PROMPT_WRITE.max(Duration::from_secs(sample.interval_s) / 3)
+                    && service.index().latest_id() == sample.id;
                 metrics::histogram!("unum_history_write_seconds").record(started.elapsed().as_secs_f64());
             } else {
                 skipped += 1;
             }
             service.group.raise(AlarmKind::HistorySkipped, (skipped > 0).then_some(skipped));
         }
+        service.unevaluated.send_replace(Some(Arc::clone(&state)));
+        if has_time {
+            increases = derived::write_sample(&service, increases, Arc::clone(&state)).await;
+        }
         pending.finish();
-        service.unevaluated.send_replace(Some(state));
+        // This can be the last owner of a copy of the whole catalog.
+        tokio::task::spawn_blocking(move || drop(state));
     }
 }
 
@@ -53,5 +67,5 @@ async fn write(
         writer.write((&sample).into(), &state, &tables)?;
         Ok(writer)
     };
-    service.blocking(write).await
+    service.background(write).await
 }
