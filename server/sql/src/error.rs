@@ -8,34 +8,34 @@ use crate::error_messages;
 use crate::error_messages::OUT_OF_RANGE;
 use crate::exec::memory::{SHARED_EXHAUSTED, exhausted};
 
-/// Why a statement has no answer.
+/// The reason a statement failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The statement is wrong: correct it.
+    /// The statement is invalid and must be corrected.
     #[error("{0}")]
     Invalid(String),
-    /// The same, where clients of MySQL know the mistake by a number.
+    /// The statement is invalid, and MySQL has a specific error code for the cause.
     #[error("{1}")]
     Wrong(Mistake, String),
-    /// It is no SQL that is known here.
+    /// The statement cannot be parsed.
     #[error("{0}")]
     Syntax(String),
-    /// There is none.
+    /// The input contains no statement.
     #[error("the statement is empty")]
     Empty,
-    /// It names something that is not there.
+    /// The statement refers to an object that does not exist.
     #[error("{1}")]
     Unknown(Named, String),
-    /// It is not a read.
+    /// The statement is not read-only.
     #[error("{0}")]
     ReadsOnly(String),
-    /// Whoever asks may not have it.
+    /// The user lacks a required privilege.
     #[error(transparent)]
     Denied(#[from] Denied),
-    /// The answer, or the way to it, is larger than this replica allows.
+    /// The result, or the resources needed to compute it, would exceed this replica's limits.
     #[error("{0}")]
     TooLarge(String),
-    /// A bug here, not in the statement.
+    /// A bug in Unum.
     #[error("internal error: {0}")]
     Internal(String),
 }
@@ -54,22 +54,22 @@ impl Error {
     }
 }
 
-/// What can be wrong with a statement that parses, and names what there is.
+/// A semantic error in a statement that parses and refers only to existing objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
-    /// A name stands for columns of several tables.
+    /// A column name matches several tables.
     Ambiguous,
     /// A column is neither grouped by nor aggregated.
     Ungrouped,
-    /// DISTINCT rows are ordered by what is not in them.
+    /// ORDER BY uses a column that is not in the SELECT DISTINCT list.
     Undistinct,
-    /// A result that its type has not.
+    /// A result is out of range for its type.
     OutOfRange,
-    /// A variable is SET to what it does not take.
+    /// SET assigns an invalid value to a variable.
     Value,
-    /// A time zone that there is not.
+    /// The time zone is unknown.
     TimeZone,
-    /// A variable is SET that is only read.
+    /// SET assigns to a read-only variable.
     ReadOnly,
     /// A table or view already has the name of a new view.
     TableExists,
@@ -89,7 +89,7 @@ pub enum Mistake {
     DuplicateColumn,
 }
 
-/// What a statement names.
+/// The kind of object that a name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Named {
     /// A schema.
@@ -100,7 +100,7 @@ pub enum Named {
     Column,
     /// A function.
     Function,
-    /// A variable of the server.
+    /// A system variable.
     Variable,
     /// A session of a monitored database.
     Session,

@@ -1,9 +1,9 @@
 //! Rewrites DataFusion error messages in SQL terms, without DataFusion's types, operators and hints.
 
-/// What follows the name of a table that is called otherwise in the plan. Nobody sees it.
+/// Invisible suffix (a zero-width space) of tables that are renamed in the plan.
 pub(crate) const RENAMED: char = '\u{200b}';
 
-/// What operators and functions say of a result that its type has not.
+/// Identifies overflow errors from operators and functions.
 pub(crate) const OUT_OF_RANGE: &str = " value is out of range";
 
 /// The error for a sort key that DISTINCT has removed.
@@ -16,7 +16,7 @@ pub(crate) fn ungrouped(column: &str) -> String {
     format!("column {column} is neither in GROUP BY nor in an aggregate; add it to GROUP BY or use ANY_VALUE({column})")
 }
 
-/// DataFusion says in front where it was when it found the mistake, which helps no one who wrote SQL.
+/// DataFusion prefixes errors with the phase that failed, which does not help SQL users.
 const PREFIXES: [&str; 8] = [
     "Error during planning: ",
     "This feature is not implemented: ",
@@ -28,11 +28,11 @@ const PREFIXES: [&str; 8] = [
     "External error: ",
 ];
 
-/// Where its advice to its own developers begins.
+/// Phrases that start DataFusion's advice for its own developers.
 const ADVICE: [&str; 4] =
     ["This issue was likely caused", "This was likely caused", "Please help us to resolve this", "\n\nbacktrace"];
 
-/// What nobody typed: a message with one of these says nothing to who reads it.
+/// Fragments that identify a message about engine internals, which users cannot act on.
 const INSIDE: [&str; 27] = [
     "#",
     "AggregateFunction",
@@ -63,7 +63,7 @@ const INSIDE: [&str; 27] = [
     "type_coercion",
 ];
 
-/// The message in words of SQL; none if it has no such words.
+/// Rephrases a DataFusion message in SQL terms. Returns `None` if that is not possible.
 pub(crate) fn in_sql(message: &str) -> Option<String> {
     let plain = without_prefixes(first_sentence(message));
     if let Some(node) = plain.strip_prefix("Unsupported ast node ") {
@@ -74,7 +74,7 @@ pub(crate) fn in_sql(message: &str) -> Option<String> {
     (!INSIDE.iter().any(|word| plain.contains(word))).then_some(plain)
 }
 
-/// Without what follows for developers.
+/// Strips trailing developer advice and backtraces.
 pub(crate) fn first_sentence(message: &str) -> &str {
     let end = ADVICE.iter().filter_map(|advice| message.find(advice)).min().unwrap_or(message.len());
     message[..end].trim_end_matches(['.', '\n', ' '])
@@ -87,7 +87,7 @@ fn without_prefixes(message: &str) -> &str {
     }
 }
 
-/// `JsonTable` as `JSON TABLE`.
+/// Converts `JsonTable` to `JSON TABLE`.
 fn spaced(name: &str) -> String {
     let mut spaced = String::new();
     for letter in name.chars() {
@@ -99,7 +99,7 @@ fn spaced(name: &str) -> String {
     spaced
 }
 
-/// `Int64(1)` as `1`, `Utf8("a")` as `"a"`; and tables by the names that they have in the statement.
+/// Converts `Int64(1)` to `1` and `Utf8("a")` to `"a"`, and restores the names of renamed tables.
 fn with_plain_literals(message: &str) -> String {
     const TYPES: [&str; 8] = ["Int64(", "UInt64(", "Float64(", "Utf8(", "Boolean(", "Decimal128(", "Date32(", "Null("];
     let mut left = message;
@@ -107,7 +107,7 @@ fn with_plain_literals(message: &str) -> String {
     while let Some((at, name)) =
         TYPES.iter().filter_map(|name| left.find(name).map(|at| (at, *name))).min_by_key(|(at, _)| *at)
     {
-        // A longer word, as UInt64 is of Int64, is found first.
+        // `UInt64` matches at an earlier offset than its suffix `Int64`, so it takes precedence.
         let inner = &left[at + name.len()..];
         let Some(end) = closing(inner, '"') else { break };
         plain.push_str(&left[..at]);
@@ -118,7 +118,7 @@ fn with_plain_literals(message: &str) -> String {
     plain.replace(RENAMED, "")
 }
 
-/// Where the parenthesis is closed, outside of quotes.
+/// Returns the offset of the matching closing parenthesis, ignoring quoted text.
 pub(crate) fn closing(text: &str, quote: char) -> Option<usize> {
     let (mut depth, mut quoted) = (0_usize, false);
     for (at, letter) in text.char_indices() {

@@ -3,10 +3,10 @@
 /// The limits of a query.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Bytes that its operators hold at one time.
+    /// Maximum memory that the query's operators may reserve at once.
     pub memory_bytes: usize,
-    /// Rows of the result.
+    /// Maximum number of result rows.
     pub rows: usize,
-    /// Bytes of the result, as Arrow holds it.
+    /// Maximum result size, measured in Arrow's in-memory format.
     pub bytes: usize,
 }

@@ -13,14 +13,14 @@ use super::Catalog;
 use super::walk::{alias_of, lower};
 use crate::error_messages::RENAMED;
 
-/// Calls all tables otherwise, if one of them is called as a column.
+/// Renames all tables if any of them has the same name as a column.
 pub(super) fn rename(query: &mut Query, catalog: &Catalog<'_>) {
     if tables_are_called_as_columns(query, catalog) {
         let _: ControlFlow<()> = query.visit(&mut Renames);
     }
 }
 
-/// Whether a table has a name that a column of some table has.
+/// Whether a query with subqueries uses the same name for a table and a column.
 fn tables_are_called_as_columns(query: &mut Query, catalog: &Catalog<'_>) -> bool {
     #[derive(Default)]
     struct Names {
@@ -58,7 +58,7 @@ fn tables_are_called_as_columns(query: &mut Query, catalog: &Catalog<'_>) -> boo
 
     let mut names = Names::default();
     let _ = query.visit(&mut names);
-    // Without a query inside another one, DataFusion knows the tables before the columns.
+    // Without subqueries, DataFusion resolves table names before column names.
     if names.queries < 2 {
         return false;
     }
@@ -67,7 +67,7 @@ fn tables_are_called_as_columns(query: &mut Query, catalog: &Catalog<'_>) -> boo
     names.called.iter().any(|called| names.columns.contains(called))
 }
 
-/// Calls every table otherwise, wherever it is named.
+/// Renames every table and all references to it.
 struct Renames;
 
 impl Renames {

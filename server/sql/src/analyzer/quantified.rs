@@ -55,7 +55,7 @@ fn rewritten(expr: Expr) -> Result<Expr, Error> {
     }
 }
 
-/// `value op ANY (query)`, or of ALL: a query for one truth value, NULL where it is not known.
+/// Rewrites `value op ANY (query)` or `ALL` as a scalar subquery that returns true, false or NULL (unknown).
 fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, query: Query) -> Result<Expr, Error> {
     let values = match value {
         Expr::Tuple(values) => values,
@@ -74,7 +74,7 @@ fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, query: Q
     let holds = compared(values, op, columns)?;
     let all = || call_star("count");
     let known = || call("count", vec![holds.clone()]);
-    // In MAX and MIN, what is not known does not count.
+    // MAX and MIN ignore comparisons whose result is NULL.
     let (decisive, test) = match quantifier {
         Quantifier::Any => (true, call("max", vec![holds.clone()])),
         Quantifier::All => (false, call("min", vec![holds.clone()])),

@@ -16,41 +16,41 @@ use crate::{Error, Limits};
 /// A statement that is being executed. Dropping it ends the query.
 #[derive(Debug)]
 pub struct Execution {
-    /// What is known before the first row.
+    /// Result metadata, available before the first row.
     pub head: ResultHead,
-    /// Its rows.
+    /// The result rows, buffered or streamed.
     pub rows: Rows,
 }
 
-/// What is known of a result before its first row.
+/// Result metadata, available before the first row.
 #[derive(Debug, Clone)]
 pub struct ResultHead {
-    /// Its columns. Results of one plan share it.
+    /// The result schema, shared by all executions of the plan.
     pub schema: SchemaRef,
-    /// Where each of them is from.
+    /// The source of each result column.
     pub origins: Origins,
-    /// Of which nodes its rows are.
+    /// The nodes that the result covers.
     pub coverage: Coverage,
 }
 
 /// The rows of a result.
 #[derive(Debug)]
 pub enum Rows {
-    /// They are there.
+    /// Fully computed rows.
     Ready(Vec<RecordBatch>),
-    /// They are made as they are read.
+    /// Rows that are computed on demand.
     Stream(RowStream),
 }
 
-/// Rows that are made as they are read.
+/// Rows that are computed on demand.
 pub struct RowStream {
-    /// Whether the next rows, or the end of a thread's turn, come within moments.
+    /// Whether each poll promptly returns rows or yields to the scheduler.
     pub is_cooperative: bool,
     stream: SendableRecordBatchStream,
     tally: Tally,
 }
 
-/// What a result has so far, and what it may have.
+/// Tracks the size of a result against its limits.
 #[derive(Debug)]
 struct Tally {
     schema: SchemaRef,
@@ -60,14 +60,14 @@ struct Tally {
 }
 
 impl Execution {
-    /// A result that comes as a stream.
+    /// Creates a streaming result.
     pub(crate) fn stream(plan: &Plan, view: &View, limits: Limits, stream: SendableRecordBatchStream) -> Self {
         let tally = Tally::new(&plan.schema, limits);
         let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally });
         Self { head: ResultHead::new(plan, view), rows }
     }
 
-    /// A result of these rows, if its limits allow it.
+    /// Creates a result from computed rows. Fails if they exceed `limits`.
     pub(crate) fn ready(plan: &Plan, view: &View, limits: Limits, parts: Vec<Columns>) -> Result<Self, Error> {
         let mut tally = Tally::new(&plan.schema, limits);
         let rows = parts.into_iter().map(|part| tally.take(part)).collect::<Result<_, _>>()?;
@@ -82,19 +82,19 @@ impl ResultHead {
 }
 
 impl RowStream {
-    /// The next rows, or none at the end.
+    /// Returns the next batch, or `None` at the end of the result.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
         let Some(batch) = self.stream.next().await.transpose()? else { return Ok(None) };
         let rows = batch.num_rows();
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
     }
 
-    /// Bytes so far.
+    /// The number of bytes produced so far.
     pub fn bytes(&self) -> usize {
         self.tally.bytes
     }
 
-    /// Rows so far.
+    /// The number of rows produced so far.
     pub fn rows(&self) -> usize {
         self.tally.rows
     }
@@ -105,7 +105,7 @@ impl Tally {
         Self { schema: Arc::clone(schema), limits, rows: 0, bytes: 0 }
     }
 
-    /// The next rows under the names of the result, if it may have them.
+    /// Builds a batch with the result's schema. Fails if the result would exceed its row or byte limit.
     fn take(&mut self, Columns { columns, rows }: Columns) -> Result<RecordBatch, Error> {
         self.rows += rows;
         self.bytes += result_bytes(&columns)?;
@@ -127,7 +127,7 @@ impl Tally {
     }
 }
 
-/// Bytes of these rows alone: batches of a join share buffers, which would count many times.
+/// Counts only the bytes that these rows use. Join batches share buffers, so summing buffer sizes would overcount.
 pub(crate) fn result_bytes(columns: &[ArrayRef]) -> Result<usize, Error> {
     let bytes = |column: &ArrayRef| match column.data_type() {
         DataType::Utf8 => {

@@ -14,7 +14,7 @@ use unum_history::{Budget, Refused};
 
 use super::shared_memory::{Account, SharedMemory};
 
-/// Consumers named in an error of a query that needs too much.
+/// Number of top memory consumers listed in an out-of-memory error.
 const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
 /// Converts a refusal to the error that DataFusion's operators expect.
@@ -31,8 +31,7 @@ pub(crate) fn account_of(context: &TaskContext) -> Result<Arc<Account>> {
 /// The start of the message of [`Refused::Exhausted`].
 pub(crate) const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
 
-/// What a query's operators hold. It gives no more once the query is ended: an operator that does not yield stops
-/// there.
+/// A query's memory pool. Reservations fail after cancellation, which stops even operators that never yield.
 #[derive(Debug)]
 pub struct QueryMemory {
     pool: TrackConsumersPool<GreedyMemoryPool>,
@@ -40,12 +39,12 @@ pub struct QueryMemory {
 }
 
 impl QueryMemory {
-    /// At most so many bytes, and none once `ended` has fired.
+    /// Creates a pool of `bytes_max` bytes that rejects reservations once `ended` is cancelled.
     pub fn new(bytes_max: usize, ended: CancellationToken) -> Arc<Self> {
         Self::sharing(bytes_max, ended, Arc::new(SharedMemory::new(usize::MAX)))
     }
 
-    /// The same beside other queries, which have one memory together.
+    /// Like `new`, but reservations also count against a budget shared with other queries.
     pub fn sharing(bytes_max: usize, ended: CancellationToken, shared: Arc<SharedMemory>) -> Arc<Self> {
         Self::with_account(bytes_max, Account::new(shared, None, ended))
     }
@@ -60,12 +59,12 @@ impl QueryMemory {
         Arc::new(Self { pool: TrackConsumersPool::new(GreedyMemoryPool::new(bytes_max), CONSUMERS_NAMED), account })
     }
 
-    /// The most that was held at one time.
+    /// The highest number of bytes reserved at once.
     pub fn peak_bytes(&self) -> usize {
         self.account.peak_bytes()
     }
 
-    /// What is held now.
+    /// The number of bytes currently reserved.
     pub fn bytes(&self) -> usize {
         self.account.bytes()
     }

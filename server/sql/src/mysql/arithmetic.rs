@@ -24,16 +24,17 @@ use super::types::Type;
 use super::value::{Decimal, Number, Value, quotient_digits};
 use super::warnings;
 
-/// Operators between values, from left to right.
+/// A chain of arithmetic operators, evaluated from left to right.
 #[derive(Debug)]
 pub(super) struct Arithmetic {
-    /// Each with the type of what it makes.
+    /// Each operator and its result type.
     steps: Vec<(Binary, Type)>,
     signature: Signature,
 }
 
 impl Arithmetic {
-    /// A call: the first value, then each operator with its right side. Its value if all are known.
+    /// Builds a call that applies `steps` to `first`, with `rest` as right operands. Folds it if all operands are
+    /// constant.
     pub(super) fn call(first: Expr, steps: Vec<(Binary, Type)>, rest: Vec<Expr>) -> Result<Expr> {
         let function = Self { steps, signature: Signature::user_defined(Volatility::Immutable) };
         let args: Vec<Expr> = std::iter::once(first).chain(rest).collect();
@@ -71,7 +72,7 @@ impl Arithmetic {
         made.finish()
     }
 
-    /// Where all are doubles or become one at once, without a value a row.
+    /// Vectorized fast path for `+`, `-` and `*` when every step returns a double.
     fn of_doubles(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
         use Binary::{Add, Multiply, Subtract};
         let plain = |(op, made): &(Binary, Type)| *made == Type::Double && matches!(op, Add | Subtract | Multiply);
@@ -87,7 +88,7 @@ impl Arithmetic {
             let combine = |a: f64, b: f64| match op {
                 Add => a + b,
                 Subtract => a - b,
-                // Without a negative zero.
+                // Adding 0.0 normalizes negative zero.
                 _ => a * b + 0.0,
             };
             left = arrow::compute::binary(&left, right, combine)?;
@@ -98,7 +99,7 @@ impl Arithmetic {
         Ok(Some(Arc::new(left)))
     }
 
-    /// The same of whole numbers that do not overflow; where one does, the slow way says which.
+    /// Vectorized fast path for BIGINT. Returns `None` on overflow, so that the row-by-row path reports the operands.
     fn of_wholes(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
         use Binary::{Add, Multiply, Subtract};
         let plain = |(op, made): &(Binary, Type)| *made == Type::Int && matches!(op, Add | Subtract | Multiply);
@@ -126,7 +127,7 @@ impl Arithmetic {
     }
 }
 
-/// The value of an operator, as a value of its type.
+/// Applies `op` and returns a value of `data_type`.
 pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: Type) -> Outcome {
     use Binary::{BitAnd, BitOr, BitXor, DivideWhole, ShiftLeft, ShiftRight};
     let out_of_range = || {
@@ -142,7 +143,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
                 BitAnd => a & b,
                 BitOr => a | b,
                 BitXor => a ^ b,
-                // What is shifted past the end is gone.
+                // Shifting by 64 bits or more gives 0.
                 ShiftLeft => u32::try_from(b).ok().and_then(|by| a.checked_shl(by)).unwrap_or(0),
                 _ => u32::try_from(b).ok().and_then(|by| a.checked_shr(by)).unwrap_or(0),
             }));
@@ -202,8 +203,8 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
     }
 }
 
-/// The digits that a quotient is calculated with: those of its type, but a time without a fraction of its second is a whole
-/// number, whatever digits its type has.
+/// The scale at which a quotient is computed. This is normally the scale of its type, but a temporal operand without
+/// fractional seconds counts as an integer, regardless of its declared precision.
 fn digits_of_quotient(over: (&Value<'_>, Decimal), under: (&Value<'_>, Decimal), of_type: u8) -> u8 {
     let is_time = |value: &Value<'_>| matches!(value, Value::DateTime(..) | Value::Time(..));
     if !is_time(over.0) && !is_time(under.0) {
@@ -216,7 +217,7 @@ fn digits_of_quotient(over: (&Value<'_>, Decimal), under: (&Value<'_>, Decimal),
     quotient_digits(digits(over), digits(under)).min(of_type)
 }
 
-/// What comes of a division by 0.
+/// Records a division-by-zero warning and makes the result NULL.
 fn nothing() -> Stop {
     warnings::division_by_zero();
     Stop::Null
@@ -242,7 +243,7 @@ fn whole(made: i128, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
 }
 
 fn divide_whole(left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
-    // Doubles are decimals here: those that are too small for one are 0.
+    // Doubles are converted to decimals, and become 0 on underflow.
     let exact = |value: &Value<'_>| match some(value.to_number())? {
         Number::Exact(decimal) => Ok(decimal),
         double => Decimal::from_f64(double.to_f64()).ok_or_else(&wrong),

@@ -15,13 +15,13 @@ use super::expr::null;
 use crate::Error;
 use crate::syntax::names::variable_name;
 
-/// Parts of all that is put in the places of variables.
+/// Maximum total number of expression nodes substituted for variables.
 const PARTS_MAX: usize = 20_000;
 
-/// Functions that say something else each time.
+/// Functions that cannot be duplicated safely, because each call has its own result or side effect.
 const VOLATILE: [&str; 5] = ["rand", "random_bytes", "sleep", "uuid", "uuid_short"];
 
-/// Puts what is assigned in the columns of a SELECT where it is read.
+/// Inlines the `:=` assignments of a select list into the expressions that read the variables.
 pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
     let SetExpr::Select(select) = query.body.as_mut() else { return Ok(()) };
     if assigned_in(&select.projection).is_empty() {
@@ -40,7 +40,7 @@ pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
             take_out(part);
             let here = names(part, variable);
             let has_query = visit_relations(part, |_| ControlFlow::Break(())).is_break();
-            // In a query of its own a name may be that of another column.
+            // Inside a subquery, an inlined name could resolve to a different column.
             let is_elsewhere = |name: &&String| assigned.contains(*name) || (has_query && known.contains_key(*name));
             if let Some(name) = here.iter().find(is_elsewhere) {
                 return Err(refused(name));
@@ -50,7 +50,8 @@ pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
         }
         known.extend(behind);
     }
-    // What nobody reads was meant for the session, or for the next row; and so is what is read before a row is.
+    // A variable that is never read, or is read outside the select list, is meant to carry state to the session or the
+    // next row. Inlining cannot do that.
     let around = names(select.as_ref(), variable).into_iter().chain(names(&query.order_by, variable));
     let outside = around.into_iter().find(|name| known.contains_key(name));
     select.projection = columns;
@@ -68,7 +69,7 @@ fn refused(name: &str) -> Error {
     ))
 }
 
-/// The name of a user's variable.
+/// Returns the variable's name if `expr` is a user variable (`@name`).
 fn variable(expr: &Expr) -> Option<String> {
     let name = match expr {
         Expr::Identifier(name) => &name.value,
@@ -98,7 +99,7 @@ fn assigned_in(tree: &impl Visit) -> BTreeSet<String> {
     names(tree, |part| assignment(part).map(|(name, _)| name))
 }
 
-/// What a variable has when an expression is evaluated; none if that does not touch it.
+/// Returns the value of variable `name` after evaluating `expr`, or `None` if `expr` does not assign it.
 fn value_behind(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
     if !assigned_in(expr).contains(name) {
         return Ok(None);
@@ -109,7 +110,7 @@ fn value_behind(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
             false => value_behind(value, name),
         };
     }
-    // Each way through it has to assign, or the row before would be in it.
+    // Every branch must assign the variable, or its value would depend on the previous row.
     let always = |part: &Expr| value_behind(part, name)?.ok_or_else(|| refused(name));
     match expr {
         Expr::Nested(part) | Expr::Cast { expr: part, .. } => value_behind(part, name),
@@ -135,7 +136,7 @@ fn value_behind(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
     }
 }
 
-/// Leaves of each assignment the value.
+/// Replaces each assignment with its right-hand side.
 fn take_out(expr: &mut Expr) {
     let _ = visit_expressions_mut(expr, |part| {
         if assignment(part).is_some()
@@ -147,7 +148,7 @@ fn take_out(expr: &mut Expr) {
     });
 }
 
-/// Puts what is known in the places of variables, as long as there is room for it.
+/// Substitutes the `known` expressions for variables, within the remaining node budget `left`.
 fn put_in(expr: &mut Expr, known: &BTreeMap<String, Expr>, left: &mut usize) -> Result<(), Error> {
     let put = visit_expressions_mut(expr, |part| {
         let Some(value) = variable(part).and_then(|name| known.get(&name)) else { return ControlFlow::Continue(()) };

@@ -18,10 +18,10 @@ use datafusion::logical_expr::{
 
 use super::running::{self, Watch};
 
-/// DataFusion's that are so. Its others have values of a few bytes.
+/// DataFusion aggregates whose memory use grows with their input. The others need only a few bytes.
 const GROWING: [&str; 4] = ["string_agg", "median", "percentile_cont", "approx_distinct"];
 
-/// The function, watched if its values grow.
+/// Adds resource checks to `function` if it is listed in `GROWING`.
 pub(super) fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     match GROWING.contains(&function.name()) {
         true => always(&function),
@@ -29,7 +29,7 @@ pub(super) fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     }
 }
 
-/// The function, watched.
+/// Adds resource checks to `function` unconditionally.
 pub(super) fn always(function: &AggregateUDF) -> Arc<AggregateUDF> {
     Arc::new(AggregateUDF::new_from_impl(Watched(function.clone())))
 }
@@ -37,7 +37,7 @@ pub(super) fn always(function: &AggregateUDF) -> Arc<AggregateUDF> {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Watched(AggregateUDF);
 
-/// What the function does itself.
+/// Delegates methods to the wrapped aggregate.
 macro_rules! as_it_does {
     ($($name:ident($($argument:ident: $type:ty),*) -> $returns:ty;)*) => {
         $(fn $name(&self, $($argument: $type),*) -> $returns {
@@ -61,7 +61,7 @@ impl AggregateUDFImpl for Watched {
         is_nullable() -> bool;
         state_fields(args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>>;
         groups_accumulator_supported(args: AccumulatorArgs<'_>) -> bool;
-        // It asks for memory.
+        // Memory is already reserved for groups accumulators.
         create_groups_accumulator(args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>>;
         order_sensitivity() -> AggregateOrderSensitivity;
         simplify() -> Option<AggregateFunctionSimplification>;
@@ -112,7 +112,7 @@ impl AggregateUDFImpl for Watched {
     }
 }
 
-/// Whether it is for a window, whose name has its frame.
+/// Detects a window aggregate by the frame clause in its name.
 fn is_window(args: &AccumulatorArgs<'_>) -> bool {
     ["ROWS", "RANGE", "GROUPS"].iter().any(|unit| args.name.contains(&format!("{unit} BETWEEN")))
 }
@@ -121,7 +121,7 @@ fn is_window(args: &AccumulatorArgs<'_>) -> bool {
 struct WatchedAccumulator {
     inner: Box<dyn Accumulator>,
     is_window: bool,
-    /// Rows since the last value.
+    /// Number of input rows since the last evaluation.
     fed: usize,
 }
 
@@ -135,7 +135,7 @@ impl Accumulator for WatchedAccumulator {
     fn evaluate(&mut self) -> Result<ScalarValue> {
         Watch::of_statement().look()?;
         let value = self.inner.evaluate()?;
-        // Of a frame that is the same for all rows the value is made once, and then copied for each.
+        // If all rows share a window frame, the value is computed once and copied for each row.
         let copies = if self.is_window { std::mem::take(&mut self.fed).max(1) } else { 1 };
         running::makes(value.size(), copies)?;
         Ok(value)

@@ -19,7 +19,7 @@ use super::running::Watch;
 use super::types::Type;
 use super::value::Value;
 
-/// A function with its type.
+/// A scalar function with its resolved return type.
 pub(super) struct Evaluated {
     definition: &'static Definition,
     returns: Type,
@@ -27,7 +27,7 @@ pub(super) struct Evaluated {
 }
 
 impl Evaluated {
-    /// A call with these arguments, or its value if they are all known.
+    /// Builds a call, or folds it to a literal if all arguments are constant.
     pub(super) fn call(definition: &'static Definition, returns: Type, args: Vec<Expr>) -> Result<Expr> {
         let function = Self { definition, returns, signature: Signature::user_defined(Volatility::Immutable) };
         if let Some(value) = folded(&args, |known| function.evaluate(known, 1))? {
@@ -37,7 +37,7 @@ impl Evaluated {
         Ok(Expr::ScalarFunction(ScalarFunction::new_udf(function, args)))
     }
 
-    /// What a function evaluates, if it is lowered so.
+    /// Returns the definition of `function` if it is an `Evaluated`.
     pub(super) fn of(function: &ScalarUDF) -> Option<&'static Definition> {
         let function: &dyn Any = function.inner().as_ref();
         function.downcast_ref::<Self>().map(|evaluated| evaluated.definition)
@@ -62,7 +62,7 @@ impl Evaluated {
                 Err(Stop::Error(what)) => return exec_err!("{what}"),
             }
         }
-        // What is over may have stopped with any result.
+        // A cancelled evaluation may have stopped early with an arbitrary result.
         watch.look()?;
         made.finish()
     }

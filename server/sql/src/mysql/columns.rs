@@ -21,15 +21,15 @@ use datafusion::common::{Result, ScalarValue, exec_datafusion_err, exec_err, int
 use super::types::Type;
 use super::value::{Clock, Decimal, Value};
 
-/// Bytes of all results of one call on one batch of rows.
+/// Maximum total output of one function call on one batch.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A column whose values are asked for by row.
+/// Row-by-row access to an Arrow array.
 #[derive(Debug)]
 pub struct Column<'a> {
     kind: Kind<'a>,
     array: &'a dyn Array,
-    /// One value for all rows.
+    /// Whether the array holds a single value that applies to every row.
     is_constant: bool,
 }
 
@@ -50,7 +50,7 @@ enum Kind<'a> {
     Time(Ticks<'a>),
 }
 
-/// Numbers of a unit of time.
+/// Temporal values stored as multiples of a time unit.
 #[derive(Debug)]
 struct Ticks<'a> {
     ticks: &'a [i64],
@@ -89,7 +89,7 @@ impl<'a> Ticks<'a> {
     }
 }
 
-/// An array in the one form that its type has here: what is narrower is widened.
+/// Casts an array to the canonical Arrow type of its SQL type, widening narrower types.
 pub fn canonical(array: &ArrayRef) -> Result<ArrayRef> {
     let wanted = Type::from(array.data_type()).arrow();
     Ok(match *array.data_type() == wanted {
@@ -99,7 +99,7 @@ pub fn canonical(array: &ArrayRef) -> Result<ArrayRef> {
 }
 
 impl<'a> Column<'a> {
-    /// The values of an array in its [`canonical`] form; `is_constant` if it has one for all rows.
+    /// Wraps an array in [`canonical`] form. With `is_constant`, its first value applies to every row.
     pub fn new(array: &'a ArrayRef, is_constant: bool) -> Result<Self> {
         let array: &dyn Array = array.as_ref();
         let scale = |scale: i8| u8::try_from(scale).unwrap_or(0);
@@ -155,14 +155,14 @@ pub(crate) fn value_of(scalar: &ScalarValue) -> Result<Value<'static>> {
     Ok(Column::new(&array, true)?.get(0).into_owned())
 }
 
-/// A value as a literal of a type.
+/// Converts `value` to a scalar of `data_type`.
 pub(crate) fn literal(value: &Value<'_>, data_type: Type) -> Result<ScalarValue> {
     let mut column = Builder::new(data_type, 1);
     column.push(value, "the literal")?;
     ScalarValue::try_from_array(&column.finish()?, 0)
 }
 
-/// A column in the making. Values become what its type holds.
+/// Builds a column, converting each value to the column's type.
 #[derive(Debug)]
 pub(crate) struct Builder {
     data_type: Type,
@@ -192,7 +192,7 @@ enum Making {
 }
 
 impl Builder {
-    /// A column of a type with place for so many rows.
+    /// Creates a builder with capacity for `rows` values.
     pub(crate) fn new(data_type: Type, rows: usize) -> Self {
         let kind = match data_type {
             Type::Null => Making::Null(0),
@@ -228,7 +228,7 @@ impl Builder {
         Ok(())
     }
 
-    /// One value more, that `of` has made; an error where it is out of the type's range.
+    /// Appends a value, or fails if it is out of range. `of` names the expression in the error.
     pub(crate) fn push(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
         let range = |shown: String, name: Type| {
             exec_datafusion_err!("{} value is out of range in '{of}' ({shown})", name.name())
@@ -257,7 +257,7 @@ impl Builder {
                 Some(unscaled) => column.append_value(unscaled),
                 None => return Err(range(value.to_text().unwrap_or_default().into_owned(), self.data_type)),
             },
-            // No zero is negative: as keys of groups and joins both would be different ones.
+            // Normalize negative zero, or grouping and joins would treat 0 and -0 as different keys.
             Making::Double(column) => column.append_option(value.to_f64().map(|double| double + 0.0)),
             Making::Text(_) | Making::Json(_) => return self.push_text(value, of),
             Making::Bytes(_) => return self.push_bytes(value, of),
@@ -292,7 +292,6 @@ impl Builder {
         Ok(())
     }
 
-    /// The column.
     pub(crate) fn finish(self) -> Result<ArrayRef> {
         Ok(match self.kind {
             Making::Null(rows) => Arc::new(NullArray::new(rows)),
@@ -316,7 +315,7 @@ impl Builder {
     }
 }
 
-/// The digits of a value as a DECIMAL of a type; none of NULL, and where it has more digits than the type.
+/// Returns the unscaled DECIMAL value, or `None` if `value` is NULL or exceeds the precision of `data_type`.
 fn decimal_of(value: &Value<'_>, data_type: Type) -> Option<i256> {
     let Type::Decimal(precision, scale) = data_type else { return None };
     let decimal = value.to_decimal()?.rescaled(scale)?;

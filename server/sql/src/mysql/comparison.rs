@@ -9,12 +9,12 @@ use super::functions::json::json_scalar;
 use super::types::Type;
 use super::value::{Number, Value};
 
-/// The form that both sides of a comparison are brought into.
+/// The common representation to which both operands of a comparison are converted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     /// Values of this type.
     Typed(Type),
-    /// Numbers that are exact on one side and text on the other: the text of the number is the same if the numbers are.
+    /// An exact number and a string. Both become canonical strings, which are equal if the numbers are equal.
     ExactOrText,
     /// JSON values.
     Json,
@@ -57,7 +57,7 @@ pub(super) fn form(a: Type, b: Type) -> Form {
     }
 }
 
-/// How two values compare; none if one is NULL, or is not what the other is compared as.
+/// Compares two values. Returns `None` if either is NULL or cannot be converted to the comparison type.
 pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
     match (a, b) {
         (Value::Null, _) | (_, Value::Null) => None,
@@ -82,7 +82,7 @@ pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
     }
 }
 
-/// JSON values: numbers by their value, the rest by its text.
+/// Orders JSON numbers numerically, and other JSON values by their text.
 fn json_order(a: &str, b: &str) -> Ordering {
     match (a.parse::<f64>(), b.parse::<f64>()) {
         (Ok(a), Ok(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
@@ -90,7 +90,7 @@ fn json_order(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// The text of a number that is the same if the numbers are.
+/// Formats a number canonically, so that equal numbers give equal strings.
 fn numeric_key(call: &Call<'_>) -> Outcome {
     Ok(Value::text(match call.number(0)? {
         Number::Exact(decimal) => {
@@ -127,7 +127,7 @@ comparisons! {
     GREATER_OR_EQUAL, "greater_or_equal", Ordering::is_ge;
 }
 
-/// Text as a time to compare with: what is none is before all.
+/// Converts a string to a DATETIME for comparison. Invalid strings sort before all valid times.
 pub(super) static MOMENT: Definition = Definition::new(
     "moment",
     "moment(text)",
@@ -146,7 +146,7 @@ fn first_moment() -> Option<NaiveDateTime> {
     NaiveDate::from_ymd_opt(-1, 1, 1)?.and_hms_opt(0, 0, 0)
 }
 
-/// A JSON value beside one that is none: a string without its quotes, a number as one.
+/// Unwraps a JSON scalar for comparison with a non-JSON value. Strings lose their quotes.
 pub(super) static JSON_SCALAR: Definition = Definition::new(
     "json_scalar",
     "json_scalar(json)",
@@ -161,11 +161,11 @@ pub(super) static JSON_SCALAR: Definition = Definition::new(
     },
 );
 
-/// The text of a number in [`Form::ExactOrText`].
+/// The comparison key for [`Form::ExactOrText`].
 pub(super) static NUMERIC_KEY: Definition =
     Definition::new("numeric_key", "numeric_key(value)", (1, 1), |_| Type::Text, numeric_key);
 
-/// A JSON value in [`Form::Json`].
+/// The comparison key for [`Form::Json`].
 pub(super) static JSON_KEY: Definition = Definition::new(
     "json_key",
     "json_key(value)",
@@ -189,12 +189,11 @@ fn extreme(call: &Call<'_>, wanted: Ordering) -> Outcome {
             best = other;
         }
     }
-    // A text that is no time, beside one.
+    // The earliest time stands for an invalid date string that was compared with a temporal value.
     let is_none = matches!(best, Value::DateTime(time, _) if Some(*time) == first_moment());
     if is_none { Err(Stop::Null) } else { Ok(best.clone().into_owned()) }
 }
 
-/// GREATEST.
 pub(super) static GREATEST: Definition = Definition::new(
     "greatest",
     "GREATEST(value, …)",
@@ -203,6 +202,5 @@ pub(super) static GREATEST: Definition = Definition::new(
     |call| extreme(call, Ordering::Greater),
 );
 
-/// LEAST.
 pub(super) static LEAST: Definition =
     Definition::new("least", "LEAST(value, …)", (2, usize::MAX), |_| Type::Null, |call| extreme(call, Ordering::Less));

@@ -8,7 +8,7 @@ use super::functions::definition::{Call, Definition, Stop, some};
 use super::types::Type;
 use super::value::{Decimal, Value};
 
-/// A value as one of the type of the call.
+/// Converts a value to the call's return type.
 pub(super) static CONVERT: Definition = Definition::new(
     "convert",
     "CAST(value AS type)",
@@ -17,11 +17,11 @@ pub(super) static CONVERT: Definition = Definition::new(
     |call| Ok(call.any(0).clone().into_owned()),
 );
 
-/// A condition: anything but 0.
+/// Converts a value to a boolean: nonzero is true.
 pub(super) static TRUTH: Definition =
     Definition::new("is_true", "value", (1, 1), |_| Type::Bool, |call| Ok(Value::bool(some(call.any(0).to_bool())?)));
 
-/// A sum, a variance, a deviation.
+/// Checks that a sum, variance or standard deviation is finite.
 pub(super) static FINITE: Definition = Definition::new(
     "total",
     "SUM(value)",
@@ -61,11 +61,11 @@ pub(super) static NEGATE: Definition = Definition::new(
 pub(super) static BIT_NOT: Definition =
     Definition::new("bit_not", "~value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(|bits| Value::UInt(!bits)));
 
-/// 64 bits.
+/// Converts a value to a 64-bit pattern for bitwise operations.
 pub(super) static BITS: Definition =
     Definition::new("bits", "value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(Value::UInt));
 
-/// `CAST(a AS SIGNED)`: what is UNSIGNED and too large is negative, anything else too large is the largest.
+/// `CAST(a AS SIGNED)`. On overflow, UNSIGNED values wrap around and other values saturate.
 pub(super) static SIGNED: Definition = Definition::new(
     "signed",
     "CAST(value AS SIGNED)",
@@ -84,20 +84,20 @@ pub(super) static SIGNED: Definition = Definition::new(
     },
 );
 
-/// `CAST(a AS UNSIGNED)`: what is negative is its two's complement.
+/// `CAST(a AS UNSIGNED)`. Negative integers become their two's complement.
 pub(super) static UNSIGNED: Definition = Definition::new(
     "unsigned",
     "CAST(value AS UNSIGNED)",
     (1, 1),
     |_| Type::UInt,
     |call| match call.value(0)? {
-        // A decimal below 0 is 0.
+        // Negative decimals saturate at 0.
         Value::Decimal(decimal) if decimal.is_negative() => Ok(Value::UInt(0)),
         other => some(other.to_bits()).map(Value::UInt),
     },
 );
 
-/// `CAST(a AS CHAR(n))`: the first characters.
+/// `CAST(a AS CHAR(n))`: truncates to `n` characters.
 pub(super) static CHARACTERS: Definition = Definition::new(
     "characters",
     "CAST(value AS CHAR(n))",
@@ -113,7 +113,7 @@ pub(super) static CHARACTERS: Definition = Definition::new(
     },
 );
 
-/// `CAST(a AS BINARY(n))`: so many bytes, with zeros behind.
+/// `CAST(a AS BINARY(n))`: truncates or zero-pads to `n` bytes.
 pub(super) static BYTES: Definition = Definition::new(
     "binary",
     "CAST(value AS BINARY(n))",
@@ -128,7 +128,7 @@ pub(super) static BYTES: Definition = Definition::new(
     },
 );
 
-/// `CAST(a AS DECIMAL(p, s))`: rounded; what has more digits is the number with the most.
+/// `CAST(a AS DECIMAL(p, s))`: rounds to the scale and saturates on overflow.
 pub(super) static DECIMAL: Definition = Definition::new(
     "decimal",
     "CAST(value AS DECIMAL(p, s))",
@@ -152,7 +152,7 @@ pub(super) static DECIMAL: Definition = Definition::new(
     },
 );
 
-/// `CAST(a AS DATETIME(n))` and `TIME(n)`: rounded to the digits of a second.
+/// `CAST(a AS DATETIME(n))` and `TIME(n)`: rounds to `n` fractional digits.
 pub(super) static TEMPORAL: Definition = Definition::new(
     "temporal",
     "CAST(value AS DATETIME)",
@@ -226,7 +226,7 @@ pub(super) static YEAR: Definition = Definition::new(
     },
 );
 
-/// JSON from text that is JSON, or from any other value.
+/// `CAST(a AS JSON)`.
 pub(super) static JSON: Definition = Definition::new(
     "to_json",
     "CAST(value AS JSON)",

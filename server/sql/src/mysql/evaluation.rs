@@ -6,11 +6,10 @@ use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
 
 use super::columns::{Column, canonical};
 
-/// The arguments as arrays, each with whether it is one value for all rows.
+/// Argument arrays, each with a flag that is set if it holds one constant for all rows.
 pub(super) struct Arguments(Vec<(ArrayRef, bool)>);
 
 impl Arguments {
-    /// Arguments of a call.
     pub(super) fn new(args: &[ColumnarValue]) -> Result<Self> {
         let array = |arg: &ColumnarValue| match arg {
             ColumnarValue::Array(array) => canonical(array).map(|array| (array, false)),
@@ -19,13 +18,13 @@ impl Arguments {
         args.iter().map(array).collect::<Result<_>>().map(Self)
     }
 
-    /// The same as columns, whose values are asked for by row.
+    /// Returns a row-by-row accessor for each argument.
     pub(super) fn columns(&self) -> Result<Vec<Column<'_>>> {
         self.0.iter().map(|(array, constant)| Column::new(array, *constant)).collect()
     }
 }
 
-/// The value of a call whose arguments are all known; none of any other.
+/// Constant-folds a call. Returns `None` unless all arguments are literals.
 pub(super) fn folded(
     args: &[Expr],
     evaluate: impl FnOnce(&[ColumnarValue]) -> Result<ArrayRef>,
@@ -39,7 +38,7 @@ pub(super) fn folded(
     Ok(Some(Expr::Literal(ScalarValue::try_from_array(&column, 0)?, None)))
 }
 
-/// What a call comes to: one value, if all its arguments are.
+/// Evaluates a call on a batch. The result is a scalar if all arguments are scalars.
 pub(super) fn invoked(
     args: &ScalarFunctionArgs,
     evaluate: impl FnOnce(&[ColumnarValue], usize) -> Result<ArrayRef>,

@@ -8,7 +8,7 @@ use sqlparser::ast::{
 use super::operator::{Binary, Operator};
 pub(crate) use crate::syntax::call::{call, object_name};
 
-/// `left op right`. What is a chain of operators already becomes longer, and no deeper.
+/// Builds `left op right`. If `left` is an operator chain, extends it to keep the tree shallow.
 pub(crate) fn operate(mut left: Expr, op: Binary, right: Expr) -> Expr {
     if let Some(args) = chained(&mut left)
         && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(ops)))) = args.first_mut()
@@ -21,12 +21,12 @@ pub(crate) fn operate(mut left: Expr, op: Binary, right: Expr) -> Expr {
     operator(Operator::Chain, vec![text(&op.sign().to_string()), left, right])
 }
 
-/// The arguments of a chain.
+/// Returns the arguments if `expr` is an operator chain.
 fn chained(expr: &mut Expr) -> Option<&mut Vec<FunctionArg>> {
     called(expr, Operator::Chain.name())
 }
 
-/// The arguments of a call of that name.
+/// Returns the arguments if `expr` is a call to `name`.
 fn called<'a>(expr: &'a mut Expr, name: &str) -> Option<&'a mut Vec<FunctionArg>> {
     match expr {
         Expr::Function(Function { name: ObjectName(parts), args: FunctionArguments::List(list), .. }) => {
@@ -37,7 +37,7 @@ fn called<'a>(expr: &'a mut Expr, name: &str) -> Option<&'a mut Vec<FunctionArg>
     }
 }
 
-/// `left op right` of an operator of any number of sides, as `AND` is.
+/// Builds `left op right` for a variadic operator such as `AND`, extending `left` if it uses the same operator.
 pub(crate) fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
     match called(&mut left, op.name()) {
         Some(args) => {
@@ -48,7 +48,7 @@ pub(crate) fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
     }
 }
 
-/// The same of a function by its name.
+/// Like `joined`, for a function given by name.
 pub(crate) fn appended(mut left: Expr, function: &str, right: Expr) -> Expr {
     match called(&mut left, function) {
         Some(args) => {
@@ -64,7 +64,7 @@ pub(crate) fn operator(operator: Operator, args: Vec<Expr>) -> Expr {
     call(operator.name(), args)
 }
 
-/// What an operator of a tree is called with; none of anything else.
+/// Returns the operands if `expr` is a call to `operator`.
 pub(crate) fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut Expr>> {
     let args = called(expr, operator.name())?;
     args.iter_mut()
@@ -75,7 +75,7 @@ pub(crate) fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut E
         .collect()
 }
 
-/// A condition: a number is one, too, and true if it is not 0.
+/// Converts `expr` to a boolean. Nonzero numbers are true.
 pub(crate) fn condition(expr: Expr) -> Expr {
     operator(Operator::Truth, vec![expr])
 }
@@ -85,7 +85,7 @@ pub(crate) fn to_condition(expr: &mut Expr) {
     *expr = condition(std::mem::replace(expr, null()));
 }
 
-/// What two tables are joined on; none of a join that says nothing.
+/// Returns the join constraint, if this kind of join has one.
 pub(crate) fn constraint(join: &mut JoinOperator) -> Option<&mut JoinConstraint> {
     use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter, StraightJoin};
     match join {
@@ -102,7 +102,6 @@ pub(crate) fn constraint(join: &mut JoinOperator) -> Option<&mut JoinConstraint>
     }
 }
 
-/// An argument.
 pub(crate) fn unnamed(expr: Expr) -> FunctionArg {
     FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))
 }
@@ -117,7 +116,6 @@ pub(crate) fn number(value: &str) -> Expr {
     Expr::Value(Value::Number(value.to_owned(), false).into())
 }
 
-/// NULL.
 pub(crate) fn null() -> Expr {
     Expr::Value(Value::Null.into())
 }

@@ -23,17 +23,16 @@ pub(crate) static TOPICS: &[&[Definition]] = &[
     zone::FUNCTIONS,
 ];
 
-/// All functions.
 pub(crate) fn all() -> impl Iterator<Item = &'static Definition> {
     TOPICS.iter().chain(json::FUNCTIONS).copied().flatten()
 }
 
-/// Whether all arguments of a function are numbers.
+/// Whether the function takes only numeric arguments.
 pub(crate) fn takes_numbers(name: &str) -> bool {
     number::FUNCTIONS.iter().chain(number_format::FUNCTIONS).any(|definition| definition.name == name)
 }
 
-/// The function of that name, which is in lower case.
+/// Looks up a function by its lowercase name.
 pub(crate) fn find(name: &str) -> Option<&'static Definition> {
     all().find(|definition| definition.name == name)
 }

@@ -22,15 +22,13 @@ pub(crate) const MONTHS: [&str; 12] = [
 /// Names of the days of a week, from Monday.
 pub(crate) const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
-/// The last year.
+/// The highest supported year.
 pub(crate) const YEAR_MAX: i32 = 9999;
 
-/// The name of a date's month.
 pub(crate) fn month_name(date: NaiveDate) -> &'static str {
     MONTHS.get(date.month0() as usize).copied().unwrap_or_default()
 }
 
-/// The name of a date's day of the week.
 pub(crate) fn weekday_name(date: NaiveDate) -> &'static str {
     WEEKDAYS.get(date.weekday().num_days_from_monday() as usize).copied().unwrap_or_default()
 }
@@ -41,13 +39,13 @@ const DAYS_OF_YEAR_0: i64 = 365;
 /// Days since the year 0 (`TO_DAYS`).
 pub(crate) fn day_number(date: NaiveDate) -> i64 {
     match date.year() {
-        // MySQL's year 0 is no leap year, chrono's is.
+        // Year 0 is a leap year in chrono, but not in MySQL.
         0 => i64::from(date.ordinal()) - i64::from(date.month() > 2),
         _ => i64::from(date.num_days_from_ce()) + DAYS_OF_YEAR_0,
     }
 }
 
-/// The date of a number of days since the year 0 (`FROM_DAYS`), which has 365 here; none before it, and past the last year.
+/// Converts a day number to a date (`FROM_DAYS`). Year 0 has 365 days. Returns `None` outside years 0 to 9999.
 pub(crate) fn date_of_number(days: i64) -> Option<NaiveDate> {
     const DAYS_TO_MARCH: i64 = 59;
     match days {
@@ -59,7 +57,7 @@ pub(crate) fn date_of_number(days: i64) -> Option<NaiveDate> {
     }
 }
 
-/// Microseconds of a day.
+/// Microseconds per day.
 const DAY_MICROS: i128 = 86_400_000_000;
 
 /// Microseconds since the year 0.
@@ -69,7 +67,7 @@ pub(crate) fn micros_since_year_0(time: NaiveDateTime) -> i128 {
     i128::from(day_number(time.date())) * DAY_MICROS + i128::from(of_day)
 }
 
-/// The time so many microseconds later; none before the year 0, and past the last year.
+/// Adds `micros` to `time`. Returns `None` outside years 0 to 9999.
 pub(crate) fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
     let micros = micros_since_year_0(time).checked_add(micros)?;
     let date = date_of_number(i64::try_from(micros.div_euclid(DAY_MICROS)).ok()?)?;
@@ -77,7 +75,7 @@ pub(crate) fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> 
     date.and_time(NaiveTime::MIN).checked_add_signed(of_day)
 }
 
-/// A date that there is: the February of the year 0 has 28 days here.
+/// Maps 0000-02-29, which does not exist in MySQL, to February 28.
 pub(crate) fn in_calendar(date: NaiveDate) -> NaiveDate {
     match (date.year(), date.month(), date.day()) {
         (0, 2, 29) => date.with_day(28).unwrap_or(date),
@@ -85,7 +83,7 @@ pub(crate) fn in_calendar(date: NaiveDate) -> NaiveDate {
     }
 }
 
-/// A year of two digits is between 1970 and 2069.
+/// Expands a two-digit year to the range 1970 to 2069.
 pub(crate) fn full_year(year: i64) -> i64 {
     match year {
         0..70 => year + 2000,
@@ -103,7 +101,7 @@ pub(crate) fn last_day(date: NaiveDate) -> Option<NaiveDate> {
 pub(crate) fn week(date: NaiveDate, mode: i64) -> (u32, i32) {
     let monday_first = mode & 1 != 0;
     let mut week_of_other_year = mode & 2 != 0;
-    // Week 1 is the one with the year's first day of the week, or the one with four days.
+    // Week 1 is either the first full week, or the first week with at least four days in the year.
     let by_first_weekday = (mode & 4 != 0) == monday_first;
     let mut year = date.year();
     let ordinal = i64::from(date.ordinal0());
@@ -141,7 +139,7 @@ mod tests {
 
     #[test]
     fn weeks_are_mysqls() {
-        // The first five from MySQL's manual.
+        // The first five cases come from the MySQL manual.
         for (date, mode, expected) in [
             ((2008, 2, 20), 0, 7),
             ((2008, 2, 20), 1, 8),

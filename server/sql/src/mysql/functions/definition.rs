@@ -10,36 +10,36 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Decimal, Number, Value};
 use crate::mysql::warnings;
 
-/// Bytes of one result: many times the largest value that a node pushes.
+/// Maximum size of one function result. This is many times the largest value that a node can push.
 pub(crate) const RESULT_BYTES_MAX: usize = 1024 * 1024;
 
-/// One function.
+/// The signature and implementation of a scalar function.
 pub(crate) struct Definition {
-    /// Its name, in lower case.
+    /// The lowercase name.
     pub name: &'static str,
-    /// How it is written.
+    /// The call syntax, such as `sha2(text, bits)`.
     pub usage: &'static str,
-    /// How many arguments it has at least.
+    /// Minimum number of arguments.
     pub least: usize,
-    /// How many it has at most.
+    /// Maximum number of arguments.
     pub most: usize,
-    /// The type of its result.
+    /// Infers the return type from the arguments.
     pub returns: fn(&[Argument]) -> Type,
-    /// Its value for one row.
+    /// Evaluates the function for one row.
     pub eval: Eval,
 }
 
-/// The value of a function for one row.
+/// Evaluates the function for one row.
 pub(crate) type Eval = for<'a> fn(&Call<'a>) -> Outcome;
 
-/// What an evaluation comes to.
+/// The result of evaluating a function for one row.
 pub(crate) type Outcome = Result<Value<'static>, Stop>;
 
 /// Any number of arguments.
 pub(crate) const ANY: usize = usize::MAX;
 
 impl Definition {
-    /// A function of exactly these numbers of arguments.
+    /// Defines a function that accepts `least..=most` arguments.
     pub(crate) const fn new(
         name: &'static str,
         usage: &'static str,
@@ -51,44 +51,43 @@ impl Definition {
     }
 }
 
-/// What is known of an argument before there are rows.
+/// Information about an argument that is available at planning time.
 #[derive(Debug, Clone)]
 pub(crate) struct Argument {
     /// Its type.
     pub data_type: Type,
-    /// Its value, if it is the same for all rows.
+    /// The value, if the argument is constant.
     pub constant: Option<Value<'static>>,
 }
 
 impl Argument {
-    /// Its value as a whole number, if it is the same for all rows and is one.
+    /// Returns the value if the argument is a constant that converts to an integer.
     pub(crate) fn constant_int(&self) -> Option<i64> {
         self.constant.as_ref()?.to_i64()
     }
 }
 
-/// Why there is no value.
+/// An early exit from a function evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// The result is NULL.
     Null,
-    /// The statement ends with this error.
+    /// The statement fails with this error.
     Error(String),
 }
 
 impl Stop {
-    /// An error.
     pub(crate) fn error(what: impl Into<String>) -> Self {
         Self::Error(what.into())
     }
 }
 
-/// A value that may not be there: the result is NULL without it.
+/// Converts `None` to `Stop::Null`, so that `?` makes the function return NULL.
 pub(crate) fn some<T>(value: Option<T>) -> Result<T, Stop> {
     value.ok_or(Stop::Null)
 }
 
-/// What a call keeps from row to row.
+/// State that a call caches across rows.
 #[derive(Debug, Default)]
 pub(crate) struct Memo {
     regex: RefCell<Option<(String, Regex)>>,
@@ -103,13 +102,13 @@ pub(crate) struct Call<'a> {
     pub args: &'a [Value<'a>],
     /// The type of the result.
     pub returns: Type,
-    /// What is kept from row to row.
+    /// State cached across rows.
     pub memo: &'a Memo,
 }
 
-/// Arguments as the function needs them. Each ends the evaluation with NULL if the argument is NULL, or not that.
+/// Typed argument accessors. They return `Stop::Null` if the argument is NULL or cannot be converted.
 impl<'a> Call<'a> {
-    /// How many there are.
+    /// The number of arguments.
     pub(crate) fn count(&self) -> usize {
         self.args.len()
     }
@@ -127,62 +126,55 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// As text.
     pub(crate) fn text(&self, at: usize) -> Result<Cow<'a, str>, Stop> {
         some(self.any(at).to_text())
     }
 
-    /// As bytes.
     pub(crate) fn bytes(&self, at: usize) -> Result<Cow<'a, [u8]>, Stop> {
         some(self.any(at).to_bytes())
     }
 
-    /// As a BIGINT.
     pub(crate) fn int(&self, at: usize) -> Result<i64, Stop> {
         some(self.any(at).to_i64())
     }
 
-    /// As a whole number of 64 bits, signed or not.
+    /// Returns a signed or unsigned 64-bit integer, widened to hold both.
     pub(crate) fn whole(&self, at: usize) -> Result<i128, Stop> {
         some(self.any(at).to_whole())
     }
 
-    /// As 64 bits.
+    /// Returns the argument as a 64-bit pattern.
     pub(crate) fn bits(&self, at: usize) -> Result<u64, Stop> {
         some(self.any(at).to_bits())
     }
 
-    /// As a number.
     pub(crate) fn number(&self, at: usize) -> Result<Number, Stop> {
         some(self.any(at).to_number())
     }
 
-    /// As a double.
     pub(crate) fn double(&self, at: usize) -> Result<f64, Stop> {
         some(self.any(at).to_f64())
     }
 
-    /// As a decimal.
     pub(crate) fn decimal(&self, at: usize) -> Result<Decimal, Stop> {
         some(self.any(at).to_decimal())
     }
 
-    /// As a date and time, with its digits of a second.
+    /// Returns a DATETIME and its fractional-second precision.
     pub(crate) fn datetime(&self, at: usize) -> Result<(NaiveDateTime, u8), Stop> {
         self.moment(at, "datetime", Value::to_datetime)
     }
 
-    /// As a date.
     pub(crate) fn date(&self, at: usize) -> Result<NaiveDate, Stop> {
         self.moment(at, "datetime", Value::to_date)
     }
 
-    /// As a time of day, or a span of time, with its digits of a second.
+    /// Returns a TIME (a time of day or a duration) and its fractional-second precision.
     pub(crate) fn time(&self, at: usize) -> Result<(Clock, u8), Stop> {
         self.moment(at, "time", Value::to_time)
     }
 
-    /// What a value is as a time; it is told if it is none.
+    /// Converts an argument to a temporal value with `read`, and records a warning if that fails.
     fn moment<T>(&self, at: usize, of: &str, read: impl FnOnce(&'a Value<'a>) -> Option<T>) -> Result<T, Stop> {
         let value = self.value(at)?;
         let read = read(value);
@@ -192,7 +184,7 @@ impl<'a> Call<'a> {
         some(read)
     }
 
-    /// A regular expression, which is nearly always the same for all rows.
+    /// Calls `with` on the compiled pattern. Caches the last pattern, because it rarely changes between rows.
     pub(crate) fn with_regex<T>(&self, pattern: &str, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
         let mut last = self.memo.regex.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| known != pattern) {
@@ -206,7 +198,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Whether a result of so many bytes may be made; to be asked before it is.
+    /// Fails if a result of `bytes` bytes would exceed the limit. Call this before allocating the result.
     pub(crate) fn allow(&self, bytes: usize) -> Result<(), Stop> {
         if bytes > RESULT_BYTES_MAX {
             return Err(Stop::error(format!(

@@ -9,7 +9,6 @@ use crate::mysql::functions::definition::{Call, Definition, Outcome, Stop};
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("md5", "md5(text)", (1, 1), returns::text, |call| digits(&Md5::digest(call.bytes(0)?))),
     Definition::new("sha", "sha(text)", (1, 1), returns::text, |call| digits(&Sha1::digest(call.bytes(0)?))),
@@ -29,7 +28,7 @@ fn digits(hash: &[u8]) -> Outcome {
     Ok(Value::text(hex(hash)))
 }
 
-/// NULL for a length that there is not; 0 is 256.
+/// Returns NULL for an unsupported hash length. A length of 0 means 256.
 fn sha2(call: &Call<'_>) -> Outcome {
     let (bytes, bits) = (call.bytes(0)?, call.int(1)?);
     match bits {
@@ -41,7 +40,7 @@ fn sha2(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// 32 digits, or with dashes, or with braces around those.
+/// Parses a UUID: 32 hex digits, the dashed form, or the dashed form in braces.
 fn uuid(text: &str) -> Option<[u8; 16]> {
     // MySQL accepts the plain, hyphenated and braced forms, but no URN.
     uuid::Uuid::try_parse(text).ok().filter(|_| !text.contains(':')).map(uuid::Uuid::into_bytes)
@@ -56,7 +55,7 @@ fn swapped(call: &Call<'_>) -> Result<bool, Stop> {
     Ok(call.count() > 1 && call.any(1).to_bool() == Some(true))
 }
 
-/// With the high bits of the time first, if swapped, so that UUIDs of the first version sort by time.
+/// The swap flag puts the high timestamp bits first, so that version 1 UUIDs sort by time.
 fn uuid_to_bin(call: &Call<'_>) -> Outcome {
     let text = call.text(0)?;
     let bytes = uuid(&text).ok_or_else(|| incorrect(call))?;

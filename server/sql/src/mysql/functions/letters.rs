@@ -9,12 +9,12 @@ use crate::mysql::functions::definition::{Call, Outcome, Stop};
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
-/// Whether a call is about bytes: one argument that is makes all of them so.
+/// Whether the call operates on bytes. One binary argument makes all arguments binary.
 pub(super) fn is_binary(call: &Call<'_>) -> bool {
     call.returns == Type::Bytes || call.args.iter().any(|arg| matches!(arg, Value::Bytes(_)))
 }
 
-/// The letters of an argument; ends the evaluation if it is NULL.
+/// Returns a string argument. In a binary call, each byte maps to one character.
 pub(super) fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, Stop> {
     match is_binary(call) {
         true => Ok(Cow::Owned(call.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())),
@@ -22,17 +22,17 @@ pub(super) fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, St
     }
 }
 
-/// The result that those letters are.
+/// Converts a string to the call's return type, reversing the byte mapping of `letters`.
 pub(super) fn made(call: &Call<'_>, text: impl Into<String>) -> Outcome {
     let text = text.into();
     match call.returns {
-        // What is no byte comes from no argument, so that nothing is lost here.
+        // Every character came from an argument's byte, so the conversion is lossless.
         Type::Bytes => Ok(Value::Bytes(text.chars().map(|c| u8::try_from(u32::from(c)).unwrap_or(b'?')).collect())),
         _ => Ok(Value::text(text)),
     }
 }
 
-/// The number that a count of letters is as a result.
+/// Returns a count as a BIGINT.
 pub(super) fn count(number: usize) -> Outcome {
     Ok(Value::Int(i64::try_from(number).unwrap_or(i64::MAX)))
 }

@@ -6,7 +6,6 @@ use crate::mysql::functions::definition::{Call, Definition, Outcome, Stop, some}
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("inet_aton", "inet_aton(text)", (1, 1), returns::uint, inet_aton),
     Definition::new("inet_ntoa", "inet_ntoa(number)", (1, 1), returns::text, inet_ntoa),
@@ -18,13 +17,13 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("is_ipv4_mapped", "is_ipv4_mapped(bytes)", (1, 1), returns::bool, |call| is_bytes(call, is_mapped)),
 ];
 
-/// One to four numbers: those that are missing are the ones in front of the last.
+/// Accepts one to four octets. Missing octets are zeros inserted before the last one.
 fn inet_aton(call: &Call<'_>) -> Outcome {
     let text = call.text(0)?;
     let parts: Option<Vec<u64>> = text
         .split('.')
         .map(|part| match part.bytes().all(|byte| byte.is_ascii_digit()) {
-            // Nothing in between dots is 0.
+            // An empty octet is 0.
             true if part.is_empty() => Some(0),
             true => part.parse().ok().filter(|number| *number <= 255),
             false => None,
@@ -47,7 +46,7 @@ fn inet_ntoa(call: &Call<'_>) -> Outcome {
     Ok(Value::text(std::net::Ipv4Addr::from(number).to_string()))
 }
 
-/// Four numbers of one to three digits.
+/// Parses an IPv4 address: four octets of one to three digits.
 fn v4(text: &str) -> Option<[u8; 4]> {
     let mut bytes = [0; 4];
     let mut parts = text.split('.');
@@ -72,7 +71,7 @@ fn inet6_aton(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// Only what is binary is an address; a text of so many bytes is not.
+/// Requires a binary argument. Text gives NULL even if it has the right length.
 fn inet6_ntoa(call: &Call<'_>) -> Outcome {
     let Value::Bytes(bytes) = call.value(0)? else { return Err(Stop::Null) };
     if let Ok(four) = <[u8; 4]>::try_from(bytes.as_ref()) {
@@ -82,8 +81,8 @@ fn inet6_ntoa(call: &Call<'_>) -> Outcome {
     Ok(Value::text(v6_text(&sixteen)))
 }
 
-/// In words of 16 bits, the longest run of which that are 0 is `::`; the last two are an IPv4 address if those in front say
-/// so.
+/// Formats an IPv6 address, shortening the longest run of zero groups to `::`. IPv4-compatible and IPv4-mapped
+/// addresses end in dotted decimal.
 fn v6_text(bytes: &[u8; 16]) -> String {
     let words: Vec<u16> =
         bytes.chunks(2).map(|two| two.iter().fold(0, |word, b| (word << 8) | u16::from(*b))).collect();
@@ -112,7 +111,7 @@ fn v6_text(bytes: &[u8; 16]) -> String {
 }
 
 fn is_text(call: &Call<'_>, is: fn(&str) -> bool) -> Outcome {
-    // What is NULL is none.
+    // NULL gives false.
     Ok(Value::bool(call.any(0).to_text().is_some_and(|text| is(&text))))
 }
 
@@ -120,12 +119,12 @@ fn is_bytes(call: &Call<'_>, is: fn(&[u8]) -> bool) -> Outcome {
     Ok(Value::bool(matches!(call.any(0), Value::Bytes(bytes) if is(bytes))))
 }
 
-/// `::1.2.3.4`; `::` and `::1` are not.
+/// Whether the address is IPv4-compatible (`::1.2.3.4`). `::` and `::1` are not.
 fn is_compat(bytes: &[u8]) -> bool {
     bytes.len() == 16 && bytes.starts_with(&[0; 12]) && bytes[12..] != [0, 0, 0, 0] && bytes[12..] != [0, 0, 0, 1]
 }
 
-/// `::ffff:1.2.3.4`.
+/// Whether the address is IPv4-mapped (`::ffff:1.2.3.4`).
 fn is_mapped(bytes: &[u8]) -> bool {
     bytes.len() == 16 && bytes.starts_with(&[0; 10]) && bytes[10..12] == [0xff, 0xff]
 }

@@ -7,7 +7,6 @@ use crate::mysql::functions::returns;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Number, SCALE_MAX, Value};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("abs", "abs(number)", (1, 1), same_number, abs),
     Definition::new("sign", "sign(number)", (1, 1), returns::int, sign),
@@ -65,13 +64,13 @@ fn same_number(args: &[Argument]) -> Type {
     }
 }
 
-/// The error of a result that its type has not: `BIGINT value is out of range in 'abs(-9223372036854775808)'`.
+/// Builds an overflow error, such as `BIGINT value is out of range in 'abs(-9223372036854775808)'`.
 fn out_of_range(call: &Call<'_>, type_name: &str) -> Stop {
     let args: Vec<_> = call.args.iter().map(|arg| arg.to_text().unwrap_or("NULL".into())).collect();
     Stop::error(format!("{type_name} value is out of range in '{}({})'", call.name, args.join(",")))
 }
 
-/// The number of an argument as exactly as it is one: text is a double.
+/// Returns a numeric argument. Exact numbers stay exact, and strings become doubles.
 fn number(call: &Call<'_>, at: usize) -> Result<Number, Stop> {
     match call.value(at)? {
         value if value.is_textual() => Ok(Number::Double(call.double(at)?)),
@@ -79,7 +78,7 @@ fn number(call: &Call<'_>, at: usize) -> Result<Number, Stop> {
     }
 }
 
-/// An exact result as the type that was announced.
+/// Converts an exact result to the declared return type.
 pub(crate) fn exact(call: &Call<'_>, decimal: Decimal) -> Outcome {
     match call.returns {
         Type::Decimal(_, scale) => Ok(Value::Decimal(some(decimal.rescaled(scale))?)),
@@ -123,7 +122,7 @@ fn sign(call: &Call<'_>) -> Outcome {
     }))
 }
 
-/// A decimal becomes a BIGINT if it can.
+/// The return type of CEIL and FLOOR. A DECIMAL becomes BIGINT if its integer part always fits.
 fn whole_number(args: &[Argument]) -> Type {
     const BIGINT_DIGITS: u8 = 18;
     match same_number(args) {
@@ -150,7 +149,7 @@ fn truncated_number(args: &[Argument]) -> Type {
     rounded_type(args, 0)
 }
 
-/// Rounding can make a digit more in front of the point: `carry`.
+/// The return type of ROUND and TRUNCATE. `carry` is the number of integer digits that rounding can add.
 fn rounded_type(args: &[Argument], carry: u8) -> Type {
     let number @ Type::Decimal(..) = number_type(args) else { return same_number(args) };
     let (whole, scale) = number.digits();
@@ -172,7 +171,7 @@ fn rounded(call: &Call<'_>, cut: bool) -> Outcome {
     }
 }
 
-/// A decimal with so many digits behind the point at most, or zeros in front of it.
+/// Rounds to `digits` decimal places, or truncates if `cut` is set. Negative `digits` zero out integer digits.
 pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decimal {
     if let Ok(digits) = u8::try_from(digits) {
         return match (digits < decimal.scale(), cut) {
@@ -184,14 +183,14 @@ pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decim
     let Ok(zeros @ 1..=65) = u8::try_from(digits.saturating_neg()) else {
         return if digits > 0 { decimal } else { Decimal::ZERO };
     };
-    // The digits that become zeros are moved behind the point and cut or rounded there, then moved back.
+    // Shift the affected digits into the fraction, round or truncate, then shift back.
     let ten = i256::from_i128(10).wrapping_pow(zeros.into());
     let moved = Decimal::new(decimal.truncated(0).unscaled(), zeros);
     let whole = if cut { moved.truncated(0) } else { Decimal::new(moved.rounded(), 0) };
     Decimal::new(whole.unscaled().wrapping_mul(ten), 0)
 }
 
-/// A double with so many digits behind the point: a half goes to the even neighbour, as in the C library.
+/// Rounds or truncates to `digits` decimal places. Ties round to even, as in the C library.
 pub(crate) fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
     let to_whole = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
     let ten: f64 = format!("1e{}", digits.unsigned_abs().min(400)).parse().unwrap_or(f64::INFINITY);
@@ -206,7 +205,7 @@ fn natural(x: f64) -> Option<f64> {
     (x > 0.0).then(|| x.ln())
 }
 
-/// NULL where the function is not defined, an error where its value is no double.
+/// Applies `of`. Returns NULL outside its domain, and an error if the result is not finite.
 fn unary(call: &Call<'_>, of: fn(f64) -> Option<f64>) -> Outcome {
     finite(call, some(of(call.double(0)?))?)
 }

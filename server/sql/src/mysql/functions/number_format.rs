@@ -5,7 +5,6 @@ use crate::mysql::functions::number::{rounded_decimal, rounded_double};
 use crate::mysql::functions::returns;
 use crate::mysql::value::{Number, Value};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] =
     &[Definition::new("format", "format(number, digits[, locale])", (2, 3), returns::text, format)];
 
@@ -13,7 +12,7 @@ pub(crate) static FUNCTIONS: &[Definition] =
 struct Locale {
     group: &'static str,
     point: &'static str,
-    /// Digits of each group but the first one in front of the point, which has 3.
+    /// The size of each digit group, except the one next to the decimal point, which always has 3 digits.
     others: usize,
 }
 
@@ -55,7 +54,7 @@ fn format(call: &Call<'_>) -> Outcome {
     Ok(Value::text(grouped(&plain, &locale(&name))))
 }
 
-/// The digits that tell a double from all others, and zeros up to so many places.
+/// Formats the shortest round-trip representation, zero-padded or rounded to `places` decimal places.
 fn padded(double: f64, places: usize) -> String {
     let shortest = double.to_string();
     let (whole, fraction) = shortest.split_once('.').unwrap_or((&shortest, ""));

@@ -4,7 +4,6 @@ use crate::mysql::functions::definition::{Call, Definition, Outcome};
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("format_bytes", "format_bytes(bytes)", (1, 1), returns::text, |call| {
         Ok(Value::text(with_unit(call.double(0)?, 1024.0, &BYTES)))
@@ -19,7 +18,7 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
 
 const BYTES: [&str; 7] = ["bytes", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 
-/// In the largest unit of which it is at least 1; whole numbers of the smallest have no fraction.
+/// Formats `value` in the largest unit that gives at least 1. Integers in the smallest unit have no fraction.
 fn with_unit(value: f64, step: f64, units: &[&str]) -> String {
     let mut scaled = value;
     let mut unit = 0;

@@ -17,16 +17,16 @@ use crate::mysql::running::{Running, scope};
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
-/// A statement's time …
+/// The statement timeout.
 const TIME: Duration = Duration::from_secs(2);
 
-/// … and how much later a function may be back.
+/// How long a function may keep running after the timeout.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// As large as a function's result may be.
+/// Close to the maximum size of a function result.
 const BYTES: usize = 1_000_000;
 
-/// Arguments of a function that takes any number.
+/// Maximum number of arguments passed to a variadic function.
 const ARGUMENTS_MAX: usize = 5;
 
 fn texts() -> Vec<Value<'static>> {
@@ -121,7 +121,7 @@ fn every_function_is_back_soon_after_its_deadline() {
                 drop(runtime.block_on(scope(Running::new(ended), async { (definition.eval)(&call) })));
                 let _ = back.send(());
             });
-            // A thread that panicked is told by its own words.
+            // A panicking thread prints its own message.
             match is_back.recv_timeout(TIME + GRACE) {
                 Err(RecvTimeoutError::Timeout) => late.push(format!("{}({})", definition.name, shown.join(", "))),
                 Err(RecvTimeoutError::Disconnected) => {

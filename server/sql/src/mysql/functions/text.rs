@@ -8,7 +8,6 @@ use crate::mysql::functions::letters::{count, is_binary, letters, made};
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("concat", "concat(text, …)", (1, ANY), returns::letters, concat),
     Definition::new("concat_ws", "concat_ws(separator, text, …)", (2, ANY), returns::letters, concat_ws),
@@ -64,7 +63,7 @@ fn concat(call: &Call<'_>) -> Outcome {
     made(call, whole)
 }
 
-/// Without those that are NULL.
+/// Skips NULL arguments after the separator.
 fn concat_ws(call: &Call<'_>) -> Outcome {
     let separator = letters(call, 0)?;
     let mut whole: Option<String> = None;
@@ -83,12 +82,12 @@ fn concat_ws(call: &Call<'_>) -> Outcome {
     made(call, whole.unwrap_or_default())
 }
 
-/// A count of characters: none are less than none.
+/// Clamps a negative count to 0.
 fn at_least_none(count: i64) -> usize {
     usize::try_from(count).unwrap_or(0)
 }
 
-/// Positions are from 1; those before 0 are from the end.
+/// Positions start at 1. Negative positions count from the end.
 fn substr(call: &Call<'_>) -> Outcome {
     let (whole, from) = (letters(call, 0)?, call.int(1)?);
     let length = if call.count() > 2 { at_least_none(call.int(2)?) } else { usize::MAX };
@@ -98,7 +97,7 @@ fn substr(call: &Call<'_>) -> Outcome {
     made(call, whole.chars().skip(skipped).take(length).collect::<String>())
 }
 
-/// What is in front of the separator that comes as that many in a row; behind it, counted from the end.
+/// Returns the text before the nth separator. A negative count returns the text after the nth separator from the end.
 fn substring_index(call: &Call<'_>) -> Outcome {
     let (whole, separator, wanted) = (letters(call, 0)?, letters(call, 1)?, call.int(2)?);
     if separator.is_empty() || wanted == 0 {
@@ -108,7 +107,7 @@ fn substring_index(call: &Call<'_>) -> Outcome {
     let found = match wanted > 0 {
         true => whole.match_indices(separator.as_ref()).nth(nth).map(|(at, _)| &whole[..at]),
         false => {
-            // Separators that overlap are told apart from the front, whichever end the count is from.
+            // Overlapping separators are matched from the left, even for a negative count.
             let separators: Vec<usize> = whole.match_indices(separator.as_ref()).map(|(at, _)| at).collect();
             separators.iter().rev().nth(nth).map(|at| &whole[at + separator.len()..])
         }
@@ -127,7 +126,7 @@ fn right(call: &Call<'_>) -> Outcome {
     made(call, whole.chars().skip(skipped).collect::<String>())
 }
 
-/// A text that is longer is cut at its end, whichever side is padded.
+/// Input longer than the target length is truncated on the right, by both LPAD and RPAD.
 fn pad(call: &Call<'_>, in_front: bool) -> Outcome {
     let (whole, length, padding) = (letters(call, 0)?, call.int(1)?, letters(call, 2)?);
     let length = usize::try_from(length).map_err(|_| Stop::Null)?;
@@ -139,7 +138,7 @@ fn pad(call: &Call<'_>, in_front: bool) -> Outcome {
         return Err(Stop::Null);
     }
     let missing = length - present;
-    // A character has at most as many bytes as the longest of the padding.
+    // Bound the result size using the widest character of the padding.
     let widest = padding.chars().map(char::len_utf8).max().unwrap_or(1);
     call.allow(missing.saturating_mul(widest).saturating_add(whole.len()))?;
     let mut padded: String = padding.chars().cycle().take(missing).collect();
@@ -177,7 +176,7 @@ fn replace(call: &Call<'_>) -> Outcome {
     made(call, whole.replace(part.as_ref(), &by))
 }
 
-/// A position that the text does not have leaves it as it is.
+/// Returns the string unchanged if the position is out of range.
 fn insert(call: &Call<'_>) -> Outcome {
     let (whole, from, length, by) = (letters(call, 0)?, call.int(1)?, call.int(2)?, letters(call, 3)?);
     let present = whole.chars().count();
@@ -196,7 +195,7 @@ fn reverse(call: &Call<'_>) -> Outcome {
     made(call, letters(call, 0)?.chars().rev().collect::<String>())
 }
 
-/// Without the second argument at its ends, or without spaces.
+/// Strips the second argument, or spaces by default, from the selected ends.
 fn trim(call: &Call<'_>, in_front: bool, behind: bool) -> Outcome {
     let whole = letters(call, 0)?;
     let what = if call.count() > 1 { letters(call, 1)? } else { " ".into() };
@@ -217,7 +216,7 @@ fn lower(c: char) -> char {
     c.to_lowercase().next().unwrap_or(c)
 }
 
-/// A letter whose capital is several letters stays: case changes no count of letters.
+/// Keeps characters whose uppercase form has several characters, so that the length never changes.
 fn upper(c: char) -> char {
     let mut capital = c.to_uppercase();
     match (capital.next(), capital.next()) {
@@ -226,7 +225,7 @@ fn upper(c: char) -> char {
     }
 }
 
-/// Bytes have no case.
+/// Converts case. Binary strings are returned unchanged.
 fn cased(call: &Call<'_>, to: fn(char) -> char) -> Outcome {
     let whole = letters(call, 0)?;
     match is_binary(call) {

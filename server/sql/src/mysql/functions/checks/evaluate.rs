@@ -5,7 +5,7 @@ use crate::mysql::functions::definition::{Argument, Call, Memo, Stop};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Value, parse_datetime, parse_time};
 
-/// The type and the value of a call: `lpad('a', 5, 'b')`. An error is `ERROR` and its message.
+/// Evaluates a call such as `lpad('a', 5, 'b')`. Returns its type and value, or `ERROR` and the message.
 pub(super) fn evaluate(call: &str) -> (String, String) {
     let mut reader = Reader(call);
     let outcome = reader.value();
@@ -145,7 +145,7 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a value is of the type that was announced.
+/// Whether `value` matches the declared return type.
 fn fits(value: &Value<'_>, returns: Type) -> bool {
     match (value, returns) {
         (Value::Null, _)

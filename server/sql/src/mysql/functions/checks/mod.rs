@@ -29,7 +29,7 @@ fn functions_are_as_the_judge_has_them() {
             let mut columns = line.split('\t');
             let (call, expected) = (columns.next().unwrap(), (columns.next().unwrap(), columns.next().unwrap()));
             let (type_name, value) = evaluate(call);
-            // A condition is a BIGINT to who reads it.
+            // Clients see booleans as BIGINT.
             let type_name = if type_name == "BOOLEAN" { "BIGINT".to_owned() } else { type_name };
             if (type_name.as_str(), value.as_str()) != expected {
                 wrong.push(format!("{name}: {call}\n   is {type_name} {value}\n  not {} {}", expected.0, expected.1));

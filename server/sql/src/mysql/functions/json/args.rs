@@ -5,14 +5,13 @@ use crate::mysql::functions::json::path::Path;
 use crate::mysql::functions::json::value::Json;
 use crate::mysql::value::Value;
 
-/// The document of an argument; ends the evaluation with NULL if it is none: a text of one node that is no JSON does not
-/// end a statement over all.
+/// Parses an argument as JSON. Invalid JSON gives NULL, so that one node's bad value cannot fail a cluster-wide query.
 pub(super) fn document(call: &Call<'_>, at: usize) -> Result<Json, Stop> {
     let text = call.text(at)?;
     Json::parse(&text).map_err(|_| Stop::Null)
 }
 
-/// The path of an argument; ends the evaluation if it is NULL or none.
+/// Parses an argument as a JSON path. An invalid path is an error.
 pub(super) fn path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     let text = call.text(at)?;
     Path::parse(&text).map_err(|at| {
@@ -20,7 +19,7 @@ pub(super) fn path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     })
 }
 
-/// A path that leads to one place at most.
+/// Like `path`, but rejects wildcards and ranges.
 pub(super) fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     let path = path(call, at)?;
     match path.is_many() {
@@ -31,7 +30,7 @@ pub(super) fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
     }
 }
 
-/// Whether an argument that says `one` or `all` says `all`.
+/// Parses a `one` or `all` argument, and returns true for `all`.
 pub(super) fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
     let text = call.text(at)?;
     match text.to_ascii_lowercase().as_str() {
@@ -41,7 +40,7 @@ pub(super) fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
     }
 }
 
-/// A document as a result.
+/// Serializes a document as the function's result, enforcing the size limit.
 pub(super) fn shown(call: &Call<'_>, json: &Json) -> Outcome {
     let text = json.to_string();
     call.allow(text.len())?;

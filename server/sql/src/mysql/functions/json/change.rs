@@ -7,7 +7,6 @@ use crate::mysql::functions::json::path::{Index, Step};
 use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
 
-/// The functions of this file.
 pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_set", "json_set(document, path, value, …)", (3, ANY), returns::json, |call| {
         changed(call, |document, steps, value| set(document, steps, value, true, true))
@@ -37,7 +36,7 @@ pub(super) static FUNCTIONS: &[Definition] = &[
 
 type Change = fn(&mut Json, &[Step], Json) -> Result<(), Stop>;
 
-/// One change after the other, each of a path and a value.
+/// Applies `change` for each pair of path and value arguments, in order.
 fn changed(call: &Call<'_>, change: Change) -> Outcome {
     let mut document = document(call, 0)?;
     for at in (1..call.count()).step_by(2) {
@@ -53,7 +52,7 @@ fn changed(call: &Call<'_>, change: Change) -> Outcome {
     shown(call, &document)
 }
 
-/// What is at the path, if it is there.
+/// Returns the value at the path, if it exists.
 fn at_path<'a>(value: &'a mut Json, steps: &[Step]) -> Option<&'a mut Json> {
     let Some((step, rest)) = steps.split_first() else { return Some(value) };
     let next = match (step, value) {
@@ -68,7 +67,7 @@ fn at_path<'a>(value: &'a mut Json, steps: &[Step]) -> Option<&'a mut Json> {
     at_path(next, rest)
 }
 
-/// Makes what is at the path that value, as far as what is there may be replaced, and what is not may be added.
+/// Sets the value at the path. `replace` allows overwriting an existing value, and `add` allows creating one.
 fn set(document: &mut Json, steps: &[Step], value: Json, add: bool, replace: bool) -> Result<(), Stop> {
     if let Some(known) = at_path(document, steps) {
         if replace {
@@ -84,7 +83,7 @@ fn set(document: &mut Json, steps: &[Step], value: Json, add: bool, replace: boo
         }
         (Step::Index(Index::First(_)), Json::Array(items)) => items.push(value),
         (Step::Index(Index::Last(_)), Json::Array(items)) => items.insert(0, value),
-        // What is no array becomes the one element of one.
+        // Treat a non-array value as a single-element array.
         (Step::Index(index), scalar) => {
             let known = std::mem::replace(scalar, Json::Null);
             *scalar = Json::Array(match index {

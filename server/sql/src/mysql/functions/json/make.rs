@@ -9,16 +9,15 @@ use crate::mysql::functions::returns;
 use crate::mysql::functions::text_codes::base64_text;
 use crate::mysql::value::{Value, datetime_text, time_text};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_array", "json_array(value, …)", (0, ANY), returns::json, array),
     Definition::new("json_object", "json_object(key, value, …)", (0, ANY), returns::json, object),
     Definition::new("json_quote", "json_quote(text)", (1, 1), returns::text, quote),
 ];
 
-/// The JSON of a value: text is a string, what is JSON already is itself.
+/// Converts a SQL value to JSON. Text becomes a JSON string and is not parsed.
 pub(crate) fn json_of(value: &Value<'_>) -> Result<Json, Stop> {
-    /// Digits of a second of times in JSON.
+    /// Fractional-second precision of temporal values in JSON.
     const DIGITS: u8 = 6;
     Ok(match value {
         Value::Null => Json::Null,
@@ -32,7 +31,7 @@ pub(crate) fn json_of(value: &Value<'_>) -> Result<Json, Stop> {
         }
         Value::DateTime(time, _) => Json::Text(datetime_text(*time, DIGITS)),
         Value::Time(clock, _) => Json::Text(time_text(*clock, DIGITS)),
-        // 252 is the number of BLOB among MySQL's types.
+        // 252 is MySQL's type code for BLOB.
         Value::Bytes(bytes) => Json::Text(format!("base64:type252:{}", base64_text(bytes, false))),
         Value::Date(_) => Json::Text(some(value.to_text())?.into_owned()),
     })
@@ -57,7 +56,7 @@ fn object(call: &Call<'_>) -> Outcome {
 
 fn quote(call: &Call<'_>) -> Outcome {
     let text = call.text(0)?;
-    // A control character is six.
+    // An escaped control character takes six bytes.
     call.allow(text.len().saturating_mul(6))?;
     Ok(Value::text(quoted(&text)))
 }

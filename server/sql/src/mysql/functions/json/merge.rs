@@ -7,14 +7,13 @@ use crate::mysql::functions::json::args::{document, shown};
 use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
 
-/// The functions of this file.
 pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_merge", "json_merge(document, document, …)", (2, ANY), returns::json, preserve),
     Definition::new("json_merge_preserve", "json_merge_preserve(document, …)", (2, ANY), returns::json, preserve),
     Definition::new("json_merge_patch", "json_merge_patch(document, …)", (2, ANY), returns::json, patch),
 ];
 
-/// Nothing is lost: values of the same key become an array.
+/// Merges documents, combining values with the same key into an array.
 fn preserve(call: &Call<'_>) -> Outcome {
     let mut merged = document(call, 0)?;
     for at in 1..call.count() {
@@ -43,8 +42,8 @@ fn preserved(a: Json, b: Json) -> Json {
     }
 }
 
-/// The later document wins, and `null` in it removes (RFC 7396). What is NULL makes the result so, up to a document that is
-/// no object and replaces all in front of it.
+/// Merges documents as in RFC 7396: later values win, and `null` removes a key. A NULL argument makes the result NULL,
+/// unless a later non-object document replaces it.
 fn patch(call: &Call<'_>) -> Outcome {
     let mut merged = None;
     for at in 0..call.count() {

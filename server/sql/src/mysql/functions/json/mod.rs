@@ -17,6 +17,6 @@ pub(crate) use read::json_scalar;
 
 use crate::mysql::functions::definition::Definition;
 
-/// The functions of all files here.
+/// All JSON functions.
 pub(crate) static FUNCTIONS: &[&[Definition]] =
     &[change::FUNCTIONS, make::FUNCTIONS, merge::FUNCTIONS, read::FUNCTIONS, search::FUNCTIONS];

@@ -7,20 +7,20 @@ use std::collections::BTreeMap;
 
 use crate::mysql::functions::json::value::{Json, Key};
 
-/// Arrays and objects in each other, as in MySQL; it keeps the stack short as well.
+/// Maximum nesting depth, as in MySQL. It also bounds stack use.
 pub(super) const DEPTH_MAX: usize = 100;
 
-/// Why a text is no JSON.
+/// A JSON syntax error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// In words.
+    /// The error message.
     pub what: &'static str,
-    /// At which byte.
+    /// The byte offset of the error.
     pub at: usize,
 }
 
 impl Json {
-    /// The document that a text is. Of keys that are the same the last one counts.
+    /// Parses a document. For duplicate keys, the last value wins.
     pub(crate) fn parse(text: &str) -> Result<Self, Fault> {
         let mut reader = Reader { text, at: 0 };
         reader.skip_space();
@@ -36,7 +36,7 @@ impl Json {
     }
 }
 
-/// A text and how far it is read.
+/// The input and the current byte offset.
 struct Reader<'a> {
     text: &'a str,
     at: usize,
@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
             't' => '\t',
             'u' => {
                 let high = self.four_digits()?;
-                // A character of two halves.
+                // Decode a UTF-16 surrogate pair.
                 let code = match high {
                     0xd800..0xdc00 if self.takes("\\u") => match self.four_digits()? {
                         low @ 0xdc00..0xe000 => 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00),

@@ -4,17 +4,17 @@ use std::collections::HashSet;
 
 use crate::mysql::functions::json::value::{Json, Key, quoted};
 
-/// The place of an element.
+/// An array index in a JSON path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Index {
-    /// From the first, which is 0.
+    /// Zero-based offset from the first element.
     First(usize),
-    /// From the last, which is 0.
+    /// Zero-based offset back from the last element.
     Last(usize),
 }
 
 impl Index {
-    /// The place in an array of that length; none in front of the first.
+    /// Resolves the index for an array of `length` elements. Returns `None` if it precedes the first element.
     pub(crate) fn of(self, length: usize) -> Option<usize> {
         match self {
             Self::First(index) => Some(index),
@@ -40,15 +40,14 @@ pub(crate) enum Step {
     AllBelow,
 }
 
-/// A path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Path {
-    /// Its steps from the document on.
+    /// The steps, starting at the document root.
     pub steps: Vec<Step>,
 }
 
 impl Path {
-    /// The path of a text, or the character at which it is none.
+    /// Parses a path. The error is the character position at which parsing failed.
     pub(crate) fn parse(text: &str) -> Result<Self, usize> {
         let mut rest = text.trim_start();
         let at = |rest: &str| text.get(..text.len() - rest.len()).map_or(0, |read| read.chars().count());
@@ -63,11 +62,11 @@ impl Path {
             steps.push(step);
             rest = after;
         }
-        // Everything below says nothing of what is wanted there.
+        // A path cannot end with `**`.
         if steps.last() == Some(&Step::AllBelow) { Err(at(rest)) } else { Ok(Self { steps }) }
     }
 
-    /// Whether it can lead to several places.
+    /// Whether the path can match several values.
     pub(crate) fn is_many(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Key(_) | Step::Index(_)))
     }
@@ -81,7 +80,7 @@ impl Path {
             found.iter().for_each(|value| take_step(value, step, &mut next));
             several_ways |= *step == Step::AllBelow;
             if several_ways {
-                // What several ways lead to is found once, or many such steps would take forever.
+                // Deduplicate the matches, or repeated `**` steps would multiply the work.
                 let mut seen = HashSet::new();
                 next.retain(|value| seen.insert(std::ptr::from_ref::<Json>(value)));
             }
@@ -109,7 +108,7 @@ fn parse_step(rest: &str) -> Option<(Step, &str)> {
         _ if inner == "*" => Step::AllIndexes,
         Some((from, to)) => {
             let (from, to) = (parse_index(from)?, parse_index(to)?);
-            // Both from the same end, the wrong way round, is no range.
+            // Reject a reversed range if both bounds count from the same end.
             let backwards = match (from, to) {
                 (Index::First(from), Index::First(to)) => from > to,
                 (Index::Last(from), Index::Last(to)) => from < to,
@@ -150,7 +149,7 @@ fn quoted_key(text: &str) -> Option<(String, &str)> {
     }
 }
 
-/// A name of ECMAScript.
+/// Parses an unquoted key (an ECMAScript identifier), and returns it with the remaining input.
 fn plain_key(text: &str) -> Option<(String, &str)> {
     let end = text.find(|c: char| c.is_whitespace() || matches!(c, '.' | '[' | '*')).unwrap_or(text.len());
     let (key, after) = (text.get(..end)?, text.get(end..)?);
@@ -164,17 +163,17 @@ fn is_name(key: &str) -> bool {
     begins && characters.all(|c| c.is_alphanumeric() || matches!(c, '_' | '$' | '\u{200c}' | '\u{200d}'))
 }
 
-/// A key as a step of a path is written.
+/// Formats a key as a path step, quoting it if necessary.
 pub(crate) fn key_text(key: &str) -> String {
     if is_name(key) { format!(".{key}") } else { format!(".{}", quoted(key)) }
 }
 
-/// The values that one step leads to.
+/// Appends the values that `step` selects from `value` to `found`.
 fn take_step<'a>(value: &'a Json, step: &Step, found: &mut Vec<&'a Json>) {
     match (step, value) {
         (Step::Key(key), Json::Object(members)) => found.extend(members.get(key)),
         (Step::Index(index), Json::Array(items)) => found.extend(index.of(items.len()).and_then(|at| items.get(at))),
-        // MySQL takes what is no array for one of one element.
+        // MySQL treats a non-array value as a single-element array.
         (Step::Index(Index::First(0) | Index::Last(0)), scalar) => found.push(scalar),
         (Step::Range(from, to), Json::Array(items)) => {
             let length = items.len();

@@ -7,7 +7,6 @@ use crate::mysql::functions::letters::count;
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_extract", "json_extract(document, path, …)", (2, ANY), returns::json, extract),
     Definition::new("json_unquote", "json_unquote(json)", (1, 1), returns::text, unquote),
@@ -25,7 +24,8 @@ pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_scalar_text", "json_scalar_text(json)", (1, 1), returns::text, scalar_text),
 ];
 
-/// The value at a path that leads to one place, else an array of those at all paths; NULL if there are none.
+/// Returns the match of a single path without wildcards or ranges, otherwise an array of all matches. Returns NULL if
+/// nothing matches.
 fn extract(call: &Call<'_>) -> Outcome {
     let paths: Result<Vec<_>, Stop> = (1..call.count()).map(|at| path(call, at)).collect();
     let (document, paths) = (document(call, 0)?, paths?);
@@ -37,7 +37,7 @@ fn extract(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// The text of a JSON string; anything else as it is.
+/// Unquotes a JSON string. Other input is returned unchanged.
 fn unquote(call: &Call<'_>) -> Outcome {
     let text = call.text(0)?;
     if text.len() < 2 || !text.starts_with('"') || !text.ends_with('"') {
@@ -49,7 +49,7 @@ fn unquote(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// What is no text is no JSON either.
+/// Only text and JSON values can be valid JSON.
 fn valid(call: &Call<'_>) -> Outcome {
     Ok(Value::bool(match call.value(0)? {
         Value::Text(text) | Value::Json(text) => Json::parse(text).is_ok(),
@@ -57,7 +57,7 @@ fn valid(call: &Call<'_>) -> Outcome {
     }))
 }
 
-/// The document of the first argument, or the part of it at the path of the second; NULL if there is none.
+/// Returns the document, or its value at the optional path argument. Gives NULL if the path does not match.
 fn part(call: &Call<'_>) -> Result<Json, Stop> {
     if call.count() == 1 {
         return document(call, 0);
@@ -96,8 +96,7 @@ fn type_name(json: &Json) -> &'static str {
     }
 }
 
-/// A scalar as text; NULL if there is none at the path.
-/// NULL unless the path matches exactly one value.
+/// Returns the value at the path as text. Returns NULL for JSON `null`, or unless exactly one value matches.
 fn value(call: &Call<'_>) -> Outcome {
     let path = path(call, 1)?;
     let document = document(call, 0)?;
@@ -118,7 +117,7 @@ fn pretty(call: &Call<'_>) -> Outcome {
     Ok(Value::text(text))
 }
 
-/// What a JSON value compares as with text: a string is its content, all else is as it is shown.
+/// Converts JSON for comparison with text: strings are unquoted, and other values are serialized.
 fn scalar_text(call: &Call<'_>) -> Outcome {
     Ok(Value::text(match document(call, 0)? {
         Json::Text(text) => text,
@@ -126,8 +125,8 @@ fn scalar_text(call: &Call<'_>) -> Outcome {
     }))
 }
 
-/// The value of SQL that the text of a JSON scalar is: a number, a text, 1 or 0, NULL of `null`. Arrays, objects, and what
-/// is no JSON stay what they are.
+/// Converts a JSON scalar to a SQL value: a number, a string, 1 or 0, or NULL. Arrays, objects and invalid JSON are
+/// returned unchanged.
 pub(crate) fn json_scalar(json: &str) -> Value<'_> {
     match Json::parse(json) {
         Ok(Json::Null) => Value::Null,

@@ -9,7 +9,6 @@ use crate::mysql::functions::text_search::is_like;
 use crate::mysql::running::is_over;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_contains", "json_contains(document, candidate[, path])", (2, 3), returns::bool, contains),
     Definition::new(
@@ -52,7 +51,7 @@ fn has(target: &Json, candidate: &Json) -> bool {
     }
 }
 
-/// Arrays are only in arrays, all else is in arrays and objects too.
+/// Whether any item contains `one`. An array can only be contained in another array.
 fn has_item(items: &[Json], one: &Json) -> bool {
     let array = matches!(one, Json::Array(_));
     items.iter().filter(|item| !array || matches!(item, Json::Array(_))).any(|item| has(item, one))
@@ -69,7 +68,8 @@ fn contains_path(call: &Call<'_>) -> Outcome {
     Ok(Value::bool(all))
 }
 
-/// Whether two arrays have an element in common, or two objects a member; what is no array is one of itself.
+/// Whether two arrays share an element, or two objects share a member. Otherwise, a non-array value counts as a
+/// single-element array.
 fn overlap(a: &Json, b: &Json) -> bool {
     match (a, b) {
         (Json::Object(a), Json::Object(b)) => {
@@ -81,7 +81,7 @@ fn overlap(a: &Json, b: &Json) -> bool {
     }
 }
 
-/// The paths of the strings that are like a pattern.
+/// Returns the paths of the strings that match a LIKE pattern.
 fn search(call: &Call<'_>) -> Outcome {
     let (document, all, pattern) = (document(call, 0)?, says_all(call, 1)?, call.text(2)?);
     let escape = call.any(3).to_text().and_then(|text| text.chars().next()).unwrap_or('\\');
@@ -102,7 +102,7 @@ fn search(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// Goes through a document, and remembers the paths of strings at or below the roots.
+/// Collects the paths of matching strings at or below `roots`.
 fn find(
     value: &Json,
     path: &str,

@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::mysql::value::{Decimal, double_text};
 
-/// A key of an object. They are sorted by length, then by their bytes.
+/// An object key, ordered by length and then bytewise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Key(pub String);
 
@@ -25,28 +25,25 @@ impl PartialOrd for Key {
 /// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Json {
-    /// `null`, which is not NULL.
+    /// JSON `null`, as distinct from SQL NULL.
     Null,
     /// `true` or `false`.
     Bool(bool),
-    /// A whole number.
+    /// A signed integer.
     Int(i64),
-    /// A whole number that is too large for a BIGINT.
+    /// An integer that is too large for a signed BIGINT.
     UInt(u64),
     /// Any other number.
     Double(f64),
-    /// An exact decimal, which only values of SQL are.
+    /// An exact decimal. It comes only from SQL values, never from parsing.
     Decimal(Decimal),
-    /// A string.
     Text(String),
-    /// An array.
     Array(Vec<Json>),
-    /// An object.
     Object(BTreeMap<Key, Json>),
 }
 
 impl Json {
-    /// How many levels it has: a scalar has one.
+    /// The nesting depth, which is 1 for a scalar.
     pub(crate) fn depth(&self) -> usize {
         match self {
             Self::Array(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
@@ -55,7 +52,7 @@ impl Json {
         }
     }
 
-    /// Its elements: what is no array is one of itself.
+    /// Returns the elements, treating a non-array value as a single-element array.
     pub(crate) fn into_items(self) -> Vec<Self> {
         match self {
             Self::Array(items) => items,
@@ -63,7 +60,7 @@ impl Json {
         }
     }
 
-    /// The number that it is.
+    /// Returns the value as a double if it is a number.
     fn number(&self) -> Option<f64> {
         match self {
             Self::Int(number) => Some(*number as f64),
@@ -74,7 +71,7 @@ impl Json {
         }
     }
 
-    /// Whether they are the same value: numbers are by what they are, not by how they are written.
+    /// Deep equality. Numbers compare by value, regardless of representation.
     pub(crate) fn same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Int(a), Self::Int(b)) => a == b,
@@ -90,7 +87,7 @@ impl Json {
         }
     }
 
-    /// In lines, with two spaces for each level. A text of more bytes than the limit ends anywhere past it.
+    /// Pretty-prints with two-space indentation. Stops early at some point after exceeding `bytes_max`.
     pub(crate) fn pretty(&self, bytes_max: usize) -> String {
         let mut out = String::new();
         self.push_pretty(0, bytes_max, &mut out);
@@ -142,7 +139,7 @@ impl fmt::Display for Json {
             Self::UInt(number) => write!(f, "{number}"),
             Self::Decimal(number) => write!(f, "{number}"),
             Self::Double(number) => {
-                // A double is told apart from a whole number.
+                // Append `.0` to distinguish a double from an integer.
                 let text = double_text(*number);
                 let whole = !text.contains(['.', 'e']);
                 write!(f, "{text}{}", if whole { ".0" } else { "" })
@@ -166,7 +163,7 @@ impl fmt::Display for Json {
     }
 }
 
-/// A text as a JSON string.
+/// Quotes and escapes `text` as a JSON string.
 pub(crate) fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
