@@ -4,14 +4,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use sysinfo::Networks;
 
-/// A root name server, which nobody has a route of its own to. Nothing is sent there, only the route is asked for.
+/// A root name server, for which no host has a dedicated route. Used only for route lookup; nothing is sent.
 const WORLD: [SocketAddr; 2] = [
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 41, 0, 4)), 53),
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0x503, 0xba3e, 0, 0, 0, 2, 0x30)), 53),
 ];
 
-/// The source address of the default route, IPv4 first; where there is no such route the first address that is neither
-/// loopback nor of one link only, and where there is none of these, loopback.
+/// The source address of the default route, preferring IPv4. Falls back to the first address that is neither loopback
+/// nor link-local, then to loopback.
 pub fn host_ip() -> IpAddr {
     WORLD.iter().find_map(|to| source(*to)).or_else(first_address).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
@@ -23,7 +23,7 @@ fn source(to: SocketAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip()).filter(is_of_the_host)
 }
 
-/// The interfaces come in no order, and the same host must say the same each time.
+/// Picks the smallest address, because interfaces are unordered and the result must be stable.
 fn first_address() -> Option<IpAddr> {
     let networks = Networks::new_with_refreshed_list().ok()?;
     let addresses = networks.values().flat_map(|network| network.ip_networks()).map(|network| network.addr);

@@ -7,18 +7,16 @@ use std::path::{Path, PathBuf};
 
 use super::files;
 
-/// Where a version 2 hierarchy is mounted, or version 1's are, a directory a controller.
+/// The mount point of cgroup v2, or the parent of v1's per-controller mounts.
 const MOUNTED: &str = "/sys/fs/cgroup";
 
-/// A limit that is none: version 1 writes the largest number of pages.
+/// Values from here up mean "unlimited", which cgroup v1 reports as the maximum page count.
 const UNLIMITED_FROM: u64 = 1 << 62;
 
-/// What bounds this process; none of what does not.
+/// The cgroup limits of this process. `None` means unlimited.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Bounds {
-    /// CPUs.
     pub(super) cpus: Option<CpuBound>,
-    /// Bytes.
     pub(super) memory: Option<MemoryBound>,
     /// Processes and threads.
     pub(super) pids: Option<u64>,
@@ -27,22 +25,21 @@ pub(super) struct Bounds {
 /// The CPU time that a group may use.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct CpuBound {
-    /// CPUs: 0.5 is half of the time of one.
+    /// In cores: 0.5 is half of one core's time.
     pub(super) limit: f64,
-    /// Microseconds that the group has used; none where version 1 counts those of another group.
+    /// CPU time used. `None` if cgroup v1 accounts it to a different group.
     pub(super) used_us: Option<u64>,
 }
 
 /// The memory that a group may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MemoryBound {
-    /// Bytes.
+    /// In bytes.
     pub(super) limit: u64,
-    /// Bytes that the group uses and that cannot be taken from it at once.
+    /// Bytes in use, excluding memory that can be reclaimed immediately.
     pub(super) used: u64,
 }
 
-/// What bounds this process now.
 pub(super) fn read() -> Bounds {
     let own = files::text("/proc/self/cgroup").unwrap_or_default();
     bounds(&own, Path::new(MOUNTED))
@@ -57,7 +54,7 @@ fn bounds(own: &str, mounted: &Path) -> Bounds {
     Bounds { cpus, memory, pids }
 }
 
-/// A group's directory of one controller.
+/// A cgroup's directory for one controller.
 #[derive(Debug)]
 struct Group {
     dir: PathBuf,
@@ -66,9 +63,9 @@ struct Group {
     accounted: Option<PathBuf>,
 }
 
-/// The groups of this process for a controller, from its own up to the root that can be seen.
+/// This process's cgroup for `controller`, followed by its ancestors up to the visible root.
 fn groups(own: &str, mounted: &Path, controller: &str) -> Vec<Group> {
-    // `4:memory:/a/b` of version 1, `0::/a/b` of version 2.
+    // Lines look like `4:memory:/a/b` in v1 and `0::/a/b` in v2.
     let line = |wanted: &dyn Fn(&str) -> bool| {
         own.lines().find_map(|line| {
             let mut fields = line.splitn(3, ':').skip(1);
@@ -94,12 +91,12 @@ fn groups(own: &str, mounted: &Path, controller: &str) -> Vec<Group> {
 }
 
 impl Group {
-    /// A number in one of its files; none where it says that there is no limit.
+    /// Reads a file that holds one number. Returns `None` for "unlimited".
     fn number(&self, file: &str) -> Option<u64> {
         files::trimmed(self.dir.join(file))?.parse().ok().filter(|limit| *limit < UNLIMITED_FROM)
     }
 
-    /// The number behind a name in one of its files.
+    /// Reads the value of `name` from a key-value file.
     fn named(&self, file: &str, name: &str) -> Option<u64> {
         let text = files::text(self.dir.join(file))?;
         text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
@@ -183,7 +180,7 @@ mod tests {
         ]);
         let own = "9:name=systemd:/\n8:pids:/\n4:memory:/x\n1:cpuacct,cpu:/\n0::/\n";
         let memory = Some(MemoryBound { limit: 2048, used: 1000 });
-        // Of a group that is counted with all others, the limit is known and the use is not.
+        // When CPU time is accounted to the root group, the limit is known but usage is not.
         let apart = tree(&[("cpu/y/cpu.cfs_quota_us", "20000\n"), ("cpu/y/cpu.cfs_period_us", "100000\n")]);
         let cpus = Some(CpuBound { limit: 0.2, used_us: None });
         assert_eq!(bounds("3:cpu:/y\n2:cpuacct:/\n", apart.path()), Bounds { cpus, ..Bounds::default() });

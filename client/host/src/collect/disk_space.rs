@@ -15,35 +15,34 @@ use crate::subprocess::{Helper, Kind, Program, Silence};
 /// How long one mount may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long all mounts of one round may take. Those that it does not reach are the first of the next.
+/// Timeout for one round over all mounts. The next round starts with the mounts that were not reached.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 
-/// Mounts that hang, each with its child. More than these, and no mount is asked any more.
+/// Each hung mount ties up a child process. Beyond this many, no further mounts are probed.
 const HANGING_MAX: usize = 64;
 
-/// What a mount says, or why it says nothing.
+/// A mount and its disk usage, if that could be read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MountSpace {
     pub(super) mount: Mount,
     pub(super) space: Option<Space>,
 }
 
-/// Asks the mounts.
+/// Probes the disk usage of mounts through helper processes.
 #[derive(Debug)]
 pub(super) struct Spaces {
     program: Program,
-    /// Whose mounts have all answered.
+    /// The helper that is not stuck on any mount.
     helper: Helper<SpaceReader>,
     hanging: HashMap<PathBuf, Helper<SpaceReader>>,
     /// The mount that the next round begins with.
     next: Option<PathBuf>,
 }
 
-/// What one round came to.
 #[derive(Debug, Default)]
 pub(super) struct Round {
     pub(super) spaces: Vec<MountSpace>,
-    /// What did not answer as a mount should, and since when.
+    /// Messages about mounts that failed or hung, with the time at which each hang began.
     pub(super) unread: Vec<String>,
 }
 
@@ -52,7 +51,7 @@ impl Spaces {
         Self { program: program.clone(), helper: Helper::new(program), hanging: HashMap::new(), next: None }
     }
 
-    /// Asks each mount that does not hang. Those that are gone, or are none that can be seen, are left out.
+    /// Probes every mount that is not hung. Omits mounts that have disappeared or are not visible.
     pub(super) async fn ask(&mut self, mounts: Vec<Mount>) -> Round {
         let deadline = Instant::now() + ROUND_LIMIT;
         self.hanging.retain(|_, helper| helper.hangs().is_some());
@@ -102,24 +101,23 @@ fn told(mount: &Mount, why: impl std::fmt::Display) -> String {
     format!("disk {} on {} ({}): {why}", mount.name, mount.path.display(), mount.file_system)
 }
 
-/// Looks at mounts.
+/// The helper process that reads a mount's disk usage.
 #[derive(Debug)]
 pub(crate) struct SpaceReader;
 
-/// A mount, and the device that must be there: another mount may hide it.
+/// A mount point and its expected device, which detects another mount shadowing it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Look {
     path: PathBuf,
     device: Option<(u32, u32)>,
 }
 
-/// What was found.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Looked {
     Space(Space),
-    /// Nothing with space, or it cannot be seen from here.
+    /// The mount has no capacity or is not visible to this process.
     NotThere,
-    /// It is another user's.
+    /// The mount belongs to another user.
     Denied,
     Fails(String),
 }

@@ -12,7 +12,7 @@ use super::platform;
 use super::tables::{Bounds, hardware, load, processes, systeminfo};
 use crate::subprocess::Kind;
 
-/// Reads all but the processes.
+/// The helper process that reads every host table except `processes`.
 #[derive(Debug)]
 pub(crate) struct HostReader {
     host: HostCollector,
@@ -21,48 +21,45 @@ pub(crate) struct HostReader {
     systeminfo: systeminfo::Reader,
 }
 
-/// What of the host is wanted.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum HostQuestion {
-    /// Which mounts have space.
+    /// List the mounts with storage capacity.
     Mounts,
-    /// Its tables.
+    /// Read the host tables.
     Tables {
         node: NodeDescription,
         started_at_us: i64,
-        /// Whether it is the whole host that counts, and not what bounds this process.
+        /// Report on the whole host, ignoring this process's cgroup limits.
         whole: bool,
         spaces: Vec<MountSpace>,
         wanted: Wanted,
     },
 }
 
-/// Which tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Wanted {
     /// `node_info`.
     Info,
-    /// It, and `load`.
+    /// `node_info` and `load`.
     Moving,
-    /// Them, `hardware` and `systeminfo`.
+    /// `node_info`, `load`, `hardware` and `systeminfo`.
     All,
 }
 
-/// What was found.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum HostAnswer {
     Mounts(Vec<Mount>),
     Tables(Tables),
 }
 
-/// The rows of tables; none of those that were not wanted.
+/// Rows per table. `None` for tables that were not requested.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Tables {
     pub(super) info: Row,
     pub(super) load: Option<Vec<Row>>,
     pub(super) hardware: Option<Vec<Row>>,
     pub(super) systeminfo: Option<Vec<Row>>,
-    /// What was too much, in words.
+    /// Messages about lists that were truncated.
     pub(super) cut: Vec<String>,
 }
 
@@ -98,16 +95,17 @@ impl Kind for HostReader {
     }
 }
 
-/// Reads the processes. What one of them maps may be on a mount that does not answer, and so is its command line.
+/// The helper process that reads `processes`. Reading a command line can block if the process maps a file on a hung
+/// mount.
 #[derive(Debug)]
 pub(crate) struct ProcessReader(Option<processes::Reader>);
 
-/// The busiest.
+/// A request for the busiest processes.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Busiest {
-    /// How many.
+    /// Maximum number of processes.
     pub(super) most: usize,
-    /// Whether with their command lines.
+    /// Whether to include command lines.
     pub(super) command_lines: bool,
 }
 
@@ -123,7 +121,7 @@ impl Kind for ProcessReader {
     fn answer(&mut self, Busiest { most, command_lines }: Busiest) -> Vec<Row> {
         let reader = self.0.get_or_insert_with(|| {
             let reader = processes::Reader::new(most, command_lines);
-            // In less, the share of busy CPU time is noise.
+            // CPU utilization over a shorter interval is noise.
             std::thread::sleep(sysinfo::MINIMUM_CPU_UPDATE_INTERVAL);
             reader
         });
@@ -147,14 +145,14 @@ mod tests {
             let HostAnswer::Tables(tables) = reader.answer(question) else { panic!("tables were wanted") };
             (tables.hardware.unwrap(), tables.systeminfo.unwrap())
         };
-        // A setting may change between two reads, as anybody may change it; a measure changes between any two.
+        // Retry, because a setting may change between two reads. A counter would differ on every attempt.
         let mut first = read();
         let alike = (0..5).any(|_| {
             let second = read();
             std::mem::replace(&mut first, second.clone()) == second
         });
         assert!(alike, "something here is no setting: {first:?}");
-        // On this platform, whichever it is, there is something to tell.
+        // Both tables have rows on every platform.
         assert!(!first.0.is_empty() && !first.1.is_empty());
     }
 }

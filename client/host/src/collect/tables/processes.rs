@@ -12,7 +12,6 @@ use super::clipped;
 use crate::collect::{files, proc};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(process: &Process, users: &HashMap<String, String>, has_command: bool) {
         let pid = process.pid().as_u32();
@@ -39,17 +38,17 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     columns: COLUMNS,
 };
 
-/// Reads the rows; remembers the CPU time of the last time.
+/// Reads the `processes` rows, keeping the previous CPU times to compute usage.
 #[derive(Debug)]
 pub(in crate::collect) struct Reader {
-    // A system of its own: the host's refreshes would reset the CPU times in between.
+    // Not shared with the host collector, whose refreshes would reset the CPU baselines.
     system: Option<System>,
     rows_max: usize,
     command_lines: bool,
 }
 
 impl Reader {
-    /// A reader whose CPU times start now. Command lines may have secrets that look like nothing: only whoever wants them has them.
+    /// Takes the CPU baseline. Command lines are opt-in because they may hold secrets that masking misses.
     pub(in crate::collect) fn new(rows_max: usize, command_lines: bool) -> Self {
         let mut reader = Self { system: System::new().ok().filter(|_| rows_max > 0), rows_max, command_lines };
         reader.busiest();
@@ -60,7 +59,7 @@ impl Reader {
     pub(in crate::collect) fn read(&mut self) -> Vec<Row> {
         let pids = self.busiest();
         let Some(system) = &mut self.system else { return Vec::new() };
-        // What costs a file to read is read of these only, and once.
+        // These details cost a file read, so fetch them once and only for the selected processes.
         let command = if self.command_lines { UpdateKind::OnlyIfNotSet } else { UpdateKind::Never };
         let details = nothing().with_cmd(command).with_user(UpdateKind::OnlyIfNotSet);
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&pids), false, details);
@@ -82,7 +81,7 @@ impl Reader {
     }
 }
 
-/// Threads count as processes unless they are left out, and even "nothing" has them.
+/// Even `ProcessRefreshKind::nothing()` lists threads as processes unless they are excluded.
 fn nothing() -> ProcessRefreshKind {
     ProcessRefreshKind::nothing().without_tasks()
 }

@@ -22,21 +22,21 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     ],
 };
 
-/// Kernel parameters that are published. A host has 1,300, and 80 more for each network device, which come last.
+/// Maximum number of published kernel parameters. A host has about 1,300, plus 80 per network device, which sort last.
 const SYSCTLS_MAX: usize = 4000;
 
-/// Bytes of all published parameters and their values: with the rest of the table they fit one push.
+/// Total size limit for parameter names and values, so that the table fits in one push.
 const SYSCTL_BYTES_MAX: usize = 256 * 1024;
 
-/// Bytes of one value. What is longer is a report, no setting.
+/// Longer values are reports rather than settings, and are skipped.
 const SYSCTL_VALUE_BYTES_MAX: usize = 512;
 
-/// Files that are looked at in `/proc/sys`, network devices of a thousand containers included.
+/// Maximum files listed in `/proc/sys`; enough for the network devices of a thousand containers.
 const SYSCTL_FILES_MAX: usize = 100_000;
 
-/// Parameters that are not published, by how they start; a directory ends in a dot.
+/// Prefixes of parameters that are not published. A directory ends with a dot.
 const SKIPPED: [&str; 15] = [
-    // Counters and gauges: they change without anyone changing them.
+    // Counters and gauges, which change constantly.
     "fs.aio-nr",
     "fs.dentry-state",
     "fs.file-nr",
@@ -46,24 +46,23 @@ const SKIPPED: [&str; 15] = [
     "kernel.hung_task_detect_count",
     "kernel.ns_last_pid",
     "kernel.pty.nr",
-    // New at each read.
+    // Different on every read.
     "kernel.random.",
-    // A look makes the kernel do work, or mount a file system.
+    // Reading these makes the kernel do work or mount a file system.
     "vm.stat_refresh",
     "fs.binfmt_misc.",
-    // Secrets: whoever knows them can forge cookies, flood a hash table or tell a host's next address.
+    // Secrets that would allow forging cookies, flooding a hash table or predicting the host's next address.
     "net.ipv4.tcp_fastopen_key",
     "net.ipv6.tcp_fastopen_key",
     "net.core.netdev_rss_key",
 ];
 
-/// The same by how they end, as one is there for each network device.
+/// Suffixes of parameters that are not published, for names that repeat per network device.
 const SKIPPED_ENDS: [&str; 2] = ["nf_conntrack_count", ".stable_secret"];
 
-/// Where a network device has parameters of its own, all alike.
+/// Prefixes under which each network device has the same set of parameters.
 const PER_DEVICE: [&str; 4] = ["net.ipv4.conf.", "net.ipv4.neigh.", "net.ipv6.conf.", "net.ipv6.neigh."];
 
-/// Reads the rows.
 #[derive(Debug, Default)]
 pub(in crate::collect) struct Reader {
     pub(in crate::collect) bounds: Bounds,
@@ -83,7 +82,7 @@ impl Reader {
         ] {
             items.add("system", "os", name, value);
         }
-        // All choices, the one in force in brackets: so TiDB shows it.
+        // Lists all choices with the active one in brackets, as TiDB does.
         let huge_pages = files::trimmed("/sys/kernel/mm/transparent_hugepage/enabled");
         items.add("system", "kernel", "transparent_hugepage_enabled", huge_pages);
         for (key, value) in self.sysctls() {
@@ -103,14 +102,14 @@ impl Reader {
     }
 }
 
-/// Keys and files, sorted; those of single network devices last, as the first to be left out.
+/// Sorted parameter names and paths. Per-device parameters come last so that they are truncated first.
 fn sysctl_paths(root: &Path) -> Vec<(String, PathBuf)> {
     let mut found = Vec::new();
     let mut dirs = vec![(String::new(), root.to_owned())];
     while let Some((prefix, dir)) = dirs.pop() {
         for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
             let (Ok(name), Ok(kind)) = (entry.file_name().into_string(), entry.file_type()) else { continue };
-            // A network device may have a dot in its name: sysctl writes it so.
+            // Like sysctl, write a dot in a device name as a slash.
             let key = format!("{prefix}{}", name.replace('.', "/"));
             if kind.is_dir() && !is_skipped(&format!("{key}.")) {
                 dirs.push((format!("{key}."), entry.path()));
@@ -132,13 +131,13 @@ fn is_per_device(key: &str) -> bool {
     device.is_some_and(|device| !device.starts_with("all.") && !device.starts_with("default."))
 }
 
-/// A parameter's value. Several in one are parted by tabs, which a terminal shows as anything.
+/// Reads a parameter. Tabs between values become spaces, because terminals render tabs inconsistently.
 fn sysctl(path: &Path) -> Option<String> {
     let text = files::text(path)?;
     (text.len() <= SYSCTL_VALUE_BYTES_MAX).then(|| text.trim().replace('\t', " "))
 }
 
-/// How many of the parameters have no more bytes than may be published.
+/// The number of leading parameters that fit in `SYSCTL_BYTES_MAX`.
 fn fitting(sysctls: &[(String, String)]) -> usize {
     let sizes = sysctls.iter().map(|(key, value)| key.len() + value.len());
     let mut bytes = 0;
