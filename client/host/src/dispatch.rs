@@ -8,9 +8,9 @@ use crate::subprocess;
 use crate::subprocess::{Kind, Program};
 use crate::tail::Follower;
 
-/// The program of this process, for what has to ask in child processes: a host's facts, files of others.
+/// Returns the current executable, for spawning the helper processes that read host data and shared files.
 ///
-/// Call it first of all in `main`: a child is this same program, and ends in here.
+/// Call this first in `main`. A helper runs the same executable and exits inside this function.
 pub fn this_program() -> Program {
     if let Some(kind) = subprocess::kind_of_this_process() {
         let kinds = [

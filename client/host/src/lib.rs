@@ -24,6 +24,6 @@ pub use shared_file::{Contents, SharedFile, Stamp};
 pub use subprocess::Program;
 pub use user_path::user_path;
 
-/// Bytes of text that a table is read from. A replica takes 64 MiB of values unless it is set to take more, and NDJSON repeats
-/// every column's name in every row.
+/// Size limit for the text input of one table. A replica accepts 64 MiB of values by default, and NDJSON repeats the
+/// column names in every row.
 pub const TEXT_BYTES_MAX: usize = 256 * 1024 * 1024;

@@ -12,22 +12,22 @@ use std::time::{Duration, Instant};
 
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Lines that wait to be written; more are lost.
+/// Queue capacity. Further lines are dropped.
 const LINES_MAX: usize = 4096;
 
-/// Bytes of a line; the rest of a longer one is left out.
+/// Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 16 * 1024;
 
-/// Between two looks whether there is room.
+/// Poll interval while the queue is full.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
 
 enum Message {
     Line(Vec<u8>),
-    /// All before it is written: say so.
+    /// Signals the sender once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
-/// Takes lines. Clones write to the same place.
+/// A non-blocking log writer. Clones share the queue and the sink.
 #[derive(Debug, Clone)]
 pub struct LogLines {
     lines: SyncSender<Message>,
@@ -35,10 +35,10 @@ pub struct LogLines {
 }
 
 impl LogLines {
-    /// Lines that go to `sink`, each by one write.
+    /// Starts a thread that writes each line to `sink` in a single write.
     ///
     /// # Errors
-    /// When there can be no thread for them.
+    /// Fails if the thread cannot be spawned.
     pub fn to(sink: impl Write + Send + 'static) -> std::io::Result<Self> {
         let (lines, waiting) = sync_channel(LINES_MAX);
         let lost = Arc::<AtomicU64>::default();
@@ -47,13 +47,13 @@ impl LogLines {
         Ok(Self { lines, lost })
     }
 
-    /// Writes a line, whatever a filter says.
+    /// Queues a line, bypassing the log filter.
     pub fn line(&self, line: &str) {
-        // It never fails.
+        // `write` never fails.
         let _ = self.clone().write(format!("{line}\n").as_bytes());
     }
 
-    /// Has panics told here, too. By default whoever panics writes to standard error, and may wait there for ever.
+    /// Routes panic messages to this log. The default hook writes to stderr, which can block forever.
     pub fn take_panics(&self) {
         let log = self.clone();
         std::panic::set_hook(Box::new(move |panic| {
@@ -64,19 +64,19 @@ impl LogLines {
         }));
     }
 
-    /// How many lines nobody has read.
+    /// The number of dropped lines.
     pub fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }
 
-    /// Writes a line behind all others, and returns when it is written, or the time is over.
+    /// Queues a final line and waits up to `time` for it to be written.
     pub fn last_line(&self, line: &str, time: Duration) {
         let until = Instant::now() + time;
         self.send_until(Message::Line(format!("{line}\n").into()), until);
         self.flush_until(until);
     }
 
-    /// Returns when all lines so far are written, or the time is over.
+    /// Waits up to `time` for all queued lines to be written.
     pub fn flush_within(&self, time: Duration) {
         self.flush_until(Instant::now() + time);
     }
@@ -84,11 +84,11 @@ impl LogLines {
     fn flush_until(&self, until: Instant) {
         let (written, wait) = sync_channel(1);
         self.send_until(Message::Flush(written), until);
-        // Whoever has not read by then is waited for no longer.
+        // Give up on a blocked sink at the deadline.
         let _ = wait.recv_timeout(until.saturating_duration_since(Instant::now()));
     }
 
-    /// Waits for room, for so long.
+    /// Waits for queue space until the deadline, then drops the message.
     fn send_until(&self, mut message: Message, until: Instant) {
         while let Err(TrySendError::Full(back)) = self.lines.try_send(message) {
             if Instant::now() >= until {
@@ -106,7 +106,7 @@ fn write_all(lines: &Receiver<Message>, mut sink: impl Write, lost: &AtomicU64) 
         match message {
             Message::Line(line) => {
                 let all = lost.load(Ordering::Relaxed);
-                // What cannot be written can be told of nowhere else.
+                // There is nowhere else to report a write error.
                 if all > told
                     && writeln!(sink, "{} log lines dropped: the log output was blocked or not writable", all - told)
                         .is_ok()
@@ -125,7 +125,7 @@ fn write_all(lines: &Receiver<Message>, mut sink: impl Write, lost: &AtomicU64) 
 }
 
 impl Write for LogLines {
-    /// Takes a line. It never fails, and waits for nothing.
+    /// Queues a line. Never fails or blocks.
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let mut kept = line[..line.len().min(LINE_BYTES_MAX)].to_vec();
         if kept.len() < line.len() {
@@ -156,7 +156,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes nothing until it is opened.
+    /// A sink that blocks until it is opened.
     #[derive(Clone, Default)]
     struct Gate(Arc<Shared>);
 

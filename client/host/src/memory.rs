@@ -4,10 +4,10 @@ use std::sync::OnceLock;
 
 use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
-/// What is assumed where the system does not tell.
+/// The fallback when the memory size cannot be read.
 const UNKNOWN: u64 = 4 * 1024 * 1024 * 1024;
 
-/// The memory of the machine, or less where a control group allows less; as it was when this was asked first.
+/// The smaller of physical memory and the cgroup limit, cached on first use.
 pub fn limit_bytes() -> u64 {
     static LIMIT: OnceLock<u64> = OnceLock::new();
     *LIMIT.get_or_init(|| crate::collect::memory_limit().unwrap_or(UNKNOWN))

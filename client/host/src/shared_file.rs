@@ -13,22 +13,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::subprocess::{Helper, Kind, Program, as_bytes};
 
-/// Between two looks that must see the same.
+/// Pause between the two reads that must match.
 const STILL_PAUSE: Duration = Duration::from_millis(50);
 
-/// How often it is looked whether a file is still, before it is said that it is not.
+/// Read attempts before reporting that a file keeps changing.
 const LOOKS_MAX: u32 = 10;
 
-/// How long the child may take …
+/// Base timeout for the helper process.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
-/// … and this much longer for each so many bytes that the file may have: a slow disk.
+/// The assumed speed of a slow disk, used to extend the timeout by the file's size limit.
 const BYTES_A_SECOND: u64 = 32 * 1024 * 1024;
 
-/// Bytes of all attributes of a file that are kept.
+/// Buffer size for copying extended attributes.
 const ATTRIBUTES_BYTES_MAX: usize = 64 * 1024;
 
-/// A file, by its path.
+/// A file that other programs may also write, accessed through a helper process.
 #[derive(Debug)]
 pub struct SharedFile {
     path: PathBuf,
@@ -36,17 +36,17 @@ pub struct SharedFile {
     helper: Helper<FileKeeper>,
 }
 
-/// What a file had when it was read.
+/// A file's state at the time it was read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contents {
-    /// All of it.
+    /// The complete contents.
     #[serde(with = "as_bytes")]
     pub bytes: Vec<u8>,
-    /// What tells that it is changed.
+    /// Used to detect later changes.
     pub stamp: Stamp,
 }
 
-/// What differs when a file was changed or replaced.
+/// Metadata that changes when a file is modified or replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     file: (u64, u64),
@@ -56,20 +56,20 @@ pub struct Stamp {
 }
 
 impl SharedFile {
-    /// A file of at most so many bytes. Nothing is opened yet.
+    /// Creates a handle with a size limit, without opening the file.
     pub fn new(program: &Program, path: impl Into<PathBuf>, bytes_max: u64) -> Self {
         Self { path: path.into(), bytes_max, helper: Helper::new(program) }
     }
 
-    /// Where it is.
+    /// The path given to the constructor.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What it has, if that is not what is known; none if it is.
+    /// Reads the file, or returns `None` if its stamp still equals `known`.
     ///
     /// # Errors
-    /// Why it cannot be read, beginning with its path: it is not there, too large, being written, or does not answer.
+    /// Fails if the file is missing, too large, being written or unresponsive. The message starts with the path.
     pub async fn read(&mut self, known: Option<Stamp>) -> Result<Option<Contents>, String> {
         let question = FileQuestion::Read { path: self.path.clone(), known, bytes_max: self.bytes_max };
         match self.ask(question).await? {
@@ -79,11 +79,11 @@ impl SharedFile {
         }
     }
 
-    /// Puts these bytes in the place of what was read; gives the file's new stamp.
+    /// Replaces the contents and returns the new stamp.
     ///
     /// # Errors
-    /// Why it was not replaced, beginning with its path: it was changed since, or cannot be written. If it does not answer, it
-    /// may have been replaced.
+    /// Fails if the file changed since `read` or cannot be written. The message starts with the path. After a timeout,
+    /// the file may still have been replaced.
     pub async fn replace(&mut self, read: &Contents, bytes: Vec<u8>) -> Result<Stamp, String> {
         let question = FileQuestion::Replace { path: self.path.clone(), before: read.clone(), bytes };
         match self.ask(question).await? {
@@ -94,9 +94,9 @@ impl SharedFile {
         }
     }
 
-    /// Whether its directory does not answer: whoever opens it now stands there.
+    /// Whether the file system is unresponsive, so that opening the file would block.
     pub async fn hangs(&mut self) -> bool {
-        // Any answer is one, also that there is no such file.
+        // Any response will do, even "no such file".
         let _ = self.read(None).await;
         self.helper.hangs().is_some()
     }
@@ -112,7 +112,7 @@ impl SharedFile {
     }
 }
 
-/// Reads and replaces files.
+/// The helper process that reads and replaces files.
 #[derive(Debug)]
 pub(crate) struct FileKeeper;
 
@@ -184,7 +184,7 @@ fn stamp_of(metadata: &Metadata) -> Stamp {
     Stamp { file: (0, 0), size: metadata.len(), modified: metadata.modified().ok(), changed: (0, 0) }
 }
 
-/// The file, once two looks with a pause between them see the same.
+/// Rereads the file until two consecutive reads match.
 fn still(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents, String> {
     let mut before = look()?;
     for _ in 0..LOOKS_MAX {
@@ -198,10 +198,10 @@ fn still(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents,
     Err("the file keeps changing and cannot be read consistently; retry when writes have stopped".into())
 }
 
-/// The file as one look sees it.
+/// Reads the file once, without waiting for it to stop changing.
 pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
     let read = || {
-        // A pipe or a device would be waited for, for ever.
+        // Reading a pipe or a device could block forever.
         let metadata = std::fs::metadata(path)?;
         if !metadata.is_file() {
             return Err(std::io::Error::other("not a regular file"));
@@ -219,10 +219,10 @@ pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
     Ok(contents)
 }
 
-/// The new bytes take the place of the old ones in one step, durably.
+/// Replaces the file atomically and durably, unless it differs from `before`.
 pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
     let failed = |e: std::io::Error| format!("the file cannot be written: {e}");
-    // Through links: what they lead to is replaced.
+    // Replace a symlink's target, not the link.
     let path = path.canonicalize().map_err(|e| unreadable(&e))?;
     let is_same = || -> Result<(), String> {
         let now = look(&path, before.bytes.len() as u64).map_err(|_| changed())?;
@@ -235,7 +235,7 @@ pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, St
     let new = tempfile::Builder::new().prefix(".unum-").tempfile_in(directory).map_err(failed)?;
     let prepared = new.as_file().write_all(bytes).and_then(|()| dress(&new, &path, &metadata));
     prepared.and_then(|()| new.as_file().sync_all()).map_err(failed)?;
-    // The last look: what somebody wrote since is not lost.
+    // Check again just before the rename, to avoid overwriting a concurrent edit.
     is_same()?;
     let file = new.persist(&path).map_err(|e| failed(e.error))?;
     std::fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
@@ -246,7 +246,7 @@ fn changed() -> String {
     "the file was modified by another process and was not overwritten; retry the change".into()
 }
 
-/// Gives the new file what hangs on the old one: its mode, its owner, its attributes and with them access lists and labels.
+/// Copies the old file's mode, owner and extended attributes, including ACLs and security labels.
 #[cfg(unix)]
 fn dress(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std::io::Result<()> {
     use std::os::unix::fs::MetadataExt;
@@ -287,7 +287,7 @@ fn attributes(new: &tempfile::NamedTempFile, old: &Path) -> std::io::Result<()> 
         Err(Errno::NOTSUP) => return Ok(()),
         Err(error) => return Err(error.into()),
     };
-    // What the directory gives to all that is made in it is none of the old file's.
+    // Remove attributes inherited from the directory that the old file did not have.
     let mut own_names = vec![0; ATTRIBUTES_BYTES_MAX];
     let own_length = rustix::fs::flistxattr(new, &mut own_names[..])?;
     let kept: Vec<&[u8]> = names[..length].split(|byte| *byte == 0).collect();
@@ -295,7 +295,7 @@ fn attributes(new: &tempfile::NamedTempFile, old: &Path) -> std::io::Result<()> 
     {
         match rustix::fs::fremovexattr(new, name) {
             Ok(()) => {}
-            // A label of the system's, which is not ours to take.
+            // The system may forbid removing its own labels.
             Err(_) if name.starts_with(SYSTEM_ATTRIBUTES) => {}
             Err(error) => return Err(error.into()),
         }
@@ -351,7 +351,7 @@ mod tests {
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
         let now = look(&path, 10).unwrap();
         assert_eq!((now.stamp, now.bytes.as_slice()), (stamp, &b"new"[..]));
-        // The same bytes again, but written by another.
+        // Another writer stores identical contents.
         std::fs::write(&path, "new").unwrap();
         let why = replace(&path, &now, b"mine").unwrap_err();
         assert!(why.contains("modified by another process"), "{why}");
@@ -402,7 +402,7 @@ mod tests {
             let length = rustix::fs::getxattr(&path, "user.note", &mut note[..]).unwrap();
             assert_eq!(&note[..length], b"kept");
         }
-        // One with a second name would be parted from it.
+        // Replacing a hard-linked file would break the link.
         std::fs::hard_link(&path, dir.path().join("second")).unwrap();
         let why = replace(&path, &still(|| look(&path, 10)).unwrap(), b"x").unwrap_err();
         assert!(why.contains("2 hard links"), "{why}");

@@ -2,37 +2,37 @@
 
 use std::future::Future;
 
-/// From this call on the process does not die of SIGINT, SIGTERM or SIGHUP (the terminal has gone); the future
-/// returns at the first of them, with its name.
+/// Installs handlers for SIGINT, SIGTERM and SIGHUP (terminal closed) immediately. The future yields the name of the
+/// first signal received.
 #[cfg(unix)]
 pub fn stop() -> impl Future<Output = &'static str> + Send {
     unix::first_of([unix::INTERRUPT, unix::TERMINATE, unix::HANGUP])
 }
 
-/// The same without SIGINT, which somebody else takes: a prompt.
+/// Like `stop`, but leaves SIGINT to the interactive prompt.
 #[cfg(unix)]
 pub fn stop_but_interrupt() -> impl Future<Output = &'static str> + Send {
     unix::first_of([unix::TERMINATE, unix::HANGUP])
 }
 
-/// From this call on the process does not die of SIGHUP, which asks a daemon to read its files again.
+/// Installs a handler for SIGHUP, which asks a daemon to reload its files.
 #[cfg(unix)]
 pub fn hangups() -> Requests {
     Requests(unix::register(unix::HANGUP))
 }
 
-/// The same of SIGUSR1, which asks it how it is.
+/// Installs a handler for SIGUSR1, which asks a daemon to report its status.
 #[cfg(unix)]
 pub fn questions() -> Requests {
     Requests(unix::register(unix::USER_1))
 }
 
-/// Signals that ask a daemon for something.
+/// A stream of deliveries of one signal.
 #[derive(Debug)]
 pub struct Requests(#[cfg(unix)] Option<tokio::signal::unix::Signal>);
 
 impl Requests {
-    /// Returns at the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) {
         #[cfg(unix)]
         if let Some(signal) = &mut self.0
@@ -54,19 +54,19 @@ pub fn end() -> impl Future<Output = &'static str> + Send {
     unix::first_of([unix::INTERRUPT, unix::TERMINATE])
 }
 
-/// Returns at Ctrl-C, with its name.
+/// Waits for Ctrl-C and returns its name.
 #[cfg(not(unix))]
 pub fn end() -> impl Future<Output = &'static str> + Send {
     stop()
 }
 
-/// There is no such signal.
+/// Never fires, because this platform lacks the signal.
 #[cfg(not(unix))]
 pub fn hangups() -> Requests {
     Requests()
 }
 
-/// There is no such signal.
+/// Never fires, because this platform lacks the signal.
 #[cfg(not(unix))]
 pub fn questions() -> Requests {
     Requests()
@@ -87,7 +87,7 @@ mod unix {
     pub(super) const USER_1: Named = (SignalKind::user_defined1, "SIGUSR1");
     pub(super) const USER_2: Named = (SignalKind::user_defined2, "SIGUSR2");
 
-    /// They are handled from this call on; the future returns at the first of them, with its name.
+    /// Installs the handlers immediately. The future yields the name of the first signal received.
     pub(super) fn first_of<const N: usize>(signals: [Named; N]) -> impl Future<Output = &'static str> + Send {
         let received = signals.map(|named| received(register(named), named.1).boxed());
         async { select_all(received).await.0 }
@@ -106,7 +106,7 @@ mod unix {
     }
 }
 
-/// Returns at Ctrl-C, with its name.
+/// Waits for Ctrl-C and returns its name.
 #[cfg(not(unix))]
 pub fn stop() -> impl Future<Output = &'static str> + Send {
     async {
@@ -118,7 +118,7 @@ pub fn stop() -> impl Future<Output = &'static str> + Send {
     }
 }
 
-/// Never returns: there is nothing but Ctrl-C.
+/// Never completes, because Ctrl-C is this platform's only signal.
 #[cfg(not(unix))]
 pub fn stop_but_interrupt() -> impl Future<Output = &'static str> + Send {
     std::future::pending()

@@ -12,16 +12,16 @@ use std::time::Duration;
 use crate::Program;
 use crate::subprocess::{Helper, Kind};
 
-/// How long the child may take.
+/// Timeout for the helper process.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// Bytes at a time: what is more comes with the next question.
+/// Read limit per request. The rest is returned by later requests.
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// Of a file that is there already, so much is read from its end.
+/// How much of an existing file's tail is read initially.
 const BEFORE_BYTES: u64 = 1024 * 1024;
 
-/// A file that is followed.
+/// Follows a file across rotation, like `tail -F`.
 #[derive(Debug)]
 pub struct Followed {
     path: PathBuf,
@@ -39,14 +39,14 @@ impl Followed {
         &self.path
     }
 
-    /// What came since the last time. It may end in the middle of anything.
+    /// Returns the bytes appended since the last call. They may end within a line or character.
     pub async fn news(&mut self) -> Result<Vec<u8>, String> {
         let answer = self.helper.ask(&self.path, ANSWER_LIMIT).await.map_err(|silence| silence.to_string());
         answer.and_then(|answer| answer).map_err(|why| format!("{}: {why}", self.path.display()))
     }
 }
 
-/// In the child: the open file, and whether it is that at the path is not sure.
+/// The helper's open file, which may have been rotated away from its path.
 #[derive(Debug)]
 pub(crate) struct Follower(Option<File>);
 
@@ -75,12 +75,12 @@ impl Follower {
         }
         let Some(file) = &mut self.0 else { return Ok(news) };
         if file.stream_position()? > file.metadata()?.len() {
-            // It was emptied in its place.
+            // The file was truncated in place.
             file.seek(SeekFrom::Start(0))?;
         }
         file.by_ref().take(BYTES_MAX).read_to_end(&mut news)?;
         let own = file.metadata()?;
-        // While there is none at its place, it may still be written to.
+        // A rotated file may still be written to until its replacement exists.
         let is_moved = std::fs::metadata(path).is_ok_and(|now| (now.dev(), now.ino()) != (own.dev(), own.ino()));
         if is_moved && (news.len() as u64) < BYTES_MAX {
             let mut next = File::open(path)?;
@@ -115,7 +115,7 @@ mod tests {
         open().write_all(b"e").unwrap();
         assert_eq!(read().unwrap(), "de");
         assert_eq!(read().unwrap(), "");
-        // As `copytruncate` does it.
+        // Simulate logrotate's `copytruncate`.
         open().set_len(0).unwrap();
         open().write_all(b"").unwrap();
         assert_eq!(read().unwrap(), "");

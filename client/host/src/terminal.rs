@@ -1,6 +1,6 @@
 //! Escaping of control characters in untrusted text before it is printed to a terminal.
 
-/// The text with every character that a terminal would obey as its escape; line ends stay, tabs are spaces.
+/// Escapes terminal control characters. Keeps newlines and replaces tabs with spaces.
 pub fn shown(text: &str) -> String {
     let shown = |c: char| match c {
         '\n' => vec!['\n'],
@@ -11,12 +11,12 @@ pub fn shown(text: &str) -> String {
     text.chars().flat_map(shown).collect()
 }
 
-/// The same for what others say in an answer, an error or a log: what follows a line end is set in, so that it looks like no line of ours.
+/// Like `shown`, for untrusted messages. Indents continuation lines so that they cannot pass for our own output.
 pub fn told(text: &str) -> String {
     shown(text.trim_end()).replace('\n', "\n  ")
 }
 
-/// Whether it does something instead of being seen: control characters, and those that turn the direction of what follows.
+/// Whether `c` is a control character, a Unicode line separator or a bidirectional formatting character.
 pub fn is_command(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// Bytes read of one file. The longest that is read here, `/proc/net/dev` or `/proc/mounts` of a busy container host,
-/// has some tens of kilobytes.
+/// Read limit per file. The largest files, `/proc/net/dev` and `/proc/mounts` on a busy container host, have tens of
+/// kilobytes.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 #[cfg(test)]
@@ -27,24 +27,24 @@ fn available(path: &Path) -> Option<&Path> {
     (has_procfs() || !(path.starts_with("/proc") || path.starts_with("/sys"))).then_some(path)
 }
 
-/// What a file has; none if it cannot be read. What is too long is cut.
+/// Reads a file, truncated to `FILE_BYTES_MAX`. Returns `None` on any error.
 pub(super) fn bytes(path: impl AsRef<Path>) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(available(path.as_ref())?).ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 
-/// The text of a file; none if it cannot be read. A name that is no text, of a device or a user, costs only itself.
+/// Reads a file as lossy UTF-8, so that one invalid device or user name does not lose the whole file.
 pub(super) fn text(path: impl AsRef<Path>) -> Option<String> {
     bytes(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The text without the blanks around it; none if that leaves nothing.
+/// Reads and trims a file. Returns `None` if it is unreadable or blank.
 pub(super) fn trimmed(path: impl AsRef<Path>) -> Option<String> {
     text(path).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
-/// The names in a directory, sorted; none if it cannot be read.
+/// The sorted entry names of a directory, or an empty list if it is unreadable.
 pub(super) fn names(dir: impl AsRef<Path>) -> Vec<String> {
     let entries = available(dir.as_ref()).and_then(|dir| std::fs::read_dir(dir).ok()).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();

@@ -22,11 +22,11 @@ pub(super) const TABLE: PublishedTable = PublishedTable {
 };
 
 typed_rows! {
-    /// The columns of `node_info`: the founding idea's seven first, then the detail.
+    /// The columns of `node_info`: the seven of the original design, then the details.
     const COLUMNS;
     fn row(now: &Now<'_>, node: &NodeDescription) {
         let Measures { cpu, iowait, memory, swap, disk, traffic, load, system, bounds } = &now.measures;
-        // sysinfo says 0 for what it cannot read.
+        // sysinfo returns 0 for values that it cannot read.
         let known = |number: u64| (number > 0).then_some(number);
         let rate = |bytes: Option<u64>| bytes.filter(|_| now.seconds > 0.0).map(|bytes| round(bytes as f64 / now.seconds));
         let boot = system.and_then(|_| System::boot_time().ok()).and_then(known);
@@ -71,15 +71,15 @@ typed_rows! {
     "process_threads": UInt64, "Threads of the database process" => None::<u64>;
 }
 
-/// What a row is made of.
+/// The inputs of one `node_info` row.
 struct Now<'a> {
     measures: Measures<'a>,
-    /// Since the row before.
+    /// Time since the previous row.
     seconds: f64,
     started_at_us: i64,
 }
 
-/// What was measured; none of what cannot be.
+/// Host measurements. Unavailable ones are `None`.
 #[derive(Default)]
 struct Measures<'a> {
     cpu: Option<f64>,
@@ -93,7 +93,7 @@ struct Measures<'a> {
     bounds: cgroup::Bounds,
 }
 
-/// Bytes, and how many of them are used.
+/// Capacity and usage in bytes.
 #[derive(Debug, Clone, Copy)]
 struct Filled {
     total: u64,
@@ -103,7 +103,7 @@ struct Filled {
 /// Reads this host's `node_info`. Rates are since the last reading.
 #[derive(Debug)]
 pub(super) struct HostCollector {
-    // None where the platform does not tell.
+    // `None` on unsupported platforms.
     system: Option<System>,
     networks: Option<Networks>,
     traffic: Option<Traffic>,
@@ -113,7 +113,7 @@ pub(super) struct HostCollector {
 }
 
 impl HostCollector {
-    /// A collector whose rates start now.
+    /// Takes the baseline for the first reading's rates.
     pub(super) fn new() -> Self {
         let mut system = System::new().ok();
         system.iter_mut().for_each(System::refresh_cpu_usage);
@@ -127,10 +127,11 @@ impl HostCollector {
         }
     }
 
-    /// `node_info` of this host under the name of `node`, by what bounds this process unless it is that of the whole host.
+    /// Reads this host's `node_info` row for `node`. Usage is relative to this process's cgroup limits unless `whole`
+    /// is set.
     ///
-    /// The first reading comes no sooner than a fifth of a second after [`HostCollector::new`]: in less, the share of busy CPU
-    /// time is noise.
+    /// The first reading waits until 200 ms after [`HostCollector::new`], because CPU utilization over a shorter
+    /// interval is noise.
     pub(super) fn read(
         &mut self,
         node: &NodeDescription,
@@ -162,7 +163,7 @@ impl HostCollector {
         let system = self.system.as_ref();
         let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::platform::tells_cpu());
         let host_cpu = host_cpu.map(|system| f64::from(system.global_cpu_usage()));
-        // sysinfo says 0 for a total that it cannot read.
+        // sysinfo returns 0 for values that it cannot read.
         let known = system.filter(|system| system.total_memory() > 0);
         let host_memory = known.map(|system| Filled { total: system.total_memory(), used: system.used_memory() });
         let cores = system.map_or(0, |system| system.cpus().len()) as f64;
@@ -187,7 +188,7 @@ impl HostCollector {
         }
     }
 
-    /// The CPUs and the memory as of the last reading; none where the platform does not tell.
+    /// CPU and memory state at the last reading. `None` on unsupported platforms.
     pub(super) fn system(&self) -> Option<&System> {
         self.system.as_ref()
     }
@@ -198,10 +199,10 @@ impl HostCollector {
     }
 }
 
-/// `node_info` of a node that is a program: what its process takes, and the host's facts if it runs there.
+/// Builds `node_info` for a monitored program from its process's resource usage, plus `host` if it runs locally.
 ///
 /// # Errors
-/// When what it says of itself is within no limits.
+/// Fails if the reported values exceed the table limits.
 pub fn info_of_program(
     node: &NodeDescription,
     host: Option<&TableSnapshot>,
@@ -210,7 +211,7 @@ pub fn info_of_program(
 ) -> Result<TableSnapshot, Invalid> {
     let own = |started_at_us| unread(node, started_at_us);
     let mut row = host.and_then(|host| host.rows.first().cloned()).unwrap_or_else(|| own(0));
-    // Its publisher's start says nothing of a program.
+    // Use the program's start time, not the publisher's.
     let started_at = process.started_at_us.map_or(Value::Null, Value::Timestamp);
     let whole = |value: Option<u64>| value.map_or(Value::Null, Value::from);
     for (name, value) in [
@@ -232,19 +233,18 @@ pub fn info_of_program(
     Ok(Table::new(TABLE.name, COLUMNS)?.row(row).snapshot())
 }
 
-/// What is known of a host that nobody can read: who it is.
+/// The row for an unreadable host: its identity, without measurements.
 pub(super) fn unread(node: &NodeDescription, started_at_us: i64) -> Row {
     row(&Now { measures: Measures::default(), seconds: 0.0, started_at_us }, node)
 }
 
-/// The percent of the CPU time that a group may have used in these seconds. It may have saved some, and be above its limit for a
-/// moment.
+/// CPU usage as a percentage of the cgroup's quota. Capped at 100, because a group can briefly burst above its quota.
 fn busy(now: CpuBound, before: CpuBound, seconds: f64) -> Option<f64> {
     let used_s = now.used_us?.saturating_sub(before.used_us?) as f64 / 1e6;
     (seconds > 0.0 && now.limit > 0.0).then(|| (100.0 * used_s / (now.limit * seconds)).min(100.0))
 }
 
-/// sysinfo says zeros on Windows, where there is no such thing.
+/// `None` on Windows, which has no load average and where sysinfo returns zeros.
 pub(super) fn load_average() -> Option<sysinfo::LoadAvg> {
     System::load_average().ok().filter(|_| cfg!(unix) && super::platform::tells_load())
 }
@@ -253,7 +253,7 @@ fn percent(part: u64, whole: u64) -> Option<f64> {
     (whole > 0).then(|| round(100.0 * part as f64 / whole as f64))
 }
 
-/// Two digits are more than any of these measures is worth.
+/// Rounds to two decimals, which exceeds the accuracy of these measurements.
 fn round(number: f64) -> f64 {
     (number * 100.0).round() / 100.0
 }

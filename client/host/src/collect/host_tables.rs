@@ -16,24 +16,25 @@ use super::reader::{Busiest, HostAnswer, HostQuestion, HostReader, ProcessReader
 use super::tables::{hardware, load, processes, systeminfo};
 use crate::subprocess::{Helper, Program, Silence};
 
-/// Between two reads of the tables that hardly change.
+/// Read interval for tables that rarely change.
 const STATIC_READ_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The longest time in which an unchanged table is not sent.
+/// Unchanged tables are resent at this interval.
 const STATIC_SEND_INTERVAL: Duration = Duration::from_secs(600);
 
-/// How long all of the host but its mounts may take to answer.
+/// Timeout for reading the host. Mounts have their own.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// Processes that an agent publishes when nobody says how many.
+/// Default number of processes that an agent publishes.
 pub const PROCESSES_DEFAULT: usize = 50;
 
-/// Processes that an agent publishes at most: with command lines of full length they still fit one push.
+/// Maximum number of published processes, chosen so that full-length command lines still fit in one push.
 pub const PROCESSES_MAX: usize = 300;
 
-/// Reads all tables that an agent publishes. Rates are since the last call, so keep one and call it every interval.
+/// Collects the host tables that an agent publishes. Rates cover the time since the previous call, so reuse one
+/// instance.
 ///
-/// What may never answer is asked in child processes, so a call takes seconds at most, whatever hangs.
+/// Reads that can block forever run in child processes, so every call returns within seconds.
 #[derive(Debug)]
 pub struct HostTables {
     host: Helper<HostReader>,
@@ -46,12 +47,12 @@ pub struct HostTables {
     statics_read: Option<Instant>,
 }
 
-/// What was read of a host.
+/// The result of one collection.
 #[derive(Debug)]
 pub struct Collected {
-    /// Its tables that are due.
+    /// The tables that are due to be pushed.
     pub tables: Vec<TableSnapshot>,
-    /// What could not be read, in words that are the same as long as it is so.
+    /// Read errors. Each message stays identical while its fault lasts.
     pub unread: Vec<String>,
 }
 
@@ -59,17 +60,17 @@ pub struct Collected {
 #[derive(Debug)]
 struct Static {
     table: PublishedTable,
-    /// None before it was read.
+    /// `None` until the first read.
     rows: Option<Vec<Row>>,
-    /// What the catalog has, and since when it is known to.
+    /// The rows that the cluster last acknowledged, and when.
     acknowledged: Option<(Vec<Row>, Instant)>,
-    /// Whether the last collection had it.
+    /// Whether the last collection included this table.
     collected: bool,
 }
 
 impl HostTables {
-    /// Tables whose rates start with the first call, with at most so many processes; with none of them, table `processes` is
-    /// empty.
+    /// Creates a collector that reports up to `processes` processes; 0 leaves that table empty. Rates are measured from
+    /// the first call.
     pub fn new(program: &Program, processes: usize) -> Self {
         let empty = |table| Static { table, rows: None, acknowledged: None, collected: false };
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -85,28 +86,28 @@ impl HostTables {
         }
     }
 
-    /// The same tables, `node_info` of the whole host, whatever bounds this process.
+    /// Makes `node_info` describe the whole host, ignoring this process's cgroup limits.
     #[must_use]
     pub fn of_whole_host(self) -> Self {
         Self { whole: true, ..self }
     }
 
-    /// The same tables, `processes` with command lines. What looks like a secret is masked; what looks like nothing is not.
+    /// Adds command lines to `processes`. Only recognizable secrets are masked.
     #[must_use]
     pub fn with_command_lines(mut self) -> Self {
         self.busiest.command_lines = true;
         self
     }
 
-    /// The tables to push now under the name of `node`.
+    /// Collects the tables that are due for `node`.
     ///
     /// # Errors
-    /// When what was read is within no limits, which would be a bug.
+    /// Fails if the data exceeds the table limits, which would be a bug.
     pub async fn collect(&mut self, node: &NodeDescription) -> Result<Collected, Invalid> {
         let all = self.statics_read.is_none_or(|read| read.elapsed() >= STATIC_READ_INTERVAL);
         let wanted = if all { Wanted::All } else { Wanted::Moving };
         if all {
-            // Also if it does not answer in time: the next round is for what moves.
+            // Set before the read, so that after a timeout the next round reads only the fast-changing tables.
             self.statics_read = Some(Instant::now());
         }
         let mut unread = Vec::new();
@@ -133,17 +134,17 @@ impl HostTables {
         Ok(Collected { tables, unread })
     }
 
-    /// `node_info` alone, and what could not be read of it.
+    /// Collects only `node_info`, and returns it with any read errors.
     ///
     /// # Errors
-    /// As of [`HostTables::collect`].
+    /// See [`HostTables::collect`].
     pub async fn collect_info(&mut self, node: &NodeDescription) -> Result<(TableSnapshot, Vec<String>), Invalid> {
         let mut unread = Vec::new();
         let read = self.read(node, Wanted::Info, &mut unread).await;
         Ok((snapshot(&host::TABLE, vec![read.info])?, unread))
     }
 
-    /// Says that everything of the last collection is in the catalog. Without it, it goes out again.
+    /// Marks the last collection as committed. Until then, unchanged tables are sent again.
     pub fn acknowledged(&mut self) {
         for table in &mut self.statics {
             if std::mem::take(&mut table.collected) {
@@ -152,7 +153,7 @@ impl HostTables {
         }
     }
 
-    /// All of the host but its processes; who it is, if it does not answer.
+    /// Reads all wanted tables except `processes`. Returns only the host's identity if the helper does not respond.
     async fn read(&mut self, node: &NodeDescription, wanted: Wanted, unread: &mut Vec<String>) -> Tables {
         match self.ask(node, wanted, unread).await {
             Ok(tables) => {
@@ -200,7 +201,7 @@ fn other_answer() -> Silence {
 }
 
 impl Static {
-    /// Its rows, if they have to go out.
+    /// Returns the rows if they need to be sent.
     fn due(&self) -> Option<&Vec<Row>> {
         let rows = self.rows.as_ref()?;
         let is_known = |(known, at): &(Vec<Row>, Instant)| known == rows && at.elapsed() < STATIC_SEND_INTERVAL;

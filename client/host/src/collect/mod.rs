@@ -34,7 +34,7 @@ pub use host::info_of_program;
 pub use host_tables::{Collected, HostTables, PROCESSES_DEFAULT, PROCESSES_MAX};
 pub use unum_proto::schemas::PublishedTable;
 
-/// The memory that this process may use, bytes: the machine's, or less where its control group allows less.
+/// The memory available to this process in bytes: the smaller of physical memory and the cgroup limit.
 pub fn memory_limit() -> Option<u64> {
     let of_group = cgroup::read().memory.map(|bound| bound.limit);
     let of_machine = sysinfo::System::new().ok().map(|mut system| {

@@ -11,44 +11,42 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A mount that has space.
+/// A mount with storage capacity.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Mount {
-    /// Where.
+    /// The mount point.
     pub(super) path: PathBuf,
-    /// The device's name: `sda1`, `mapper/data`, `filer:/export`. No other mount has it.
+    /// The device name, unique among mounts: `sda1`, `mapper/data`, `filer:/export`.
     pub(super) name: String,
     /// ext4, xfs, nfs4 …
     pub(super) file_system: String,
-    /// The options of the mount.
     pub(super) options: String,
-    /// Major and minor number, as whoever looks at the path must find it; none where file systems show others there.
+    /// The major and minor numbers that `stat` must report for `path`. `None` for file systems that report different
+    /// ones.
     pub(super) device: Option<(u32, u32)>,
-    /// Whether its space is the host's: a disk, and no image, network or program.
+    /// Whether this is a local disk, as opposed to an image, network or FUSE mount.
     pub(super) is_disk: bool,
-    /// With whom it has its free space together: the data sets of one pool.
+    /// The ZFS pool. Its datasets share their free space.
     pub(super) pool: Option<String>,
 }
 
-/// What a mount has, in bytes, as `df` counts it.
+/// A mount's disk usage in bytes, as `df` counts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Space {
-    /// All of it.
     pub(super) total: u64,
-    /// What is in use.
     pub(super) used: u64,
-    /// What anybody may still write: without what is reserved for root.
+    /// Free space, excluding blocks reserved for root.
     pub(super) available: u64,
 }
 
 impl Space {
-    /// What used and available are parts of.
+    /// Capacity without reserved blocks; the denominator for percentages.
     pub(super) fn usable(&self) -> u64 {
         self.used.saturating_add(self.available)
     }
 }
 
-/// File systems that have no space of their own, or none that changes. One under `autofs` would be mounted by a look.
+/// File systems without storage of their own, or with constant usage. Probing `autofs` would trigger a mount.
 const WITHOUT_SPACE: [&str; 35] = [
     "autofs",
     "bdev",
@@ -87,12 +85,12 @@ const WITHOUT_SPACE: [&str; 35] = [
     "udf",
 ];
 
-/// File systems on disks that the kernel numbers as if they were on none.
+/// Disk-backed file systems that get anonymous device numbers.
 const DISKS_WITHOUT_NUMBER: [&str; 5] = ["bcachefs", "btrfs", "jffs2", "ubifs", "zfs"];
 
-/// The major number of what is on no block device.
+/// The major number of file systems without a block device.
 const NO_DEVICE: u32 = 0;
-/// The major number of loop devices: files as disks, counted where the files lie.
+/// The major number of loop devices. Their space is already counted on the backing file's disk.
 const LOOP: u32 = 7;
 
 struct Line {
@@ -104,9 +102,9 @@ struct Line {
     source: String,
 }
 
-/// The mounts that have space, by name.
+/// Parses `mountinfo` into the mounts with storage capacity, sorted by name.
 pub(super) fn parse(text: &[u8]) -> Vec<Mount> {
-    // The last mount on a point is the one that is seen there.
+    // A later mount shadows earlier ones on the same mount point.
     let mut seen: HashMap<OsString, Line> = HashMap::new();
     for line in text.split(|byte| *byte == b'\n').filter_map(parse_line) {
         seen.insert(line.path.clone(), line);
@@ -125,7 +123,7 @@ pub(super) fn parse(text: &[u8]) -> Vec<Mount> {
         let is_disk = is_disk(&line);
         let name = line.source.strip_prefix("/dev/").unwrap_or(&line.source).to_owned();
         let path = line.path.to_string_lossy().into_owned();
-        // Programs call their mounts what they like.
+        // FUSE source names are arbitrary. Use the path if the name is missing or taken.
         let name = if name.is_empty() || name == "none" || named.contains_key(&name) { path } else { name };
         let device = (!DISKS_WITHOUT_NUMBER.contains(&line.file_system.as_str())).then_some(line.device);
         let Line { path, options, file_system, source, .. } = line;
@@ -135,8 +133,8 @@ pub(super) fn parse(text: &[u8]) -> Vec<Mount> {
     named.into_values().collect()
 }
 
-/// `36 35 98:0 /mnt1 /mnt/parent rw,noatime master:1 - ext3 /dev/root rw,errors=continue`: the fields before the hyphen are
-/// six and any number of tags, those behind it three.
+/// Parses `36 35 98:0 /mnt1 /mnt/parent rw,noatime master:1 - ext3 /dev/root rw,errors=continue`: six fields, optional
+/// tags, a hyphen and three more fields.
 fn parse_line(line: &[u8]) -> Option<Line> {
     let words: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
     let hyphen = 6 + words.get(6..)?.iter().position(|word| *word == b"-")?;
@@ -152,7 +150,7 @@ fn parse_line(line: &[u8]) -> Option<Line> {
     })
 }
 
-/// The kernel writes a blank in a name as `\040`.
+/// Decodes the kernel's octal escapes, such as `\040` for a space.
 fn unescaped(word: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(word.len());
     let mut rest = word;
@@ -184,7 +182,7 @@ fn is_disk(line: &Line) -> bool {
     (major != NO_DEVICE && major != LOOP) || DISKS_WITHOUT_NUMBER.contains(&line.file_system.as_str())
 }
 
-/// What has one space: a device; the subvolumes of a btrfs have that of theirs together.
+/// A key shared by mounts of the same storage, such as the subvolumes of one btrfs device.
 fn space_of(line: &Line) -> (String, u32, u32) {
     let (major, minor) = line.device;
     match line.file_system.as_str() {
@@ -193,14 +191,14 @@ fn space_of(line: &Line) -> (String, u32, u32) {
     }
 }
 
-/// The space of all disks together: none if there is none.
+/// Sums the space of all local disks. Returns `None` if there are none.
 pub(super) fn total<'a>(disks: impl IntoIterator<Item = (&'a Mount, Space)>) -> Option<Space> {
     let (mut all, mut pools) = (None::<Space>, HashMap::new());
     for (mount, space) in disks.into_iter().filter(|(mount, _)| mount.is_disk) {
         let all = all.get_or_insert(Space { total: 0, used: 0, available: 0 });
         all.used = all.used.saturating_add(space.used);
         match &mount.pool {
-            // What is free is free for each of them, once.
+            // Datasets share the pool's free space, so count it once.
             Some(pool) => {
                 let free = pools.entry(pool).or_insert(0);
                 all.total = all.total.saturating_add(space.used);
@@ -268,7 +266,7 @@ odd
         assert_eq!(names(text), expected);
     }
 
-    /// Of a container: its root is a layer, and the host's disk is only seen through what is bound.
+    /// In a container, the root is an overlay and the host's disk is visible only through bind mounts.
     #[test]
     fn a_part_of_a_device_stands_for_it_where_nothing_else_does() {
         let text = "1 0 0:30 / / rw - overlay overlay rw\n2 1 8:1 /docker/hosts /etc/hosts rw - ext4 /dev/sda1 rw\n\

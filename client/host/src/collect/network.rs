@@ -11,7 +11,7 @@ use super::{files, platform};
 /// Where each network device has a directory.
 const DEVICES: &str = "/sys/class/net";
 
-/// Kinds of devices that carry what goes through another device, too.
+/// Virtual device types whose traffic also passes through another device.
 const CARRIED: [&str; 13] = [
     "bareudp",
     "bond",
@@ -28,28 +28,28 @@ const CARRIED: [&str; 13] = [
     "wwan",
 ];
 
-/// Bytes since the devices came up.
+/// Cumulative byte counters by device name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Traffic(BTreeMap<String, Bytes>);
 
-/// Bytes of one device, or of some time.
+/// One device's byte counters, or the increase over an interval.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Bytes {
     pub(super) received: u64,
     pub(super) sent: u64,
 }
 
-/// What the kernel says of a device.
+/// The classification of a network device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Nature {
     is_loopback: bool,
-    /// It is a card, or what a virtual machine has as one.
+    /// A physical NIC or a virtual machine's NIC.
     is_hardware: bool,
-    /// What goes through it goes through another one, too.
+    /// The device's traffic also passes through another device.
     is_carried: bool,
 }
 
-/// What the devices that count have counted; none where it cannot be read.
+/// Reads the counters of the devices that make up the host's traffic. Returns `None` if they are unreadable.
 pub(super) fn read() -> Option<Traffic> {
     let devices = platform::net_devices();
     let nature = if files::has_procfs() { nature } else { nature_by_name };
@@ -57,7 +57,7 @@ pub(super) fn read() -> Option<Traffic> {
 }
 
 impl Traffic {
-    /// The bytes since `before`. A device that is new, or counts from 0 again, has none yet.
+    /// Bytes transferred since `before`. New devices and reset counters contribute nothing.
     pub(super) fn since(&self, before: &Self) -> Bytes {
         let both = self.0.iter().filter_map(|(name, now)| Some((now, before.0.get(name)?)));
         both.fold(Bytes::default(), |all, (now, before)| Bytes {
@@ -67,7 +67,8 @@ impl Traffic {
     }
 }
 
-/// The cards, where there are any; else, as in a container, whatever carries nothing of another's.
+/// Selects the NICs. Without any, as in a container, selects the non-loopback devices that duplicate no other's
+/// traffic.
 fn counted(devices: Vec<NetDevice>, nature: impl Fn(&str) -> Nature) -> BTreeMap<String, Bytes> {
     let devices: Vec<_> = devices.into_iter().map(|device| (nature(&device.name), device)).collect();
     let has_hardware = devices.iter().any(|(nature, _)| nature.is_hardware);
@@ -134,7 +135,7 @@ mod tests {
                 is_carried: ["docker0", "veth1"].contains(&name),
             }
         };
-        // Of a host: the card. Of one with two: both. Of a container, which has none: what is its own.
+        // A host with one NIC, a host with two, and a container with none.
         assert_eq!(sum(&counted(devices(), nature(&["eth0"]))), (10, 20));
         assert_eq!(sum(&counted(devices(), nature(&["eth0", "eth1"]))), (10_010, 20_020));
         assert_eq!(sum(&counted(devices(), nature(&[]))), (10_010, 20_020));

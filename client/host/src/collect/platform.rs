@@ -4,7 +4,7 @@ use super::mounts::{self, Mount};
 use super::proc::{self, NetDevice};
 use super::{files, portable};
 
-/// The part of CPU time spent waiting for disks, between two calls.
+/// Measures the share of CPU time spent in iowait between calls.
 #[derive(Debug)]
 pub(super) struct IoWait {
     before: Option<Times>,
@@ -27,7 +27,7 @@ impl IoWait {
         let before = std::mem::replace(&mut self.before, now)?;
         let now = now?;
         let total = now.total.checked_sub(before.total).filter(|total| *total > 0)?;
-        // The kernel's own iowait count can go back.
+        // The kernel's iowait counter can decrease.
         let iowait = now.iowait.saturating_sub(before.iowait);
         Some(100.0 * iowait as f64 / total as f64)
     }
@@ -47,17 +47,17 @@ pub(super) fn processes() -> Option<u64> {
     Some(std::fs::read_dir("/proc").ok()?.flatten().filter(is_process).count() as u64)
 }
 
-/// Whether the CPU times can be read: sysinfo says 0 where they cannot.
+/// Whether CPU times are readable. If not, sysinfo returns 0.
 pub(super) fn tells_cpu() -> bool {
     !files::has_procfs() || times().is_some()
 }
 
-/// Whether there is a load average: sysinfo says 0 where the file is empty.
+/// Whether the load average is readable. sysinfo returns 0 for an empty file.
 pub(super) fn tells_load() -> bool {
     !files::has_procfs() || files::trimmed("/proc/loadavg").is_some()
 }
 
-/// The mounts that have space, as far as this process sees them.
+/// The mounts with storage capacity that are visible to this process.
 pub(super) fn mounts() -> Vec<Mount> {
     if !files::has_procfs() {
         return portable::mounts();

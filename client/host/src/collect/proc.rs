@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-/// The clock ticks that all CPUs spent, by what on, since boot.
+/// Clock ticks per CPU state since boot, summed over all CPUs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct CpuTimes(pub [u64; CPU_STATES.len()]);
 
@@ -10,13 +10,13 @@ pub(super) struct CpuTimes(pub [u64; CPU_STATES.len()]);
 pub(super) const CPU_STATES: [&str; 10] =
     ["user", "nice", "system", "idle", "iowait", "irq", "softirq", "steal", "guest", "guest_nice"];
 
-/// The states that make up all time.
+/// The number of leading states that add up to the total time.
 const CPU_STATES_DISJOINT: usize = 8;
 
 impl CpuTimes {
-    /// The part of the time since `before` that was spent in each state, 0 to 1; none when no time has passed.
+    /// The fraction of time spent in each state since `before`. `None` if no time has passed.
     pub(super) fn shares_since(&self, before: &Self) -> Option<[f64; CPU_STATES.len()]> {
-        // The kernel's iowait can go back.
+        // The kernel's iowait counter can decrease.
         let spent: [u64; CPU_STATES.len()] = std::array::from_fn(|i| self.0[i].saturating_sub(before.0[i]));
         let total: u64 = spent[..CPU_STATES_DISJOINT].iter().sum();
         (total > 0).then(|| spent.map(|ticks| ticks as f64 / total as f64))
@@ -34,7 +34,7 @@ pub(super) fn parse_stat(text: &str) -> Option<CpuTimes> {
     Some(times)
 }
 
-/// What a network device counted since it came up.
+/// A network device's cumulative counters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct NetDevice {
     pub name: String,
@@ -43,12 +43,12 @@ pub(super) struct NetDevice {
 }
 
 impl NetDevice {
-    /// Bytes.
+    /// In bytes.
     pub(super) fn received(&self) -> u64 {
         self.counters[1].1
     }
 
-    /// Bytes.
+    /// In bytes.
     pub(super) fn sent(&self) -> u64 {
         self.counters[0].1
     }
@@ -57,7 +57,7 @@ impl NetDevice {
 /// `/proc/net/dev`: two lines of header, then `name: ` with eight columns received and eight sent.
 pub(super) fn parse_net_dev(text: &str) -> Vec<NetDevice> {
     let device = |line: &str| {
-        // A name may have a colon in it, an alias's does; a counter has none.
+        // Split at the last colon, because alias names contain one.
         let (name, counters) = line.rsplit_once(':')?;
         let counters: Vec<u64> = counters.split_whitespace().map(str::parse).collect::<Result<_, _>>().ok()?;
         let &[
@@ -96,7 +96,7 @@ pub(super) fn parse_net_dev(text: &str) -> Vec<NetDevice> {
     text.lines().filter_map(device).collect()
 }
 
-/// What a block device or partition counted since boot.
+/// The counters of a block device or partition since boot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DiskDevice {
     pub name: String,
@@ -106,7 +106,7 @@ pub(super) struct DiskDevice {
 /// Counters in the order of [`DISK_RATES`].
 pub(super) type DiskCounters = [u64; DISK_RATES.len()];
 
-/// What the counters are called when they are rates.
+/// The names of the rates derived from the disk counters.
 pub(super) const DISK_RATES: [&str; 6] =
     ["read_count/s", "merged_read_count/s", "write_count/s", "merged_write_count/s", "read_bytes/s", "write_bytes/s"];
 
@@ -136,14 +136,14 @@ pub(super) fn parse_pressure(text: &str) -> Vec<(String, String)> {
     text.lines().flat_map(averages).collect()
 }
 
-/// `/etc/passwd`: the name of each user id. The first of several names is the one that counts.
+/// Maps user IDs to names from `/etc/passwd`. The first entry for an ID wins.
 pub(super) fn parse_passwd(text: &str) -> HashMap<String, String> {
     let user = |line: &str| {
         let mut fields = line.split(':');
         let name = fields.next()?.to_owned();
         Some((fields.nth(1)?.to_owned(), name))
     };
-    // The first is inserted last.
+    // Reverse, so that the first entry overwrites later ones.
     text.lines().rev().filter_map(user).collect()
 }
 

@@ -4,38 +4,38 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// What a process takes; none of what nobody says.
+/// A process's resource usage. Unknown values are `None`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ProcessFacts {
     /// Seconds of CPU since it started.
     pub cpu_s: Option<f64>,
-    /// Bytes that are its own.
+    /// Resident memory in bytes.
     pub memory: Option<u64>,
-    /// Bytes of its heap, where it tells.
+    /// Heap size in bytes, if the process reports it.
     pub heap: Option<u64>,
     /// Open files.
     pub open_files: Option<u64>,
-    /// Threads, and for a server of processes those, too.
+    /// Thread count, including the child processes of a multi-process server.
     pub threads: Option<u64>,
     /// When it started, microseconds since the epoch.
     pub started_at_us: Option<i64>,
-    /// How it is found on this host, if it runs here and does not say the rest itself.
+    /// How to find a local process in order to read the values that it does not report.
     pub found_by: Option<FoundBy>,
 }
 
 /// How a process is found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FoundBy {
-    /// Its number, and how its name begins: in a container numbers are others, and somebody else's here.
+    /// A PID and the expected name prefix. A PID from a container may belong to another process on the host.
     Pid(u32, String),
-    /// One of its children, as PostgreSQL's sessions are.
+    /// The PID and name prefix of a child, such as a PostgreSQL backend.
     Child(u32, String),
-    /// The file that has its number; and where that cannot be read, the port that it listens on.
+    /// A PID file, and the listening port to use if that file is unreadable.
     PidFile(PathBuf, u16),
 }
 
 impl ProcessFacts {
-    /// What both say; of what both know, what the process says itself.
+    /// Fills the unknown values from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {

@@ -24,7 +24,7 @@ fn in_file(path: &Path) -> Option<i32> {
     std::fs::read_to_string(path).ok()?.lines().next()?.trim().parse().ok()
 }
 
-/// Whoever listens on a port, as far as this process may look.
+/// The PID listening on `port`, if this process is allowed to inspect it.
 fn listening(port: u16) -> Option<i32> {
     let four = procfs::net::tcp().ok()?.into_iter();
     let all = four.chain(procfs::net::tcp6().into_iter().flatten());
@@ -37,11 +37,11 @@ fn listening(port: u16) -> Option<i32> {
         files.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
     };
     let found = procfs::process::all_processes().ok()?.flatten().find(has)?;
-    // Behind it is a container.
+    // docker-proxy only forwards to the real server in a container.
     (found.stat().ok()?.comm != "docker-proxy").then_some(found.pid)
 }
 
-/// Of so many seconds after the boot.
+/// Converts seconds since boot to a Unix timestamp.
 fn started_at_us(seconds: f64) -> Option<i64> {
     let booted = KernelStats::current().ok()?.btime;
     Some(i64::try_from(booted).ok()? * 1_000_000 + (seconds * 1e6) as i64)
@@ -53,19 +53,19 @@ fn facts(pid: i32) -> Option<ProcessFacts> {
     let ticks = procfs::ticks_per_second() as f64;
     let mut all = vec![main];
     let mut looked = 0;
-    // Sessions of PostgreSQL are children of the one that listens.
+    // Include descendants: PostgreSQL backends are children of the listener.
     while let Some(process) = all.get(looked) {
         looked += 1;
         let children = process.tasks().into_iter().flatten().flatten().filter_map(|task| task.children().ok());
         let children: Vec<u32> = children.flatten().collect();
         all.extend(children.into_iter().filter_map(|child| Process::new(i32::try_from(child).ok()?).ok()));
     }
-    // What ended, and was waited for, is in the times of whoever did that.
+    // The CPU time of reaped children is accounted to their parent.
     let of_ended = (stat.cutime + stat.cstime).max(0) as f64;
     let cpu = all.iter().filter_map(|process| process.stat().ok()).map(|stat| (stat.utime + stat.stime) as f64);
     let states: Vec<Status> = all.iter().filter_map(|process| process.status().ok()).collect();
     let own: u64 = states.iter().filter_map(|status| status.rssanon).sum();
-    // Shared memory is theirs together: whoever has seen most of it tells how much that is.
+    // Count shared memory once, using the largest value among the processes.
     let shared = |status: &Status| Some(status.rssshmem? + status.rssfile?);
     let files: Vec<usize> = all.iter().filter_map(|process| process.fd_count().ok()).collect();
     Some(ProcessFacts {

@@ -15,34 +15,34 @@ pub use self::facts::{FoundBy, ProcessFacts};
 use self::other as linux;
 use crate::subprocess::{Helper, Kind, Program};
 
-/// Watches the process of one node: what it takes, and how much of a core since the last look.
+/// Tracks the resource usage and CPU utilization of one node's process.
 #[derive(Debug)]
 pub struct ProcessWatch {
     helper: Helper<OneProcess>,
     before: Option<(f64, Instant)>,
 }
 
-/// How long the child may take.
+/// Timeout for the helper process.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 impl ProcessWatch {
-    /// One that has not looked yet.
+    /// Creates a watch without a CPU baseline.
     pub fn new(program: &Program) -> Self {
         Self { helper: Helper::new(program), before: None }
     }
 
-    /// What is known of the process by what its sources say, and by this host if it runs here; and the percent of one core that it
-    /// used since the last call.
+    /// Completes `said` with local data if the process runs on this host. Also returns its CPU usage since the last
+    /// call, as a percentage of one core.
     pub async fn look(&mut self, said: ProcessFacts) -> (ProcessFacts, Option<f64>) {
         let facts = match &said.found_by {
-            // What does not answer is not known.
+            // If the helper does not respond, the values stay unknown.
             Some(by) => said.clone().or(self.helper.ask(by, ANSWER_LIMIT).await.ok().flatten().unwrap_or_default()),
             None => said,
         };
         let now = facts.cpu_s.map(|seconds| (seconds, Instant::now()));
         let used = now.zip(self.before).and_then(|((now, at), (before, since))| {
             let seconds = (at - since).as_secs_f64();
-            // One that started anew has used less.
+            // The CPU time decreases when the process has restarted.
             (now >= before && seconds > 0.0).then(|| ((now - before) / seconds * 10_000.0).round() / 100.0)
         });
         self.before = now;
@@ -50,7 +50,7 @@ impl ProcessWatch {
     }
 }
 
-/// Reads one process of this host, and those that it started.
+/// The helper process that reads a local process and its descendants.
 #[derive(Debug)]
 pub(crate) struct OneProcess;
 

@@ -13,7 +13,7 @@ use tokio::process::{ChildStdin, ChildStdout, Command};
 use super::frame::{LENGTH_BYTES, decoded, encoded, length};
 use super::kind::{ARGUMENT, Kind};
 
-/// A child, as its parent has it. Dropped, it is killed; if it cannot be, it is left behind.
+/// A handle to a helper process. Dropping it kills the process, or abandons it if it cannot be killed.
 #[derive(Debug)]
 pub(super) struct Child {
     process: tokio::process::Child,
@@ -25,11 +25,11 @@ impl Child {
     pub(super) fn start(program: &Path, kind: &str) -> Result<Self, String> {
         let mut command = Command::new(program);
         command.arg(ARGUMENT).arg(kind);
-        // A child needs little memory, and has a megabyte, not the four of two huge pages.
+        // Without transparent huge pages, a helper uses 1 MB instead of 4 MB.
         command.env("MIMALLOC_ALLOW_THP", "0");
-        // No pipe of the parent's: who waits for its end would wait for a child that hangs, too.
+        // Do not inherit the parent's pipes: a hung child would keep their readers from seeing EOF.
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        // Ctrl-C is for the parent.
+        // Use a separate process group, so that Ctrl-C reaches only the parent.
         #[cfg(unix)]
         command.process_group(0);
         let started = command.kill_on_drop(true).spawn();
@@ -51,21 +51,21 @@ impl Child {
         decoded(&answer)
     }
 
-    /// Ends it; says whether it has ended within this time.
+    /// Kills the process and returns whether it exited within `time`.
     pub(super) async fn end_within(&mut self, time: Duration) -> bool {
-        // An error is a child that has ended.
+        // An error means that the child has already exited.
         let _ = self.process.start_kill();
         tokio::time::timeout(time, self.process.wait()).await.is_ok()
     }
 
-    /// Ends it, and says whether it has ended already.
+    /// Kills the process and returns whether it has exited, without waiting.
     pub(super) fn ended_when_told(&mut self) -> bool {
         let _ = self.process.start_kill();
         matches!(self.process.try_wait(), Ok(Some(_)))
     }
 }
 
-/// The child: answers what comes on standard input, until that ends; says whether it could.
+/// The helper's main loop: serves requests from stdin until EOF. Returns `false` on failure.
 pub(crate) fn serve<K: Kind>() -> bool {
     let (mut from, mut to) = (std::io::stdin().lock(), std::io::stdout().lock());
     let mut kind = K::start();

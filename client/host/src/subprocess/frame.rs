@@ -3,10 +3,10 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Bytes of one message. The largest is a file that is pushed, with room to spare.
+/// Message size limit: the largest file that can be pushed, plus headroom.
 pub(super) const MESSAGE_BYTES_MAX: usize = crate::TEXT_BYTES_MAX + 1024 * 1024;
 
-/// Bytes of the length before a message.
+/// Size of the length prefix.
 pub(super) const LENGTH_BYTES: usize = 4;
 
 pub(super) fn encoded<M: Serialize>(message: &M) -> Result<Vec<u8>, String> {
@@ -20,7 +20,7 @@ pub(super) fn encoded<M: Serialize>(message: &M) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// The bytes of the message behind this length.
+/// Decodes and validates a length prefix.
 pub(super) fn length(bytes: [u8; LENGTH_BYTES]) -> Result<usize, String> {
     let length = u32::from_le_bytes(bytes) as usize;
     if length > MESSAGE_BYTES_MAX {
@@ -29,7 +29,7 @@ pub(super) fn length(bytes: [u8; LENGTH_BYTES]) -> Result<usize, String> {
     Ok(length)
 }
 
-/// For `#[serde(with)]`: serde takes a `Vec<u8>` number by number, which takes seconds for a large file.
+/// For `#[serde(with)]`. By default serde encodes a `Vec<u8>` element by element, which takes seconds for a large file.
 pub(crate) mod as_bytes {
     use std::fmt;
 

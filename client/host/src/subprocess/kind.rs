@@ -6,16 +6,16 @@ use serde::de::DeserializeOwned;
 /// The first argument of a child; the second is its kind.
 pub(super) const ARGUMENT: &str = "--unum-helper";
 
-/// What children of one kind are asked, and what they are while they find answers.
+/// A type of helper process: its request and response types, and its state in the child.
 pub(crate) trait Kind: Sized {
-    /// Its name, by which a child knows what it is.
+    /// The command-line argument that selects this helper type.
     const NAME: &'static str;
     type Question: Serialize + DeserializeOwned;
     type Answer: Serialize + DeserializeOwned;
 
-    /// In the child: before the first question.
+    /// Runs in the child before the first request.
     fn start() -> Self;
 
-    /// In the child: may take for ever.
+    /// Runs in the child and may block forever.
     fn answer(&mut self, question: Self::Question) -> Self::Answer;
 }

@@ -25,26 +25,26 @@ pub(crate) use self::frame::as_bytes;
 use self::kind::ARGUMENT;
 pub(crate) use self::kind::Kind;
 
-/// How long an end is waited for that should come at once.
+/// How long to wait for a killed child to exit.
 const END_PAUSE: Duration = Duration::from_millis(100);
 
-/// A program whose processes can be helpers.
+/// An executable that can run as a helper process.
 #[derive(Debug, Clone)]
 pub struct Program {
     path: PathBuf,
 }
 
 impl Program {
-    /// The program of this process, whose `main` must have asked [`kind_of_this_process`].
+    /// The current executable. Its `main` must have called [`kind_of_this_process`].
     pub(crate) fn of_this_process() -> Self {
         let named = std::env::current_exe().ok();
-        // What is at its path may be another version by now, or nothing.
+        // The executable may have been upgraded or deleted since startup.
         let own = Path::new("/proc/self/exe");
         let is_same = |path: &PathBuf| same_file(path, own) || !own.exists();
         Self { path: named.filter(is_same).unwrap_or_else(|| own.to_owned()) }
     }
 
-    /// A program that calls [`crate::this_program`] first of all.
+    /// The executable at `path`, which must call [`crate::this_program`] at the start of `main`.
     pub fn at(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
     }
@@ -62,49 +62,49 @@ fn same_file(_a: &Path, _b: &Path) -> bool {
     true
 }
 
-/// The kind that this process is a helper of; none if it is no helper.
+/// The helper type that this process was started as, if any.
 pub(crate) fn kind_of_this_process() -> Option<OsString> {
     let mut args = std::env::args_os().skip(1);
     args.next().filter(|first| first == OsStr::new(ARGUMENT)).and(args.next())
 }
 
-/// Why there is no answer.
+/// Why a helper did not respond.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Silence {
-    /// A child was asked then, and stands there.
+    /// The child has been blocked since this request time.
     Hangs { since: SystemTime },
-    /// There is no child that could be asked.
+    /// The child could not be started or reached.
     Fails(String),
 }
 
 impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // A time and no duration: the same fault is told in the same words.
+            // Print a timestamp rather than a duration, so that the message stays identical while the fault lasts.
             Self::Hangs { since } => write!(f, "no response since {}", humantime::format_rfc3339_seconds(*since)),
             Self::Fails(why) => write!(f, "no response: {why}"),
         }
     }
 }
 
-/// Asks children of one kind, one at a time.
+/// Sends requests to a helper process, one at a time.
 #[derive(Debug)]
 pub(crate) struct Helper<K> {
     program: Program,
     child: Option<Child>,
-    /// A child that was asked then and has not answered: `child` is that one, and is being ended.
+    /// The time of the unanswered request. If it is set between calls, `child` is hung and being killed.
     asked: Option<SystemTime>,
     kind: PhantomData<fn() -> K>,
 }
 
 impl<K: Kind> Helper<K> {
-    /// One whose child starts with the first question.
+    /// The child is spawned on the first request.
     pub(crate) fn new(program: &Program) -> Self {
         Self { program: program.clone(), child: None, asked: None, kind: PhantomData }
     }
 
-    /// Asks. A child that has not answered within the limit is ended, if it can be; until it has ended, every question is
-    /// answered at once: it hangs. So it is, too, after this was dropped while it waited.
+    /// Sends a request. After a timeout or cancellation the child is killed, and until it exits all requests fail
+    /// immediately with `Silence::Hangs`.
     pub(crate) async fn ask(&mut self, question: &K::Question, limit: Duration) -> Result<K::Answer, Silence> {
         if let Some(since) = self.hangs() {
             return Err(Silence::Hangs { since });
@@ -140,7 +140,7 @@ impl<K: Kind> Helper<K> {
         }
     }
 
-    /// Since when a child hangs; none once it has ended, and if none does.
+    /// The start of the current hang. `None` if there is none or the hung child has exited.
     pub(crate) fn hangs(&mut self) -> Option<SystemTime> {
         let since = self.asked?;
         if self.child.as_mut().is_none_or(Child::ended_when_told) {

@@ -27,7 +27,7 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     ],
 };
 
-/// Reads the rows; remembers what is held still.
+/// Reads the `hardware` rows, caching values so that the table stays stable.
 #[derive(Debug)]
 pub(in crate::collect) struct Reader {
     cpu: Vec<(String, Option<String>)>,
@@ -40,7 +40,7 @@ impl Reader {
         Self { cpu: cpu(), spaces: HashMap::new(), bounds: Bounds::default() }
     }
 
-    /// The rows as of the host's last reading, in an order that is always the same.
+    /// Builds the rows from the host's last reading, in a stable order.
     pub(in crate::collect) fn read(&mut self, host: &HostCollector, spaces: &[MountSpace]) -> Vec<Row> {
         let mut items = Items(Vec::new());
         for (name, value) in &self.cpu {
@@ -58,7 +58,7 @@ impl Reader {
     fn disks(&mut self, spaces: &[MountSpace], items: &mut Items) {
         let mut disks: Vec<&MountSpace> = spaces.iter().collect();
         self.bounds.hold("disks in table hardware", &mut disks, DEVICES_MAX);
-        // What is not mounted any more is forgotten.
+        // Drop the cached usage of unmounted disks.
         let mut before = std::mem::take(&mut self.spaces);
         for MountSpace { mount, space } in disks {
             let space = space.map(|now| steady(before.remove(&mount.name), now));
@@ -93,7 +93,7 @@ impl Reader {
         let size = |name: &str| files::trimmed(format!("/sys/block/{name}/size"))?.parse::<u64>().ok();
         let mut devices: Vec<_> = files::names("/sys/block")
             .into_iter()
-            // A loop device without a file behind it is nothing.
+            // Skip loop devices without a backing file.
             .filter_map(|name| size(&name).filter(|sectors| *sectors > 0).map(|sectors| (name, sectors)))
             .collect();
         self.bounds.hold("block devices in table hardware", &mut devices, DEVICES_MAX);
@@ -108,13 +108,13 @@ impl Reader {
     }
 }
 
-/// The earlier space for as long as it says the same percent of the same total.
+/// Keeps the previous reading until the capacity or the rounded usage percentage changes.
 fn steady(before: Option<Space>, now: Space) -> Space {
     let percent = |space: &Space| share(space.used, space.usable());
     before.filter(|before| before.total == now.total && percent(before) == percent(&now)).unwrap_or(now)
 }
 
-/// What is said of a disk's space, in this table and in `load`; NULL of one that does not answer.
+/// Adds a disk's usage items for `hardware` and `load`. They are NULL for an unresponsive disk.
 pub(super) fn space_items(space: Option<Space>, add: &mut dyn FnMut(&str, Option<String>)) {
     let bytes = |part: fn(&Space) -> u64| space.as_ref().map(|space| part(space).to_string());
     let percent = |part: fn(&Space) -> u64| space.as_ref().and_then(|space| share(part(space), space.usable()));
@@ -168,7 +168,7 @@ fn caches() -> Vec<(String, String)> {
     files::names(dir).into_iter().filter(|name| name.starts_with("index")).filter_map(cache).collect()
 }
 
-/// What the firmware says of the machine. Serial numbers are for root only: to anyone else they are NULL.
+/// Adds the DMI data. Serial numbers are NULL unless running as root.
 fn firmware(items: &mut Items) {
     let dir = "/sys/class/dmi/id";
     if files::names(dir).is_empty() {
@@ -224,7 +224,7 @@ mod tests {
         }
     }
 
-    /// Of a file system with a reserve, as df says: what only root may write is neither used nor free.
+    /// As in `df`, blocks reserved for root count as neither used nor free.
     #[test]
     fn percents_are_of_what_can_be_used() {
         let mut said = Vec::new();

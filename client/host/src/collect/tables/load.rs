@@ -28,10 +28,10 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     ],
 };
 
-/// The windows of pressure stall that the kernel measures.
+/// The resources for which the kernel reports pressure stall information.
 const PRESSURES: [&str; 3] = ["cpu", "memory", "io"];
 
-/// Reads the rows; remembers the counters of the last time.
+/// Reads the `load` rows, keeping the previous counters to compute rates.
 #[derive(Debug)]
 pub(in crate::collect) struct Reader {
     cpu: Option<CpuTimes>,
@@ -41,7 +41,7 @@ pub(in crate::collect) struct Reader {
 }
 
 impl Reader {
-    /// A reader whose rates start now.
+    /// Takes the baseline for the first reading's rates.
     pub(in crate::collect) fn new() -> Self {
         let disks = disks().into_iter().map(|disk| (disk.name, disk.counters)).collect();
         Self { cpu: cpu(), disks, read_at: Instant::now(), bounds: Bounds::default() }
@@ -103,7 +103,7 @@ impl Reader {
         let now: HashMap<_, _> = devices.iter().map(|disk| (disk.name.clone(), disk.counters)).collect();
         let before = std::mem::replace(&mut self.disks, now);
         for DiskDevice { name, counters } in devices {
-            // A device that was not there has no rate yet.
+            // A new device has no rate yet.
             let Some(before) = before.get(&name) else { continue };
             for (rate, (now, before)) in DISK_RATES.iter().zip(counters.iter().zip(before)) {
                 items.add("io", &name, rate, per_second(now.saturating_sub(*before), seconds));
@@ -124,7 +124,7 @@ fn cpu() -> Option<CpuTimes> {
     proc::parse_stat(&files::text("/proc/stat")?)
 }
 
-/// The block devices that did anything since boot: a host has dozens of loop devices that never do.
+/// Block devices with any I/O since boot. This omits the dozens of idle loop devices.
 fn disks() -> Vec<DiskDevice> {
     let mut devices = proc::parse_diskstats(&files::text("/proc/diskstats").unwrap_or_default());
     devices.retain(|device| device.counters.iter().any(|count| *count > 0));
@@ -132,13 +132,13 @@ fn disks() -> Vec<DiskDevice> {
 }
 
 fn memory(host: &HostCollector, items: &mut Items) {
-    // sysinfo says 0 for a total that it cannot read.
+    // sysinfo returns 0 for values that it cannot read.
     let Some(system) = host.system().filter(|system: &&System| system.total_memory() > 0) else { return };
     space("memory", "virtual", system.total_memory(), system.free_memory(), system.used_memory(), items);
     space("memory", "swap", system.total_swap(), system.free_swap(), system.used_swap(), items);
 }
 
-/// The five figures of anything that fills up.
+/// Adds the total, used and free bytes, and the used and free fractions.
 fn space(kind: &str, device: &str, total: u64, free: u64, used: u64, items: &mut Items) {
     for (name, bytes) in [("total", total), ("used", used), ("free", free)] {
         items.add(kind, device, name, bytes.to_string());

@@ -12,10 +12,10 @@ use unum_proto::model::Row;
 use unum_proto::model::Value;
 use unum_proto::schemas::PublishedTable;
 
-/// Characters of a value or a command line: a host with a thousand addresses must not make a row that is refused.
+/// Length limit for values and command lines, so that a host with a thousand addresses still yields a valid row.
 const TEXT_CHARS_MAX: usize = 1024;
 
-/// Rows of four texts, as TiDB has them: which kind of thing, which one, which of its properties, and the value.
+/// Rows in TiDB's four-column layout: device type, device name, property and value.
 #[derive(Debug)]
 struct Items(Vec<Row>);
 
@@ -26,7 +26,7 @@ impl Items {
     }
 }
 
-/// A text that may be longer than its reader wants it.
+/// Truncates to `TEXT_CHARS_MAX` characters and marks the cut with an ellipsis.
 fn clipped(text: String) -> String {
     match text.char_indices().nth(TEXT_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -34,13 +34,13 @@ fn clipped(text: String) -> String {
     }
 }
 
-/// Devices of one kind in one table. A container host has a network device for each container, more than anyone reads.
+/// Maximum devices per type and table. A container host has a network device for every container.
 const DEVICES_MAX: usize = 128;
 
-/// Bounds on rows, and which of them are passed.
+/// Enforces row limits and records which were exceeded.
 #[derive(Debug, Default)]
 pub(super) struct Bounds {
-    /// By what there is too much of: how many are published, and how many there are.
+    /// The published and total counts of each truncated list.
     passed: BTreeMap<&'static str, (usize, usize)>,
 }
 
@@ -54,7 +54,7 @@ impl Bounds {
         items.truncate(max);
     }
 
-    /// What there is too much of, in words.
+    /// One message per truncated list.
     pub(super) fn told(&self) -> impl Iterator<Item = String> {
         let told = |(what, (published, of)): (&&str, &(usize, usize))| {
             format!("too many {what}: {published} of {of} are published")
@@ -63,7 +63,7 @@ impl Bounds {
     }
 }
 
-/// A part of a whole, 0 to 1 in two digits, as TiDB prints what it calls a percent.
+/// Formats a fraction from 0 to 1 with two decimals, as TiDB does for its "percent" items.
 fn share(part: u64, whole: u64) -> Option<String> {
     (whole > 0).then(|| format!("{:.2}", part as f64 / whole as f64))
 }
