@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_nobody_reads_hold_up_nobody_and_are_told_of_later() {
+    fn blocked_sink_drops_lines_without_blocking_and_reports_them_later() {
         let gate = Gate::default();
         let log = LogLines::to(gate.clone()).unwrap();
         for number in 0..2 * LINES_MAX {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_end_is_cut() {
+    fn overlong_line_is_truncated() {
         let gate = Gate::default();
         gate.open();
         let mut log = LogLines::to(gate.clone()).unwrap();

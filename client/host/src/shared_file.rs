@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_is_replaced_and_what_somebody_changed_since_is_not() {
+    fn replace_succeeds_unless_the_file_changed_since_the_read() {
         let (dir, path) = file("old");
         let read = still(|| look(&path, 10)).unwrap();
         let stamp = replace(&path, &read, b"new").unwrap();
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_being_written_is_waited_for() {
+    fn read_waits_until_the_file_stops_changing() {
         let (_dir, path) = file("a");
         let grows = |times: u32| {
             let mut looks = 0;
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_or_no_file_is_refused() {
+    fn oversized_missing_and_non_regular_files_are_rejected() {
         let (dir, path) = file("12345");
         assert_eq!(still(|| look(&path, 4)).unwrap_err(), "the file has 5 bytes; the limit is 4");
         assert!(still(|| look(dir.path(), 4)).unwrap_err().contains("not a regular file"));
@@ -386,7 +386,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn what_hangs_on_a_file_stays() {
+    fn replace_preserves_metadata_and_links() {
         use std::os::unix::fs::{PermissionsExt, symlink};
         let (dir, path) = file("old");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_done_by_it() {
+    fn control_characters_are_escaped() {
         assert_eq!(shown("a\u{1b}[2J\tb\nc\u{9b}5n \u{202e}txt"), "a\\u{1b}[2J  b\nc\\u{9b}5n \\u{202e}txt");
         assert_eq!(shown("日本 👩‍💻 é"), "日本 👩‍💻 é");
     }

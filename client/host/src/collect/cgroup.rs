@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_narrowest_limit_on_the_way_up_counts() {
+    fn tightest_ancestor_limit_applies() {
         let root = tree(&[
             ("a/b/memory.max", "max\n"),
             ("a/b/memory.current", "70\n"),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_has_a_directory_a_controller_and_a_huge_number_for_no_limit() {
+    fn v1_reads_per_controller_directories_and_treats_huge_limits_as_unlimited() {
         let root = tree(&[
             ("memory/x/memory.limit_in_bytes", "2048\n"),
             ("memory/x/memory.usage_in_bytes", "1024\n"),

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn this_host_is_measured() {
+    fn local_host_reports_plausible_measurements() {
         let row = HostCollector::new().read(&node(), 7, true, &[]);
         for column in ["cpu", "memory"] {
             let Value::Float64(percent) = value(&row, column) else { panic!("{column} of {row:?}") };
@@ -284,14 +284,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_host_that_cannot_be_read_there_is_its_name_and_no_zero() {
+    fn unreadable_host_has_identity_and_null_measurements() {
         let row = unread(&node(), 7);
         let known = COLUMNS.iter().zip(&row).filter(|(_, value)| **value != Value::Null).map(|((name, ..), _)| *name);
         assert_eq!(known.collect::<Vec<_>>(), ["node_type", "ip", "id", "arch", "version", "started_at"]);
     }
 
     #[test]
-    fn a_group_is_as_busy_as_the_part_of_its_own_time() {
+    fn cgroup_cpu_usage_is_relative_to_its_quota() {
         let bound = |used_us| CpuBound { limit: 0.5, used_us: Some(used_us) };
         assert_eq!(busy(bound(250_000), bound(0), 1.0), Some(50.0));
         assert_eq!(busy(bound(900_000), bound(0), 1.0), Some(100.0));

@@ -220,7 +220,7 @@ mod tests {
     use crate::collect::PUBLISHED_TABLES;
 
     #[test]
-    fn what_hardly_changes_goes_out_until_it_is_acknowledged_and_again_when_it_changes() {
+    fn static_table_is_due_until_acknowledged_and_after_a_change() {
         let mut table = Static { table: hardware::TABLE, rows: None, acknowledged: None, collected: false };
         assert_eq!(table.due(), None, "nobody has read it");
         table.rows = Some(vec![vec!["a".into()]]);

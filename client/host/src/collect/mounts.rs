@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_is_there_once_and_what_has_no_space_is_not() {
+    fn devices_are_deduplicated_and_pseudo_file_systems_skipped() {
         let text = "\
 22 27 0:21 / /proc rw,relatime - proc proc rw
 27 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw,discard
@@ -268,14 +268,14 @@ odd
 
     /// In a container, the root is an overlay and the host's disk is visible only through bind mounts.
     #[test]
-    fn a_part_of_a_device_stands_for_it_where_nothing_else_does() {
+    fn bind_mount_represents_an_otherwise_unmounted_device() {
         let text = "1 0 0:30 / / rw - overlay overlay rw\n2 1 8:1 /docker/hosts /etc/hosts rw - ext4 /dev/sda1 rw\n\
                     3 1 8:1 /docker/hostname /etc/hostname rw - ext4 /dev/sda1 rw\n";
         assert_eq!(names(text), [mount("sda1", "/etc/hosts", true)]);
     }
 
     #[test]
-    fn disks_are_counted_together_and_a_pool_has_its_free_space_once() {
+    fn total_sums_disks_and_counts_pool_free_space_once() {
         let text = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 0:9 / /n rw - nfs4 f:/ rw\n\
                     3 1 0:60 / /tank rw - zfs tank rw\n4 1 0:61 / /tank/a rw - zfs tank/a rw\n";
         let mounts = parse(text.as_bytes());
@@ -291,7 +291,7 @@ odd
     }
 
     #[test]
-    fn an_odd_mount_costs_only_itself() {
+    fn malformed_mount_line_does_not_affect_others() {
         let mut text =
             b"1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 8:2 / /a\\040b\\134\\012c rw - ext4 /dev/sdb rw\n".to_vec();
         text.extend_from_slice(b"3 1 0:77 / /x\xff rw - fuse none rw\n4 1 0:78 / /y rw - fuse same rw\n");

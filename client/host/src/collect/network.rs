@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_counts_once() {
+    fn traffic_is_not_double_counted() {
         let nature = |hardware: &'static [&'static str]| {
             move |name: &str| Nature {
                 is_loopback: name == "lo",
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_counts_from_0_again_or_is_new_has_no_rate_yet() {
+    fn new_devices_and_reset_counters_add_no_traffic() {
         let traffic = |bytes: &[(&str, u64)]| {
             let bytes =
                 bytes.iter().map(|(name, count)| ((*name).to_owned(), Bytes { received: *count, sent: *count }));

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_shares_are_parts_of_the_time_between() {
+    fn cpu_shares_are_fractions_of_the_interval() {
         let before = parse_stat("cpu  100 0 50 800 50 0 0 0 0 0\ncpu0 1 2 3\n").unwrap();
         let after = parse_stat("cpu  150 0 75 825 40 0 0 0 30 0\nintr 7\n").unwrap();
         let shares = after.shares_since(&before).unwrap();
@@ -219,7 +219,7 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
     }
 
     #[test]
-    fn users_threads_and_flags_are_found() {
+    fn parses_users_thread_counts_and_interface_flags() {
         let users =
             parse_passwd("root:x:0:0:root:/root:/bin/sh\ntoor:x:0:0::/:/bin/sh\n+\nme:x:1000:1000::/:/bin/sh\n");
         assert_eq!((users["0"].as_str(), users["1000"].as_str(), users.len()), ("root", "me", 2));

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_reads_of_what_hardly_changes_are_the_same() {
+    fn static_tables_are_identical_across_reads() {
         let mut reader = HostReader::start();
         let node = NodeDescription::new(NodeKey::parse("tikv", "tikv_1").unwrap());
         let mut read = || {

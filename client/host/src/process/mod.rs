@@ -72,7 +72,7 @@ impl Kind for OneProcess {
 mod tests {
     #[cfg(target_os = "linux")]
     #[test]
-    fn this_process_is_found_by_its_number_a_child_and_its_port() {
+    fn process_is_found_by_pid_child_and_port() {
         use super::*;
 
         let own = std::process::id();

@@ -201,7 +201,7 @@ mod tests {
     use crate::collect::tables::texts;
 
     #[test]
-    fn every_row_is_of_a_documented_kind_and_no_property_is_there_twice() {
+    fn rows_have_documented_kinds_and_unique_keys() {
         let rows = Reader::new().read(&HostCollector::new(), &[]);
         let mut seen = std::collections::HashSet::new();
         for [kind, device, name, value] in texts(&rows) {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_changes_with_its_percent_and_its_size_only() {
+    fn disk_usage_updates_only_when_percentage_or_capacity_changes() {
         let space = |total, available| Space { total, used: total - available, available };
         for (before, now, steady_available) in [
             (None, space(1000, 500), 500),
@@ -226,7 +226,7 @@ mod tests {
 
     /// As in `df`, blocks reserved for root count as neither used nor free.
     #[test]
-    fn percents_are_of_what_can_be_used() {
+    fn percentages_exclude_reserved_blocks() {
         let mut said = Vec::new();
         let space = Space { total: 1000, used: 600, available: 300 };
         space_items(Some(space), &mut |name, value| said.push((name.to_owned(), value.unwrap())));

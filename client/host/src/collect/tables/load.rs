@@ -157,7 +157,7 @@ mod tests {
     use crate::collect::tables::texts;
 
     #[test]
-    fn every_row_is_of_a_documented_kind_and_no_measure_is_there_twice() {
+    fn rows_have_documented_kinds_and_unique_keys() {
         let host = HostCollector::new();
         let rows = Reader::new().read(&host, &[]);
         let mut seen = std::collections::HashSet::new();

@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn measures_and_secrets_are_left_out_and_single_devices_come_last() {
+    fn counters_and_secrets_are_skipped_and_per_device_keys_sort_last() {
         for (key, skipped, per_device) in [
             ("vm.swappiness", false, false),
             ("kernel.random.uuid", true, false),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_cut_where_their_bytes_are_too_many() {
+    fn parameters_are_truncated_at_the_byte_limit() {
         let sysctl = (String::from("k"), "x".repeat(SYSCTL_BYTES_MAX / 2 - 1));
         assert_eq!(fitting(&[sysctl.clone(), sysctl.clone(), sysctl.clone()]), 2);
         assert_eq!(fitting(&[]), 0);
