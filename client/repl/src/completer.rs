@@ -10,7 +10,7 @@ use reedline::{Completer, CompletionResult, Span, Suggestion};
 use crate::meta;
 use crate::names::{LiveNames, Names};
 
-/// Functions that people type.
+/// Commonly used functions, offered as completions.
 const FUNCTIONS: &[&str] = &[
     "abs",
     "any_value",
@@ -92,10 +92,9 @@ const FUNCTIONS: &[&str] = &[
     "year",
 ];
 
-/// After these a table comes.
+/// Keywords that are followed by a table name.
 const BEFORE_TABLE: [&str; 6] = ["from", "join", "desc", "describe", "table", "\\d"];
 
-/// Suggestions of one menu.
 const SUGGESTIONS_MAX: usize = 200;
 
 /// Completes from the live catalog.
@@ -118,13 +117,13 @@ fn is_name(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '`' | '@')
 }
 
-/// Where the word at the cursor begins, and what it could become.
+/// Returns the start offset of the word at the cursor, and its completions.
 pub(crate) fn candidates(line: &str, cursor: usize, names: &Names) -> (usize, Vec<String>) {
     let before = &line[..line.floor_char_boundary(cursor)];
     let word_start =
         before.rfind(|c| !is_name(c)).map_or(0, |at| at + before[at..].chars().next().map_or(1, char::len_utf8));
     let (ahead, word) = before.split_at(word_start);
-    // Only a line that begins with it is a meta command.
+    // Meta commands are recognized only at the start of a line.
     if before.trim_start().starts_with(['\\', '.']) && !before.trim_start().contains(char::is_whitespace) {
         let start = before.len() - before.trim_start().len();
         return (start, matching(meta::names(), before.trim_start(), str::to_owned));
@@ -146,14 +145,14 @@ pub(crate) fn candidates(line: &str, cursor: usize, names: &Names) -> (usize, Ve
     (word_start, found)
 }
 
-/// The names that begin with a word, each once and in order, at most as many as a menu shows.
+/// The names that start with `word`, sorted, deduplicated and limited to `SUGGESTIONS_MAX`.
 fn matching<'a>(names: impl Iterator<Item = &'a str>, word: &str, shown: impl Fn(&str) -> String) -> Vec<String> {
     let word = word.trim_matches('`').to_lowercase();
     let found: BTreeSet<String> = names.filter(|name| name.to_lowercase().starts_with(&word)).map(shown).collect();
     found.into_iter().take(SUGGESTIONS_MAX).collect()
 }
 
-/// Tables of the default schema by their names, other schemas by theirs.
+/// Completes tables of the default schema, and schema names.
 fn tables(word: &str, names: &Names) -> Vec<String> {
     let mut found = matching(default_tables(names), word, str::to_owned);
     found.extend(matching(names.schemas.keys().map(String::as_str), word, |schema| format!("{schema}.")));
@@ -164,7 +163,7 @@ fn default_tables(names: &Names) -> impl Iterator<Item = &str> {
     names.schemas.get("unum").into_iter().flat_map(|tables| tables.keys().map(String::as_str))
 }
 
-/// After `schema.` a table, after `table.` or `alias.` a column.
+/// Completes a table after `schema.`, or a column after `table.` or `alias.`.
 fn qualified(qualifier: &str, word: &str, statement: &str, names: &Names) -> Vec<String> {
     let qualifier = qualifier.trim_matches('`').to_lowercase();
     if let Some(tables) = names.schemas.get(&qualifier) {
@@ -173,7 +172,7 @@ fn qualified(qualifier: &str, word: &str, statement: &str, names: &Names) -> Vec
     let table = aliases(statement, names).into_iter().find(|(_, alias)| *alias == qualifier).map(|(table, _)| table);
     let table = table.unwrap_or(qualifier);
     let found = matching(columns(&table, names), word, str::to_owned);
-    // The editor shows what is left of the cursor only: an alias may be named to the right of it.
+    // The editor passes only the text left of the cursor, and the alias may be defined to its right.
     if found.is_empty() { matching(all_columns(names), word, str::to_owned) } else { found }
 }
 
@@ -188,7 +187,7 @@ fn columns<'a>(table: &str, names: &'a Names) -> impl Iterator<Item = &'a str> {
     tables.flatten().map(String::as_str)
 }
 
-/// Tables that a statement names, and what it calls each.
+/// The `(table, alias)` pairs of a statement.
 fn aliases(statement: &str, names: &Names) -> Vec<(String, String)> {
     let lowered = statement.to_lowercase().replace('`', "");
     let words: Vec<&str> =
@@ -249,7 +248,7 @@ mod tests {
 
     #[test]
     fn what_fits_the_place_is_offered() {
-        // The cursor is at the bar.
+        // `|` marks the cursor.
         for (line, expected) in [
             ("SELECT * FROM no|", vec!["nodes"]),
             ("select * from `no|", vec!["nodes"]),

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use unum_sdk::Error;
 
-/// What the user made of a text in `$VISUAL`, `$EDITOR` or vi.
+/// Opens `text` in `$VISUAL`, `$EDITOR` or vi, and returns the edited text.
 pub(crate) fn edit(text: &str) -> Result<String, Error> {
     let failed = |what: &str, e: &dyn std::fmt::Display| Error::Refused(format!("{what}: {e}"));
     let chosen = ["VISUAL", "EDITOR"].iter().filter_map(|name| std::env::var(name).ok()).find(|e| !e.trim().is_empty());
@@ -16,14 +16,14 @@ pub(crate) fn edit(text: &str) -> Result<String, Error> {
         .tempfile()
         .map_err(|e| failed("cannot create a temporary file for the editor", &e))?;
     writeln!(file, "{text};").map_err(|e| failed("cannot write the temporary file for the editor", &e))?;
-    // The shell, as an editor may be a command with options.
+    // Use a shell, because the editor command may include options.
     let line = format!("{editor} \"$1\"");
     let status = Command::new("sh").args(["-c", &line, "sh"]).arg(file.path()).status();
     let status = status.map_err(|e| failed("cannot start the editor", &e))?;
     if !status.success() {
         return Err(failed(&format!("the editor {editor} failed"), &status));
     }
-    // An editor may have put another file in its place.
+    // Read by path, because the editor may have replaced the file.
     let mut edited = String::new();
     match std::fs::read_to_string(file.path()) {
         Ok(text) => edited = text,

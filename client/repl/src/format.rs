@@ -78,10 +78,10 @@ impl From<Format> for OutputFormat {
     }
 }
 
-/// What NULL looks like in formats for people.
+/// NULL in the human-readable formats.
 const NULL: &str = "NULL";
 
-/// Writes a result; people also see how long it took, if that is to be shown.
+/// Writes a result. Human-readable formats also show `took`, if given.
 pub(crate) fn write(
     result: &QueryResult,
     took: Option<Duration>,
@@ -163,12 +163,12 @@ fn for_markdown(text: &str) -> String {
     escaped
 }
 
-/// A value as every format shows it; none of NULL.
+/// The display text of a value, shared by all formats. `None` for NULL.
 fn text(column: &ArrayRef, row: usize) -> Option<String> {
     if column.is_null(row) || *column.data_type() == DataType::Null {
         return None;
     }
-    // A type that nothing can show is none that a server sends.
+    // The server never sends a type that cannot be displayed.
     Some(shown(column.as_ref(), row).unwrap_or_default())
 }
 
@@ -180,7 +180,7 @@ fn texts(batch: &RecordBatch) -> Vec<Vec<String>> {
     (0..batch.num_rows()).map(of_row).collect()
 }
 
-/// Rows of a table for people, all of which are looked at before the first one is shown.
+/// Row limit for aligned tables, which must measure every row before printing the first.
 const ALIGNED_ROWS_MAX: usize = 1_000_000;
 
 fn aligned(result: &QueryResult, preset: &str, shown: fn(&str) -> String) -> Result<Table, ArrowError> {
@@ -217,7 +217,7 @@ fn vertical(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError>
             number += 1;
             writeln!(out, "*************************** {number}. row ***************************")?;
             for (field, value) in result.schema.fields().iter().zip(row) {
-                // What comes behind a line end stands where no name and no colon can: no value looks like another one.
+                // Indent continuation lines, so that they cannot be mistaken for another `name: value` line.
                 let value = shown_there(&value).replace('\n', &format!("\n{:width$}  ", ""));
                 writeln!(out, "{:>width$}: {value}", shown_there(field.name()).replace('\n', " "))?;
             }

@@ -17,7 +17,8 @@ impl Highlighter for SqlHighlighter {
     }
 }
 
-/// The line in pieces, with nothing left out. What does not tokenize yet, as an open quote, is plain.
+/// Splits a line into styled spans that cover all of it. A line that does not tokenize, such as one with an open quote,
+/// stays plain.
 fn pieces(line: &str) -> Vec<(Style, String)> {
     let plain = || vec![(Style::new(), line.to_owned())];
     let Ok(tokens) = Tokenizer::new(&MySqlDialect {}, line).with_unescape(false).tokenize() else { return plain() };
@@ -28,7 +29,7 @@ fn pieces(line: &str) -> Vec<(Style, String)> {
         length += text.len();
         pieces.push((style(token), text));
     }
-    // A token need not be written as it was typed; then nothing is coloured rather than something wrong shown.
+    // A token may print differently from how it was typed. Drop the colors rather than alter the text.
     let same = length == line.len() && pieces.iter().map(|(_, text)| text.as_str()).collect::<String>() == line;
     if same { pieces } else { plain() }
 }

@@ -8,14 +8,14 @@ use reedline::{
 };
 use unum_proto::model::secrets::is_secret_statement;
 
-/// Statements that it keeps.
+/// Maximum number of stored statements.
 const ENTRIES_MAX: usize = 10_000;
 
-/// The history. What may have a secret in it is not kept.
+/// A statement history that skips entries that may contain secrets.
 pub(super) struct OwnHistory(FileBackedHistory);
 
 impl OwnHistory {
-    /// That of a file, which is made if it is missing.
+    /// Opens or creates the history file, with owner-only permissions.
     pub(super) fn open(path: PathBuf) -> Result<Self> {
         let own = || {
             if let Some(directory) = path.parent() {

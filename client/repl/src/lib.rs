@@ -41,15 +41,15 @@ use self::runner::{Flow, Runner};
 pub struct Script<'a> {
     /// How results are shown.
     pub format: Format,
-    /// Whether the first error ends it.
+    /// Whether to stop at the first error.
     pub bail: bool,
     /// Where results go instead of standard output.
     pub output: Option<&'a Path>,
-    /// The file that it was read from: errors name it.
+    /// The script's path, for error messages.
     pub file: Option<&'a Path>,
 }
 
-/// Where in a file a statement is, for its error.
+/// A statement's location, for error messages.
 struct Place {
     file: String,
     line: usize,
@@ -78,23 +78,23 @@ impl std::fmt::Display for Place {
     }
 }
 
-/// What came of a script that was run to its end.
+/// The outcome of a script that ran to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Everything was done.
+    /// Every statement succeeded.
     Done,
     /// Statements failed, and were reported.
     Failed {
-        /// The exit code of the first of them.
+        /// The exit code of the first failure.
         exit_code: u8,
     },
 }
 
-/// Runs every part of `text` in order. Results go to `out`. An error is reported on standard error and the next statement
-/// runs, unless the script bails or no replica can be reached: then the error is what is returned.
+/// Runs the statements and meta commands of `text` in order, writing results to `out`. By default, errors go to stderr
+/// and the script continues.
 ///
 /// # Errors
-/// The one that ended it.
+/// Returns the error that stopped the script: the first one if `bail` is set, or a failure to reach any replica.
 pub async fn run_script(
     client: &Client,
     text: &str,
@@ -128,7 +128,7 @@ pub async fn run_script_as(
             Ok(Flow::Quit) => break,
             Err(error) if script.bail || matches!(error, Error::Unreachable { .. }) => {
                 if let Some(place) = place {
-                    // There is nowhere to say that stderr is gone.
+                    // A failed write to stderr cannot be reported.
                     let _ = writeln!(std::io::stderr(), "{}", terminal::shown(&place.to_string()));
                 }
                 return Err(error);
@@ -147,10 +147,10 @@ pub async fn run_script_as(
     Ok(verdict)
 }
 
-/// Runs one statement and shows its result as a table for people.
+/// Runs one statement and prints its result as an aligned table.
 ///
 /// # Errors
-/// Those of the query.
+/// Fails if the query fails or the result cannot be written.
 pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(), Error> {
     let started = Instant::now();
     let result = client.query(sql).await?;
@@ -159,6 +159,6 @@ pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(),
 }
 
 fn report(error: &Error) {
-    // There is nowhere to say that stderr is gone.
+    // A failed write to stderr cannot be reported.
     let _ = writeln!(std::io::stderr(), "error: {}", terminal::told(&error.to_string()));
 }

@@ -8,38 +8,35 @@ use unum_sdk::Error;
 
 use crate::OutputFormat;
 
-/// A meta command.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Meta {
-    /// A statement in a shorter spelling.
+    /// A shorthand for this SQL statement.
     Sql(String),
-    /// The schema of a table as a statement that would make it.
+    /// Sets the output format.
     Show(OutputFormat),
-    /// One value a line, on or off.
+    /// Toggles expanded display (one line per column).
     Expanded,
-    /// The time in the footer: on, off, or the other one.
+    /// Turns timing on or off. `None` toggles it.
     Timing(Option<bool>),
-    /// The statement before, again and again.
+    /// Repeats the previous statement at this interval.
     Watch(Duration),
-    /// Results go to a file, or back.
+    /// Redirects results to a file. `None` restores the normal output.
     Output(Option<String>),
     /// Values for the parameters of the next statement.
     Bind(Vec<Value>),
-    /// The statement before in an editor.
+    /// Opens the previous statement in an editor.
     Edit,
-    /// The statements of a file.
+    /// Runs the statements in a file.
     Read(String),
-    /// The pager: on with this command, on, off.
+    /// Sets the pager: a command, `off`, or `None` for the default.
     Pager(Option<String>),
-    /// Where this is.
+    /// Shows the connection status.
     Status,
-    /// The meta commands.
     Help,
-    /// Leave.
     Quit,
 }
 
-/// How each is written, for help and completion.
+/// The syntax and description of each command, for help and completion.
 pub(crate) const COMMANDS: &[(&str, &str)] = &[
     ("\\d [TABLE|PATTERN]", "describe a table, or list tables; * and % are wildcards (also \\dt, .tables)"),
     ("\\l", "list schemas"),
@@ -62,7 +59,7 @@ pub(crate) const COMMANDS: &[(&str, &str)] = &[
     ("\\?", "show this help (also .help)"),
 ];
 
-/// Other spellings.
+/// Aliases and the commands that they stand for.
 const SPELLINGS: &[(&str, &str)] = &[
     ("\\dt", "\\d"),
     (".tables", "\\d"),
@@ -79,7 +76,7 @@ const SPELLINGS: &[(&str, &str)] = &[
 ];
 
 const WATCH_DEFAULT: Duration = Duration::from_secs(2);
-/// A shorter pause would be a load test.
+/// The shortest `\watch` interval, which keeps it from overloading the cluster.
 const WATCH_MIN: Duration = Duration::from_millis(100);
 
 /// The names of all commands, other spellings included.
@@ -171,7 +168,7 @@ fn format(name: &str) -> Result<OutputFormat, Error> {
     })
 }
 
-/// The values of a line: words, or texts in quotes, in which a quote is doubled.
+/// Parses whitespace-separated values: bare words, or single-quoted strings in which `''` escapes a quote.
 fn values(line: &str) -> Result<Vec<Value>, Error> {
     let mut values = Vec::new();
     let mut rest = line.trim_start();
@@ -193,7 +190,7 @@ fn values(line: &str) -> Result<Vec<Value>, Error> {
     Ok(values)
 }
 
-/// A text up to the quote that ends it, and what is behind that.
+/// Reads up to the closing quote. Returns the unescaped string and the remaining input.
 fn quoted_text(quoted: &str) -> Option<(String, &str)> {
     let mut text = String::new();
     let mut rest = quoted;
@@ -210,7 +207,7 @@ fn quoted_text(quoted: &str) -> Option<(String, &str)> {
     }
 }
 
-/// A word as the value that it reads as; a text if as no other.
+/// Infers the type of a bare word, defaulting to a string.
 fn value(word: &str) -> Value {
     match word.to_ascii_uppercase().as_str() {
         "NULL" => return Value::Null,
@@ -233,7 +230,7 @@ fn interval(seconds: &str) -> Result<Duration, Error> {
     })
 }
 
-/// The columns of a table, and what they mean; an error if there is no such table.
+/// SQL that lists a table's columns with their comments, and fails if the table does not exist.
 fn describe(table: &str) -> String {
     let (schema, name) = table.rsplit_once('.').map_or((None, table), |(schema, name)| (Some(schema), name));
     let text = |name: &str| format!("LOWER('{}')", name.replace('`', "").replace('\\', "\\\\").replace('\'', "''"));
@@ -246,7 +243,7 @@ fn describe(table: &str) -> String {
 }
 
 fn unknown(typed: &str) -> Error {
-    /// A name so different is no typing mistake.
+    /// Less similar names are not suggested as corrections.
     const SIMILARITY_MIN: f64 = 0.6;
     let similarity = |name: &str| strsim::normalized_damerau_levenshtein(typed, name);
     let near = names().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));

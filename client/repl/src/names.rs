@@ -7,25 +7,25 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use unum_sdk::Client;
 
-/// Names are asked for again when they are used after this time.
+/// How long cached names are used before a refresh.
 const FRESH_FOR: Duration = Duration::from_secs(10);
 
-/// How long the prompt's own question may take.
+/// Timeout for the queries that fetch the names.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Columns that are remembered: far more than anyone completes.
+/// Limit on cached columns, far above what completion needs.
 const COLUMNS_MAX: usize = 50_000;
 
-/// Schemas, tables and columns, all in lower case, and what else may be typed.
+/// Completion candidates. Schema, table and column names are lowercase.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Names {
     /// Columns by table, tables by schema.
     pub schemas: BTreeMap<String, BTreeMap<String, Vec<String>>>,
-    /// Words of SQL, in upper case, without functions.
+    /// Uppercase SQL keywords, excluding function names.
     pub keywords: Vec<String>,
 }
 
-/// The names as they are known now. Clones share them.
+/// A cache of the catalog's names, shared by its clones.
 #[derive(Debug, Clone)]
 pub(crate) struct LiveNames {
     client: Client,
@@ -33,17 +33,16 @@ pub(crate) struct LiveNames {
 }
 
 impl LiveNames {
-    /// Names that are not known yet.
+    /// The cache is empty until the first refresh.
     pub(crate) fn new(client: Client) -> Self {
         Self { client: client.with_timeout(TIMEOUT), known: Arc::default() }
     }
 
-    /// What is known.
     pub(crate) fn get(&self) -> Arc<Names> {
         Arc::clone(&self.known.lock().0)
     }
 
-    /// Asks for the names if they are old. Without an answer the old ones stay: completion is a help, no promise.
+    /// Reloads stale names. Keeps the old ones on failure, because completion is best effort.
     pub(crate) async fn refresh(&self) {
         let fresh = |asked: &Instant| asked.elapsed() < FRESH_FOR;
         {

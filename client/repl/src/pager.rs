@@ -3,12 +3,12 @@
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 
-/// What shows a result that does not fit the terminal.
+/// How to display a result that does not fit the terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Pager {
-    /// Nothing: it scrolls by.
+    /// Print directly.
     Off,
-    /// A command of the shell.
+    /// Pipe through a shell command.
     Command(String),
 }
 
@@ -24,7 +24,7 @@ impl Pager {
         }
     }
 
-    /// A command, `off`, or without either what the environment says.
+    /// Accepts a command or `off`. `None` selects the environment's pager.
     pub(crate) fn new(command: Option<String>) -> Self {
         match command {
             None => Self::from_environment(),
@@ -47,14 +47,14 @@ impl Pager {
     }
 }
 
-/// Whether a text is seen at once, with a line left for the prompt.
+/// Whether `text` fits on one screen, with a line left for the prompt.
 fn fits(text: &[u8], columns: usize, lines: usize) -> bool {
     let text = String::from_utf8_lossy(text);
     let within = |line: &str| line.chars().count() <= columns;
     text.lines().count() < lines && text.lines().all(within)
 }
 
-/// Whether the pager has shown the text. It may be left before it has read it all.
+/// Pipes `text` to the pager, which may quit before reading it all. Returns `false` if the pager could not run.
 fn paged(command: &str, text: &[u8]) -> std::io::Result<bool> {
     let started = Command::new("sh").args(["-c", command]).stdin(Stdio::piped()).spawn();
     let Ok(mut pager) = started else { return Ok(false) };
@@ -64,7 +64,7 @@ fn paged(command: &str, text: &[u8]) -> std::io::Result<bool> {
             _ => {}
         }
     }
-    // The shell says 127 of a command that there is none of.
+    // The shell's exit code for "command not found".
     const NOT_FOUND: i32 = 127;
     Ok(pager.wait()?.code() != Some(NOT_FOUND))
 }

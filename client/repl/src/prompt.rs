@@ -21,11 +21,11 @@ use crate::{Format, OutputFormat, report, split};
 
 const MENU: &str = "completion";
 
-/// Reads statements from the terminal and runs them until the user leaves. An error is shown and the prompt goes on.
-/// With `rc`, what is in `~/.config/unum/sqlrc` runs first.
+/// Runs the interactive shell until the user quits. Statement errors are printed and do not end it. If `rc` is set,
+/// `~/.config/unum/sqlrc` runs first.
 ///
 /// # Errors
-/// When the terminal cannot be read or written.
+/// Fails if the terminal cannot be read or written.
 pub async fn run_interactive(client: &Client, format: Format, rc: bool) -> Result<(), Error> {
     run_interactive_as(client, format.into(), rc).await
 }
@@ -46,7 +46,7 @@ pub async fn run_interactive_as(client: &Client, format: OutputFormat, rc: bool)
     }
     loop {
         let refreshing = names.clone();
-        // It ends by itself, with its deadline at the latest.
+        // The task can be detached, because its queries have a timeout.
         tokio::spawn(async move { refreshing.refresh().await });
         // Reading the terminal blocks; nothing else runs on this thread meanwhile.
         let (back, signal) = tokio::task::spawn_blocking(move || {
@@ -69,25 +69,25 @@ pub async fn run_interactive_as(client: &Client, format: OutputFormat, rc: bool)
     }
 }
 
-/// `quit`, `exit` and `help` as they are, as mysql has them.
+/// Whether `text` is a bare `quit`, `exit` or `help`, which the mysql client also accepts.
 fn is_word(text: &str) -> bool {
     matches!(text.trim().trim_end_matches(';'), "quit" | "exit" | "help")
 }
 
-/// The meta command that such a word is.
+/// Maps a bare `quit`, `exit` or `help` to its meta command.
 fn word(text: &str) -> String {
     let help = text.trim().starts_with("help");
     if help { "\\?".into() } else { "\\q".into() }
 }
 
-/// Every part of what was typed, up to the first error or Ctrl-C.
+/// Runs the input, stopping at the first error or Ctrl-C.
 async fn run_all(runner: &mut Runner<'_>, text: &str) -> Flow {
     for part in split::split(text).parts {
         let ran = tokio::select! {
             ran = runner.run(part) => ran,
-            // From its first use on, Ctrl-C does not end the process any more.
+            // Once this handler is installed, Ctrl-C no longer terminates the process.
             _ = tokio::signal::ctrl_c() => {
-                // There is nowhere to say that stderr is gone.
+                // A failed write to stderr cannot be reported.
                 let _ = writeln!(std::io::stderr(), "cancelled");
                 return Flow::Continue;
             }
@@ -104,7 +104,7 @@ async fn run_all(runner: &mut Runner<'_>, text: &str) -> Flow {
     Flow::Continue
 }
 
-/// What the user wants at the start of each prompt. A mistake in it is told, and the prompt opens all the same.
+/// Runs the user's `sqlrc`. Errors are reported but do not prevent the shell from starting.
 async fn startup(runner: &mut Runner<'_>) {
     let Some(path) = user_path("XDG_CONFIG_HOME", ".config", "sqlrc") else { return };
     let text = match std::fs::read_to_string(&path) {
@@ -152,7 +152,7 @@ fn editor(names: LiveNames) -> Reedline {
     }
 }
 
-/// A line is not done before its statement is, but a meta command is.
+/// Continues multi-line input until the statement is terminated. Meta commands need no terminator.
 struct UntilEnded;
 
 impl Validator for UntilEnded {

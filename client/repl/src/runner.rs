@@ -13,19 +13,17 @@ use crate::meta::Meta;
 use crate::split::Part;
 use crate::{OutputFormat, editor, format, meta, pager, split, watch};
 
-/// How deep files may read files.
+/// Maximum nesting depth of included scripts.
 const READS_NESTED_MAX: usize = 16;
 
-/// Whether to go on after a part.
+/// Whether to continue after a statement or meta command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flow {
-    /// With the next one.
     Continue,
-    /// No more.
     Quit,
 }
 
-/// Runs parts and shows their results.
+/// Runs statements and meta commands, and prints their results.
 pub(crate) struct Runner<'a> {
     client: &'a Client,
     out: &'a mut (dyn Write + Send),
@@ -52,7 +50,7 @@ struct Statement {
 }
 
 impl<'a> Runner<'a> {
-    /// A runner of scripts.
+    /// A non-interactive runner.
     pub(crate) fn of_script(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self {
             client,
@@ -69,7 +67,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// A runner of what is typed.
+    /// An interactive runner, with a pager.
     pub(crate) fn of_prompt(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
@@ -81,7 +79,7 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Does one part.
+    /// Runs one statement or meta command.
     pub(crate) async fn run(&mut self, part: Part) -> Result<Flow, Error> {
         match part {
             Part::Statement { sql, vertical } => {
@@ -186,12 +184,12 @@ impl<'a> Runner<'a> {
         Ok(Flow::Continue)
     }
 
-    /// What only somebody who types wants to hear.
+    /// Prints `text` in interactive mode only.
     fn note(&mut self, text: &str) -> Result<(), Error> {
         if self.interactive { self.say(text) } else { Ok(()) }
     }
 
-    /// Every part of a text, up to the first error.
+    /// Runs `text`, stopping at the first error.
     async fn all(&mut self, text: &str) -> Result<Flow, Error> {
         for part in split::split(text).parts {
             if self.run(part).await? == Flow::Quit {
@@ -213,7 +211,7 @@ impl<'a> Runner<'a> {
         flow
     }
 
-    /// The statement before, until its caller drops this at Ctrl-C, or an error.
+    /// Repeats the previous statement until it fails or the caller drops this future on Ctrl-C.
     async fn watch(&mut self, interval: Duration) -> Result<(), Error> {
         let Some(last) = self.last.clone() else {
             return Err(Error::Refused("\\watch has no statement to repeat; run a statement first".into()));

@@ -2,14 +2,13 @@
 //!
 //! It recognizes only MySQL's quotes and comments, so that a `;` inside them does not end a statement.
 
-/// One thing to do.
+/// One unit of input: a statement or a meta command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// A statement, without what ended it.
+    /// A statement without its terminator.
     Statement {
-        /// The SQL.
         sql: String,
-        /// It ended with `\G`: its rows are shown one value a line.
+        /// Terminated by `\G`, which selects expanded display.
         vertical: bool,
     },
     /// A line that begins with `\` or `.`: not SQL.
@@ -23,18 +22,18 @@ pub(crate) enum Part {
     },
 }
 
-/// What a text is made of, and whether its last part has an end.
+/// The result of splitting input into parts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Split {
-    /// In order. What is only comments is left out.
+    /// In input order. Comment-only parts are omitted.
     pub parts: Vec<Part>,
-    /// The line, from 1, that each begins on.
+    /// The 1-based starting line of each part.
     pub lines: Vec<usize>,
     /// Whether the last statement was ended, and no quote or comment is open.
     pub complete: bool,
 }
 
-/// Where the scanner is.
+/// The scanner's lexical state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Within {
     Sql,
@@ -52,7 +51,7 @@ pub(crate) fn split(text: &str) -> Split {
     let mut parts = Vec::new();
     let mut starts = Vec::new();
     let mut within = Within::Sql;
-    // The statement so far begins here, and has anything but blanks and comments.
+    // The current statement's offset, and whether it has more than whitespace and comments so far.
     let (mut start, mut begun) = (0, false);
     let mut rest = text.char_indices().peekable();
     while let Some((at, c)) = rest.next() {
@@ -130,7 +129,7 @@ fn push(
     }
 }
 
-/// The lines of places in a text, which are in order.
+/// Converts ascending byte offsets to line numbers.
 fn lines_of(text: &str, starts: &[usize]) -> Vec<usize> {
     let (mut line, mut from) = (1, 0);
     let mut of = |start: &usize| {

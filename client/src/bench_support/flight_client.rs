@@ -16,7 +16,7 @@ fn failed(error: impl std::fmt::Display) -> Error {
     Error::Refused(error.to_string())
 }
 
-/// One client, which has one statement at a time. Clones share its connection.
+/// A Flight SQL client that runs one statement at a time. Clones share the connection.
 #[derive(Debug, Clone)]
 pub struct FlightClient {
     client: FlightSqlServiceClient<Channel>,
@@ -24,10 +24,10 @@ pub struct FlightClient {
 }
 
 impl FlightClient {
-    /// Connects to a replica, which answers as fresh as that.
+    /// Connects to a replica, with the given read consistency.
     ///
     /// # Errors
-    /// When it is not reached.
+    /// Fails if the replica is unreachable.
     pub async fn connect(endpoint: &str, consistency: Consistency) -> Result<Self, Error> {
         let refused = |why: &dyn std::fmt::Display| {
             Error::Refused(format!("cannot connect to {endpoint} over Flight SQL: {why}"))
@@ -39,11 +39,11 @@ impl FlightClient {
         Ok(Self { client, prepared: None })
     }
 
-    /// Asks, with a value for the one `?` if there is one, and reads what comes; returns how many rows it had. What has a value is prepared once: the
-    /// statement is the same each time.
+    /// Runs `sql`, reads the whole result and returns the row count. If `value` is given, it is bound to the single
+    /// `?`. That statement is prepared only once, so `sql` must not change between calls.
     ///
     /// # Errors
-    /// What the replica says.
+    /// Returns the replica's error.
     pub async fn ask(&mut self, sql: &str, value: Option<&str>) -> Result<usize, Error> {
         let info = match value {
             None => self.client.execute(sql.to_owned(), None).await.map_err(failed)?,

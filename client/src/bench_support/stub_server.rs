@@ -17,7 +17,7 @@ use unum_proto::wire::query_server::{Query, QueryServer};
 use unum_proto::wire::{LookUpReply, LookUpRequest, QueryFooter, QueryHeader, QueryReply, QueryRequest};
 use unum_sdk::Error;
 
-/// Serves `rows` to whoever asks, until it is dropped; or takes the calls and never answers, if there are none.
+/// Answers every query with `rows` until the future is dropped. With `None`, accepts calls but never responds.
 ///
 /// # Errors
 /// [`Error::Protocol`] when the rows do not encode or the listener fails.

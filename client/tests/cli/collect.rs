@@ -49,7 +49,7 @@ async fn command_lines_are_told_only_where_they_are_wanted() {
     assert!(told(HostTables::new(&program(), 300).with_command_lines()).await);
 }
 
-/// As where no process can be started: the node is there, and says what it does not know.
+/// If no helper process can start, the node is still published and reports the read errors.
 #[tokio::test]
 async fn a_host_that_nobody_can_read_is_a_row_without_zeros() {
     let mut tables = HostTables::new(&Program::at("/no/such/program"), 3);
@@ -80,7 +80,6 @@ async fn a_file_is_read_and_replaced_by_a_child() {
     assert!(file.read(None).await.unwrap_err().contains("the file cannot be read"));
 }
 
-/// A helper whose parent has gone ends by itself.
 #[cfg(unix)]
 #[tokio::test]
 async fn a_helper_ends_with_its_parent() {

@@ -29,7 +29,7 @@ fn read(case: &Case) -> Result<Rows, String> {
     let bytes = std::fs::read(&file).expect("it is there");
     let path = case.path.map(|path| path.parse().expect("a path"));
     let reading = Reading { path, nulls: vec!["NULL".into(), "<none>".into()], ..Reading::default() };
-    // By its content alone, as it would come through a pipe.
+    // Detect the format from the content alone, as for piped input.
     reading.table("t", None, &bytes).map_err(|e| format!("{}: {e}", case.file))
 }
 
@@ -136,7 +136,7 @@ fn every_output_is_a_table_in_one_step() {
                 &[(1, "spec", "{\"nodeName\":\"node-2\"}")],
             )
         },
-        // An object with one list of objects in it is that list.
+        // An object with a single array of objects yields that array's rows.
         case(
             "kubectl-get-pods.json",
             Format::Json,

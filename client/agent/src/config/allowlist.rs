@@ -7,7 +7,7 @@ use regex::Regex;
 use unum_proto::model::{ConfigOutcome, Invalid};
 use unum_sdk::config::ConfigRequest;
 
-/// Keys by their names, in which `*` stands for anything: `log.*,raftstore.store-pool-size`. All of them, unless some are named.
+/// An allowlist of keys with `*` wildcards, such as `log.*,raftstore.store-pool-size`. The default allows every key.
 #[derive(Debug, Clone, Default)]
 pub struct SettableKeys(Option<Regex>);
 
@@ -17,7 +17,7 @@ impl FromStr for SettableKeys {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let keys = text.split(',').map(str::trim).filter(|key| !key.is_empty());
         let patterns: Vec<String> = keys.map(|key| regex::escape(key).replace(r"\*", ".*")).collect();
-        // Without any nothing may be set.
+        // An empty list matches no key.
         let regex = if patterns.is_empty() { "[^\\s\\S]".to_owned() } else { format!("^(?:{})$", patterns.join("|")) };
         let regex = Regex::new(&regex);
         regex
@@ -37,7 +37,7 @@ impl SettableKeys {
         (!self.has(key)).then(|| ConfigOutcome::Rejected(why()))
     }
 
-    /// Sets those that may be set, and refuses the others; what came of each, in their order.
+    /// Passes the allowed requests to `set` and rejects the rest. Returns the outcomes in request order.
     pub async fn set<F: Future<Output = Vec<ConfigOutcome>>>(
         &self,
         requests: Vec<ConfigRequest>,

@@ -14,42 +14,42 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-/// Bytes of the standard error that are kept: the last ones.
+/// How much of the end of stderr is kept.
 const ERROR_BYTES_MAX: usize = 512;
 
-/// What a command wrote before it ended is in its pipes by then; this long is waited for the end of them, which does not come
-/// as long as something that it started holds them.
+/// How long to wait for EOF after a command exits. Its output is already in the pipes, but a background process may
+/// hold them open indefinitely.
 const PIPES_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long the end of what was killed is waited for.
+/// How long to wait for killed processes to exit.
 const END_PAUSE: Duration = Duration::from_secs(1);
 
-/// Between two looks at whether it has ended.
+/// Poll interval while waiting for that exit.
 const END_LOOK: Duration = Duration::from_millis(10);
 
-/// Runs commands, each once at a time. Clones know of each other's.
+/// Runs shell commands, at most one instance of each at a time. Clones share this limit.
 #[derive(Debug, Clone, Default)]
 pub struct Commands(Arc<Mutex<HashMap<String, Slot>>>);
 
-/// Whoever has it runs the command; what is in it was killed, and has not ended.
+/// Locked while the command runs. Holds a process group that was killed but has not exited.
 type Slot = Arc<Mutex<Option<(Group, SystemTime)>>>;
 
-/// A command that has ended.
+/// The result of a command that has exited.
 #[derive(Debug)]
 pub struct Ended {
-    /// How.
+    /// The exit status.
     pub status: ExitStatus,
-    /// The start of its standard output: one byte more than was asked for, if there was more.
+    /// The start of stdout. It exceeds the requested limit by one byte if it was truncated.
     pub output: Vec<u8>,
-    /// The end of its standard error, without blanks around.
+    /// The end of stderr, trimmed.
     pub error: String,
 }
 
 impl Ended {
-    /// Its output, if it ended well.
+    /// Returns stdout if the command succeeded.
     ///
     /// # Errors
-    /// How it ended instead, and what it said.
+    /// The message contains the exit status and stderr.
     pub fn output_of_success(self) -> Result<Vec<u8>, String> {
         match self.status.success() {
             true => Ok(self.output),
@@ -59,12 +59,12 @@ impl Ended {
 }
 
 impl Commands {
-    /// Runs `command` in a shell, with more variables in its environment and this on its standard input. One that runs already
-    /// is waited for.
+    /// Runs `command` in a shell with extra environment `variables` and `input` on stdin. Waits for any running
+    /// instance first.
     ///
     /// # Errors
-    /// When it does not start, was ended because it took too long, or did not end when it was killed before. The text has nothing
-    /// of the command, which may have a password in it.
+    /// Fails if the command cannot start, times out, or has a killed instance that has not exited. The message omits
+    /// the command, which may contain a password.
     pub async fn run(
         &self,
         command: &str,
@@ -105,7 +105,7 @@ fn started(command: &str, variables: &[(&str, &str)]) -> Result<Child, String> {
     shell.process_group(0).spawn().map_err(|e| format!("cannot start the command: {e}"))
 }
 
-/// What it came to; none if it did not end in time.
+/// Waits for the command's result. Returns `None` on timeout.
 async fn ended(
     group: &mut Group,
     input: Vec<u8>,
@@ -116,7 +116,7 @@ async fn ended(
     let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
         return Err("cannot open pipes to the command".to_owned());
     };
-    // A command that does not read is no failure.
+    // The command need not read its input.
     let written = tokio::spawn(async move {
         let _ = stdin.write_all(&input).await;
     });
@@ -130,7 +130,7 @@ async fn ended(
                 let _ = tokio::time::timeout(PIPES_PAUSE, &mut read).await;
                 status
             }
-            // Its pipes are at their end, which is before its own.
+            // The command closed its pipes before exiting.
             () = &mut read => group.child.wait().await,
         }
     };
@@ -147,11 +147,11 @@ async fn ended(
     }
 }
 
-/// A child and all that it starts. Dropped before the child's end, they are killed.
+/// A child's process group. Dropping it while the child runs kills the whole group.
 #[derive(Debug)]
 struct Group {
     child: Child,
-    /// The number that they have together; whoever has it is one of them, until none is left.
+    /// The process group ID, which is not reused while any member exists.
     id: Option<Pid>,
 }
 
@@ -161,7 +161,7 @@ impl Group {
         Self { child, id }
     }
 
-    /// Ends them; says whether all have ended within this time.
+    /// Kills the group and returns whether all members exited within `time`.
     async fn end_within(&mut self, time: Duration) -> bool {
         let deadline = Instant::now() + time;
         while !self.has_ended() {
@@ -173,7 +173,7 @@ impl Group {
         true
     }
 
-    /// Ends them; says whether all have ended.
+    /// Kills the group and returns whether all members have exited.
     fn has_ended(&mut self) -> bool {
         self.kill();
         let has_child_ended = matches!(self.child.try_wait(), Ok(Some(_)));
@@ -182,7 +182,7 @@ impl Group {
 
     fn kill(&self) {
         if let Some(id) = self.id {
-            // An error is a group that has ended.
+            // An error means that the group no longer exists.
             let _ = kill_process_group(id, Signal::KILL);
         }
     }
@@ -190,19 +190,19 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Of one that has ended, what it left running on purpose goes on.
+        // If the command has exited, leave its background processes running.
         if self.child.id().is_some() {
             self.kill();
         }
     }
 }
 
-/// Whether a group has a process that has not ended: one that nobody waited for has.
+/// Whether the group has any process other than zombies.
 #[cfg(target_os = "linux")]
 fn is_alive(group: Pid) -> bool {
     let group = group.as_raw_nonzero().to_string();
     let is_of_it = |stat: String| {
-        // Behind the name, which may have anything in it: state, parent, group.
+        // The name may contain any character. After it come the state, the parent and the group.
         let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         let state = fields.next();
         fields.nth(1) == Some(group.as_str()) && state != Some("Z")
@@ -216,7 +216,7 @@ fn is_alive(_group: Pid) -> bool {
     true
 }
 
-/// The first bytes; the rest is read, so that nobody is ended by a pipe that is full or closed, and not kept.
+/// Keeps the first `most` bytes. Drains the rest, so that the writer neither blocks nor gets SIGPIPE.
 async fn first(mut from: impl AsyncRead + Unpin, most: usize, kept: &mut Vec<u8>) {
     let mut part = [0; 4096];
     loop {
@@ -227,7 +227,7 @@ async fn first(mut from: impl AsyncRead + Unpin, most: usize, kept: &mut Vec<u8>
     }
 }
 
-/// The last bytes.
+/// Reads to EOF, keeping the last `most` bytes.
 async fn last(mut from: impl AsyncRead + Unpin, most: usize, kept: &mut Vec<u8>) {
     let mut part = [0; 4096];
     loop {
@@ -254,14 +254,14 @@ mod tests {
     async fn what_a_command_says_is_kept_within_bounds() {
         let ran = ended("read a; echo \"$a $UNUM_TEST\"; echo no >&2; exit 3", LONG).await.unwrap();
         assert_eq!((ran.status.code(), ran.output.as_slice(), ran.error.as_str()), (Some(3), &b"in x y\n"[..], "no"));
-        // Of one that prints much the beginning is kept, and of one that says much the end.
+        // Truncation keeps the start of stdout and the end of stderr.
         let ran = ended("yes | head -c 1000000", LONG).await.unwrap();
         assert_eq!((ran.status.code(), ran.output.len()), (Some(0), 1001));
         let ran = ended("i=0; while [ $i -lt 2000 ]; do echo $i >&2; i=$((i+1)); done", LONG).await.unwrap();
         assert!(ran.error.ends_with("1999") && ran.error.len() <= ERROR_BYTES_MAX, "{}", ran.error);
     }
 
-    /// As `systemctl reload` or a daemon that a hook starts.
+    /// For example, a hook that runs `systemctl reload` or starts a daemon.
     #[tokio::test]
     async fn its_own_end_counts_and_not_that_of_what_holds_its_output() {
         let began = Instant::now();

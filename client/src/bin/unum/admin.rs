@@ -117,7 +117,7 @@ pub(crate) async fn init(connection: Connection) -> Result<(), Error> {
 
 pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
     let client = connection.builder()?.build()?;
-    // Each says what it knows of all.
+    // Each replica reports the whole cluster's alarms, so deduplicate them.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
     let (mut clusters, mut has_leader) = (BTreeSet::new(), false);
     for (addr, status) in client.statuses().await {
@@ -178,7 +178,7 @@ async fn change(connection: Connection, change: Change) -> Result<(), Error> {
     print(&connection.open().await?.with_user(user()).change(change).await?)
 }
 
-/// Who asks, as far as the system says.
+/// The operating system user, from `$USER`.
 pub(crate) fn user() -> String {
     std::env::var("USER").unwrap_or_default()
 }

@@ -20,7 +20,7 @@ use unum_sdk::{Error, Newcomer, NodeKey, keep_renewed};
 use crate::connection::{Connection, Named};
 use crate::identity::Identity;
 
-/// Between two tries to enroll.
+/// Delay between enrollment attempts.
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
@@ -66,7 +66,7 @@ fn parse_processes(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(within).ok_or_else(|| format!("invalid process count {text:?}; use 0 to {PROCESSES_MAX}"))
 }
 
-/// Has certificates made by a token for an agent that has none, or none that count any more. It waits until a replica answers.
+/// Uses `token` to obtain certificates if the agent has no valid ones. Retries until a replica responds.
 async fn enroll(token: &EnrolmentToken, connection: &Connection, node: NodeKey) -> Result<(), Error> {
     let why = "--enroll needs a directory to store the certificates in; pass --certs DIR";
     let dir = connection.certs.clone().ok_or_else(|| Error::Refused(why.into()))?;
@@ -101,7 +101,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     let mut hangups = signal::hangups();
     state_answers(program, args.identity.state_dir()).await?;
     if let Some(token) = &args.enroll {
-        // Whatever is wrong with it does not repeat it.
+        // Parse errors do not include the token, which is a secret.
         enroll(&token.parse()?, &connection, args.identity.node()?).await?;
     }
     let client = connection.lasting()?;

@@ -77,7 +77,7 @@ async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) 
         }
         return write(&client, stale, history, BufWriter::new(out)).await.map(drop);
     }
-    // Under its name there is a whole one, or the one from before.
+    // Write to a temporary file, so that `path` never holds a partial backup.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let file = tempfile::NamedTempFile::new_in(directory).map_err(failed(path))?;
     let (header, written) = write(&client, stale, history, BufWriter::new(file)).await?;

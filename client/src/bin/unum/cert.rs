@@ -81,10 +81,10 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
     let done = match command {
         CertCommand::Revoke { who, force, connection } => {
             let force = if force { " FORCE" } else { "" };
-            // Its text has no quotes.
+            // `who` cannot contain quotes, so it needs no escaping.
             let result = connection.open().await?.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
             result.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-            // Certificates say when they were made in whole seconds: one that is made from here on is a later one.
+            // Issue times have one-second resolution. Wait so that any new certificate postdates the revocation.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             Ok(format!(
                 "revoked the certificates of {who}; to issue a new one, run `unum cert issue {who} --out DIR --authority DIR`"
@@ -99,7 +99,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
     print(&done.map_err(Error::Refused)?)
 }
 
-/// Makes the authority of a new cluster.
+/// Creates the CA for a new cluster.
 pub(crate) fn init(dir: &Path) -> Result<String, String> {
     authority::create(dir, AuthorityId::from(rand::random::<u64>()))
 }

@@ -12,23 +12,23 @@ use unum_host::user_path;
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
 use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error};
 
-/// What is asked where nothing is said.
+/// The default endpoint.
 const ENDPOINT: &str = "127.0.0.1:7400";
-/// The profile that is taken where none is named, if it is there.
+/// The profile used when none is specified, if it exists.
 pub(crate) const DEFAULT_PROFILE: &str = "default";
-/// What a profile says, beside its certificates.
+/// A profile's settings file, stored next to its certificates.
 pub(crate) const PROFILE_FILE: &str = "profile.toml";
 
-/// Which replicas to ask, and as whom.
+/// The endpoints and credentials to connect with.
 #[derive(Debug, Clone)]
 pub(crate) struct Connection {
-    /// Replicas, any of them.
+    /// Any subset of the cluster's replicas.
     pub endpoints: Vec<String>,
     /// How long one statement or push may take, failovers included.
     pub timeout: Duration,
     /// The directory of the caller's certificates.
     pub certs: Option<PathBuf>,
-    /// Who logs in by a password.
+    /// The user name for password authentication.
     pub user: Option<String>,
     /// The only cluster to use.
     pub cluster_id: Option<ClusterId>,
@@ -65,18 +65,17 @@ struct WithProfile {
     profile: Option<String>,
 }
 
-/// One cluster, as its user comes to it. His certificates lie beside it.
+/// Saved connection settings for one cluster. The user's certificates are in the same directory.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Profile {
-    /// Its replicas.
     pub endpoints: Vec<String>,
-    /// Who logs in by a password, if he has no certificate.
+    /// The user name for password authentication, used if there is no client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
 }
 
-/// Where a profile is.
+/// Validates a profile name and returns its directory.
 pub(crate) fn profile_directory(name: &str) -> Result<PathBuf, String> {
     if Path::new(name).file_name() != Some(OsStr::new(name)) {
         return Err(format!("invalid profile name {name:?}; use letters and digits"));
@@ -99,7 +98,7 @@ impl Profile {
 impl WithProfile {
     fn read(self) -> Result<Connection, String> {
         let dir = match self.profile.as_deref() {
-            // `UNUM_PROFILE=` is none.
+            // An empty `UNUM_PROFILE` disables profiles.
             Some("") => None,
             Some(name) => Some(profile_directory(name)?),
             None if !self.named.endpoints.is_empty() => None,
@@ -108,7 +107,7 @@ impl WithProfile {
         let Some(dir) = dir else { return Ok(self.named.into()) };
         let profile = Profile::read(&dir)?;
         let Named { endpoints, timeout, certs, user, cluster_id } = self.named;
-        // Whoever names his certificate comes as its owner.
+        // An explicit client certificate overrides the profile's user.
         let has_own = |certs: &PathBuf| certs.join(CERTIFICATE_FILE).exists();
         let user = user.or_else(|| profile.user.filter(|_| !certs.as_ref().is_some_and(has_own)));
         let certs = certs.or_else(|| dir.join(REPLICAS_AUTHORITY_FILE).exists().then_some(dir));
@@ -129,7 +128,7 @@ impl From<Named> for Connection {
 impl FromArgMatches for Connection {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut named = WithProfile::from_arg_matches(matches)?;
-        // Who names a profile means it, whatever the environment says of another cluster.
+        // An explicit `--profile` overrides environment variables, which may refer to another cluster.
         if matches.value_source("profile") == Some(ValueSource::CommandLine) {
             let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
             let Named { endpoints, certs, user, .. } = &mut named.named;
@@ -157,7 +156,7 @@ impl Args for Connection {
 }
 
 impl Connection {
-    /// A client in the making: every command's begins here.
+    /// A client builder with these settings. Checks the certificates' validity period first.
     pub(crate) fn builder(&self) -> Result<ClientBuilder, Error> {
         let certificates = self.certificates()?;
         let valid = certificates.iter().try_for_each(Certificates::check_validity);
@@ -200,13 +199,13 @@ impl Connection {
         })
     }
 
-    /// What the caller shows: nothing of his own, if he has a password.
+    /// Loads the TLS files. With password authentication, loads only the trusted CA.
     pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
         let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)
     }
 
-    /// A client of which one replica is reachable now.
+    /// Connects, and fails unless a replica is reachable.
     pub(crate) async fn open(&self) -> Result<Client, Error> {
         self.builder()?.connect().await
     }
@@ -230,7 +229,7 @@ async fn follow_members(client: Client) {
     }
 }
 
-/// A user's password: from the environment, which others do not see, or typed.
+/// Reads the password from `UNUM_PASSWORD` or a prompt. Unlike arguments, neither is visible to other users.
 fn password_of(user: &str) -> Result<String, Error> {
     if let Ok(password) = std::env::var("UNUM_PASSWORD") {
         return Ok(password);

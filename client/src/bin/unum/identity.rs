@@ -43,17 +43,16 @@ fn parse_label(text: &str) -> Result<(String, String), String> {
 }
 
 impl Identity {
-    /// Whether no address is named.
+    /// Whether the IP address must be detected because `--ip` is absent.
     pub(crate) fn finds_ip(&self) -> bool {
         self.ip.is_none()
     }
 
-    /// Where the ids of publishers are kept, if somebody says so.
+    /// The directory that stores publisher IDs, if specified.
     pub(crate) fn state_dir(&self) -> Option<&Path> {
         self.state_dir.as_deref()
     }
 
-    /// The node.
     pub(crate) fn node(&self) -> Result<NodeKey, Error> {
         let (Some(node_type), Some(id)) = (&self.node_type, &self.id) else {
             let why = "--node-type and --id are required\n\nFor more information, try '--help'.\n";
@@ -62,7 +61,7 @@ impl Identity {
         Ok(NodeKey::parse(node_type, id)?)
     }
 
-    /// The publisher of the node, under the found address if none is named.
+    /// Creates the node's publisher. `found` is the address to use without `--ip`.
     pub(crate) fn publisher(
         self,
         client: &Client,
@@ -75,8 +74,8 @@ impl Identity {
         Ok(if take_over { publisher.taking_over() } else { publisher })
     }
 
-    /// The node as it is published, under the found address if none is named. A label that is named twice has its last
-    /// value.
+    /// Builds the node description. `found` is the address to use without `--ip`. For a repeated label, the last value
+    /// wins.
     fn describe(self, found: IpAddr, ttl: Duration) -> Result<NodeDescription, Error> {
         let mut node = NodeDescription::new(self.node()?);
         node.ip = self.ip.unwrap_or_else(|| found.to_string());

@@ -38,7 +38,7 @@ use unum_sdk::Error;
 
 use self::connection::Connection;
 
-/// Many small and short-lived values on several threads: the system's allocator takes a third of a small query for them.
+/// With the system allocator, small short-lived allocations across threads take a third of a small query's time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -113,15 +113,15 @@ enum Command {
     },
 }
 
-/// What hangs when the process ends is left behind after this time: a hook that is being ended, an address that is looked up.
+/// How long shutdown waits for blocked work, such as killing a hook or resolving a host name.
 const END_LIMIT: Duration = Duration::from_millis(200);
 
-/// How long the process waits at its end for whoever reads what it says.
+/// How long shutdown waits for the log to be flushed.
 const LOG_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn main() -> ExitCode {
     let program = unum_host::this_program();
-    // Half of the cores: a task that wakes another one on a second thread costs more than most tasks here do.
+    // Use half the cores, because a cross-thread wakeup costs more than most of these tasks.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
         Ok(runtime) => {
@@ -136,7 +136,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Lines of the log. Each comes as one.
+/// Escapes terminal control characters in the log. Each write is one log line.
 struct EscapedLines(std::io::Stderr);
 
 impl Write for EscapedLines {
@@ -157,7 +157,7 @@ async fn start(program: Program) -> ExitCode {
     let command = Cli::parse().command;
     let filter = std::env::var(EnvFilter::DEFAULT_ENV).ok().map(|filter| unum_host::log_filter::expand(&filter));
     let filter = filter.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new("info"));
-    // An agent goes on whoever reads its log. Of everything else the log is a part of what is read.
+    // An agent must not block on its log. For other commands, the log is part of the output and must not be dropped.
     let log = match command {
         Command::Agent(_) => match LogLines::to(EscapedLines(std::io::stderr())) {
             Ok(log) => {
@@ -175,7 +175,7 @@ async fn start(program: Program) -> ExitCode {
         Some(log) => BoxMakeWriter::new(log.clone()),
         None => BoxMakeWriter::new(|| EscapedLines(std::io::stderr())),
     };
-    // What others said may stand in any field.
+    // Any field may contain untrusted text.
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(writer).init();
     #[cfg(unix)]
     if matches!(command, Command::Agent(_)) && pid1::is_first() {
@@ -214,7 +214,7 @@ async fn start(program: Program) -> ExitCode {
             let line = format!("error: {}", terminal::told(&error.to_string()));
             match log {
                 Some(log) => log.last_line(&line, LOG_TIMEOUT),
-                // There is nowhere to say that stderr is gone.
+                // A failed write to stderr cannot be reported.
                 None => drop(writeln!(std::io::stderr(), "{line}")),
             }
             ExitCode::from(error.exit_code())
@@ -222,7 +222,7 @@ async fn start(program: Program) -> ExitCode {
     }
 }
 
-/// Prints a line, in which there may be what others said.
+/// Prints a line that may contain untrusted text.
 fn print(line: &str) -> Result<(), Error> {
     writeln!(std::io::stdout(), "{}", terminal::told(line))
         .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))

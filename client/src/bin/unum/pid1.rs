@@ -10,17 +10,17 @@ use std::process::{Command, ExitCode};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, wait};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// What the process ends with when a signal ended the agent: this and the signal's number, as shells say it.
+/// As in shells, the exit code after a fatal signal is this plus the signal number.
 const SIGNALED: i32 = 128;
 
-/// Whether this process is the first one.
+/// Whether this process is PID 1.
 pub(crate) fn is_first() -> bool {
     std::process::id() == 1
 }
 
-/// Runs the agent as a child, to its end.
+/// Runs the agent as a child process until it exits.
 pub(crate) async fn run() -> std::io::Result<ExitCode> {
-    // Before the child starts: it may end at once.
+    // Install the handlers first, because the child may exit immediately.
     let mut ended = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -31,7 +31,7 @@ pub(crate) async fn run() -> std::io::Result<ExitCode> {
     let child = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
     let pass = |signal| {
         if let Some(child) = child {
-            // It may have ended a moment ago, which is told next.
+            // The child may have just exited. SIGCHLD will report that.
             let _ = kill_process(child, signal);
         }
     };
@@ -48,7 +48,7 @@ pub(crate) async fn run() -> std::io::Result<ExitCode> {
     }
 }
 
-/// Waits for all that have ended; the code of the agent, if it is among them.
+/// Reaps exited children. Returns the agent's exit code if it is among them.
 fn reap(agent: Option<Pid>) -> Option<ExitCode> {
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -57,7 +57,7 @@ fn reap(agent: Option<Pid>) -> Option<ExitCode> {
                 return Some(ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)));
             }
             Ok(Some(_)) => {}
-            // Nobody has ended, or nobody is left.
+            // No child has exited, or none remain.
             Ok(None) | Err(_) => return None,
         }
     }

@@ -80,10 +80,10 @@ pub(crate) struct PushArgs {
 /// Rows that --dry-run prints.
 const PREVIEW_ROWS: usize = 10;
 
-/// Between two looks at the file.
+/// How often the file is checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Pushes of an unchanged file come this often in a TTL, so that one may fail.
+/// An unchanged file is pushed this many times per TTL, so that one push may fail.
 const HEARTBEATS_PER_TTL: u32 = 3;
 
 /// The longest time between two pushes, also after a failed one.
@@ -141,8 +141,8 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     ended
 }
 
-/// Pushes the rows, and again at every change and every heartbeat. Only the end of standard output ends it: a file that
-/// is being written, or a cluster that does not answer, may be well again at the next look.
+/// Pushes the rows, then again on every change and heartbeat. Stops only when stdout is closed, because file and
+/// cluster errors may be transient.
 async fn keep_pushing(
     input: &mut Input,
     client: &Client,
@@ -150,13 +150,13 @@ async fn keep_pushing(
     publisher: &mut Publisher,
     heartbeat: Duration,
 ) -> Result<(), Error> {
-    // What is to be told once it is pushed; a heartbeat is not.
+    // Whether to print the next push. Heartbeats are silent.
     let mut news = true;
     let mut due = Instant::now();
     let mut told: Option<String> = None;
     loop {
         if due <= Instant::now() {
-            // A push that may have been applied is asked for again first: rows of a log must not be added twice.
+            // First resolve a push with an unknown outcome, so that rows are not appended twice.
             let pushed = match publisher.settle().await {
                 Ok(Some(ack)) => Ok(ack),
                 Ok(None) => publisher.push_whole(rows.clone()).await,
@@ -178,13 +178,13 @@ async fn keep_pushing(
         }
         tokio::time::sleep(WATCH_INTERVAL).await;
         if news && input.log().is_some() {
-            // The file keeps what comes meanwhile.
+            // New rows stay in the file until they can be pushed.
             continue;
         }
         match input.load(client).await {
             Ok(Some(changed)) => (rows, news, due) = (changed, true, Instant::now()),
             Ok(None) => told = None,
-            // The same fault is told once.
+            // Log a repeated error only once.
             Err(error) => {
                 let why = error.to_string();
                 if told.as_ref() != Some(&why) {

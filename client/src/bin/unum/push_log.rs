@@ -19,7 +19,7 @@ pub(crate) struct LogArgs {
     keep: Vec<Keep>,
 }
 
-/// One bound of a log.
+/// One retention limit of an append-only table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Keep {
     Rows(u64),
@@ -42,11 +42,11 @@ impl FromStr for Keep {
     }
 }
 
-/// A table that rows are added to.
+/// The push state of an append-only table.
 #[derive(Debug)]
 pub(crate) struct Log {
     kept: Kept,
-    /// The file as its rows were last added: how long it was, the hash of that, and how many rows it had.
+    /// The file's length, hash and row count at the last append.
     known: Option<(usize, u64, usize)>,
 }
 
@@ -65,7 +65,7 @@ impl LogArgs {
 }
 
 impl Log {
-    /// Of the rows that a text has, those that are new: behind the ones of last time, if the text goes on from there.
+    /// Returns only the new rows if `text` extends the previous contents, and all rows otherwise.
     pub(crate) fn news(&mut self, text: &[u8], mut rows: TableSnapshot) -> TableSnapshot {
         let (length, count) = (text.len(), rows.rows.len());
         let known = self.known.filter(|(bytes, hash, _)| text.get(..*bytes).is_some_and(|text| hash_of(text) == *hash));
@@ -81,7 +81,7 @@ impl Log {
         self.known.map_or((0, 0), |(bytes, _, rows)| (rows as u64, bytes as u64))
     }
 
-    /// No more rows: the node stays up, and what is too old goes.
+    /// An empty append, which keeps the node alive and expires old rows.
     pub(crate) fn nothing(&self, rows: &TableSnapshot) -> TableSnapshot {
         TableSnapshot::new(rows.schema.clone(), Vec::new(), rows.collected_at_us).added(self.kept)
     }

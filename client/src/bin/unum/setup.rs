@@ -16,15 +16,15 @@ use unum_sdk::{Address, Error};
 use crate::connection::{DEFAULT_PROFILE, PROFILE_FILE, Profile, profile_directory};
 use crate::{cert, print};
 
-/// Where a replica's folder lies on its host, and what it keeps.
+/// The configuration and data directories on a replica's host.
 const FOLDER: &str = "/etc/unum";
 const DATA_DIR: &str = "/var/lib/unum";
 
-/// Where clients are served if nothing is said. HTTP and the other replicas have the next two, clients of MySQL the sixth.
+/// The default gRPC port. HTTP, peer traffic and MySQL use offsets 1, 2 and 6.
 const PORT: u16 = 7400;
 const PORTS: [u16; 4] = [0, 1, 2, 6];
 
-/// Where the keys are that sign, in what is made.
+/// The subdirectory of the output that holds the CA keys.
 const AUTHORITY: &str = "authority";
 
 const WAN_PRESET: &str =
@@ -62,7 +62,7 @@ fn replica(text: &str) -> Result<Address, String> {
     address.map_err(|e| e.to_string())
 }
 
-/// Where a replica is reached, and where it listens.
+/// A replica's host and base port.
 struct Place {
     host: String,
     port: u16,
@@ -82,7 +82,7 @@ impl Place {
         format!("{}:{}", self.host, self.port + offset)
     }
 
-    /// A name says nothing of the host's addresses: all of them, then.
+    /// Listens on all interfaces if the host is a name, because its addresses are unknown.
     fn listens_at(&self, offset: u16) -> String {
         let any = || SocketAddr::from((Ipv4Addr::UNSPECIFIED, self.port + offset));
         self.reached_at(offset).parse().unwrap_or_else(|_| any()).to_string()
@@ -93,7 +93,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
     make(args).map_err(Error::Refused)?.iter().try_for_each(|line| print(line))
 }
 
-/// Makes all of it, or nothing, and says what is to be done with it.
+/// Creates all files, or none on failure. Returns the instructions to print.
 fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     let places: Vec<Place> = args.replicas.iter().map(Place::of).collect::<Result<_, _>>()?;
     go_together(&places)?;
@@ -108,7 +108,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     }
     let made = folders(args, &places).and_then(|told| of_root(args, &profile, &places).map(|()| told));
     let mut told = made.inspect_err(|_| {
-        // It was not there before. What cannot be removed is named when somebody tries again.
+        // Neither directory existed before. If removal fails, the next attempt reports the leftover.
         let _ = (fs::remove_dir_all(&args.out), fs::remove_dir_all(&profile));
     })?;
     let named = if args.profile == DEFAULT_PROFILE { String::new() } else { format!(" --profile {}", args.profile) };
@@ -119,7 +119,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     Ok(told)
 }
 
-/// Whether all of them can run, and be one group.
+/// Checks that the replicas can form one cluster without conflicts.
 fn go_together(places: &[Place]) -> Result<(), String> {
     if places.len() > MEMBERS_MAX {
         return Err(format!(
@@ -141,7 +141,7 @@ fn go_together(places: &[Place]) -> Result<(), String> {
     Ok(())
 }
 
-/// The authority, and the folders of the replicas.
+/// Creates the CA and each replica's directory.
 fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
     let members: Vec<String> = (1..).zip(places).map(|(id, place)| format!("{id}={}", place.reached_at(2))).collect();
     let authority = args.out.join(AUTHORITY);
@@ -178,7 +178,7 @@ fn agent_files(dir: &Path, places: &[Place]) -> Result<String, String> {
     ))
 }
 
-/// The profile of whoever may do everything.
+/// Creates the profile for `user/root`.
 fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String> {
     let profile = Profile { endpoints: places.iter().map(|place| place.reached_at(0)).collect(), user: None };
     let text = toml::to_string(&profile).map_err(|e| e.to_string())?;
@@ -188,7 +188,7 @@ fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String>
     cert::issue(root, dir, Vec::new(), &args.out.join(AUTHORITY), args.days).map(drop)
 }
 
-/// The file of a replica.
+/// Renders a replica's settings file.
 fn settings(id: u64, place: &Place, members: &str) -> String {
     let mut replica = Table::new();
     replica.decor_mut().set_prefix(

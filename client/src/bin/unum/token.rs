@@ -34,7 +34,7 @@ pub(crate) enum TokenCommand {
     },
 }
 
-/// `tikv` or `tikv/*`, which say the same; `*` or `*/*`.
+/// Parses a node type or `*`. A trailing `/*` is optional.
 fn of_type(text: &str) -> Result<Newcomers, Invalid> {
     match text.strip_suffix("/*").unwrap_or(text) {
         "*" => Ok(Newcomers::Nodes),

@@ -8,7 +8,7 @@ use unum_proto::model::ConfigType;
 
 use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_number, lines, part};
 
-/// Whose words they are.
+/// The tokenization rules to follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// `sdssplitargs` of Redis.
@@ -17,7 +17,7 @@ pub(super) enum Kind {
     Ssh,
 }
 
-/// Settings of Redis that take several words: what has blanks in it is several, and not one in quotes.
+/// Redis settings with several arguments. A value with spaces is written as separate words, not quoted.
 const SEVERAL: [&str; 14] = [
     "bind",
     "bind-source-addr",
@@ -35,7 +35,7 @@ const SEVERAL: [&str; 14] = [
     "user",
 ];
 
-/// Settings of OpenSSH that take one word, which may have blanks in quotes.
+/// OpenSSH settings with one argument, which is quoted if it contains spaces.
 const SINGLE: [&str; 10] = [
     "authorizedprincipalsfile",
     "banner",
@@ -63,7 +63,7 @@ struct Word {
 
 pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
     let mut found = Repeated::default();
-    // Of OpenSSH: what comes behind a Match holds for whom it names.
+    // In OpenSSH, a `Match` line scopes the settings that follow it.
     let mut section = String::new();
     let mut sections: Vec<String> = Vec::new();
     let mut names: HashMap<String, String> = HashMap::new();
@@ -114,7 +114,7 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             [one] if takes_one => (range, one.text.clone(), Style::Plain),
             _ => (range, raw.to_owned(), Style::Words),
         };
-        // The first spelling stands for all: their case does not count.
+        // Names are case-insensitive. Use the first spelling for all occurrences.
         let key = joined(&section, &if kind == Kind::Redis { lower } else { name.text.clone() });
         let key = names.entry(key.to_lowercase()).or_insert(key).clone();
         found.add(key, Scalar::new(value, ConfigType::Text, at + range.start..at + range.end, style));
@@ -122,7 +122,7 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
     Ok(found.numbered())
 }
 
-/// A setting that is commented out: `#Port 22`, and no sentence.
+/// Recognizes a commented-out setting such as `#Port 22`, as opposed to prose.
 fn template(comment: &str) -> Option<(&str, &str)> {
     let (name, value) = comment.split_once([' ', '\t'])?;
     let is_name = name.starts_with(|c: char| c.is_ascii_uppercase()) && name.chars().all(|c| c.is_ascii_alphanumeric());
@@ -157,7 +157,7 @@ fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
                 (None, '"' | '\'') => (quote, is_quoted) = (Some(c), true),
                 (Some(open), c) if open == c => {
                     quote = None;
-                    // Redis wants a blank behind it.
+                    // Redis requires whitespace after a closing quote.
                     if kind == Kind::Redis && rest.peek().is_some_and(|(_, next)| !next.is_ascii_whitespace()) {
                         return None;
                     }
@@ -173,7 +173,7 @@ fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
     }
 }
 
-/// What a backslash and what follows it are.
+/// Decodes a backslash escape and appends it to `text`.
 fn escaped(
     text: &mut String,
     rest: &mut std::iter::Peekable<std::str::CharIndices<'_>>,

@@ -5,10 +5,10 @@
 
 use super::Format;
 
-/// The mark that some editors begin a file with.
+/// The UTF-8 byte order mark (BOM).
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// A text, and how its file has it.
+/// Decoded text with its file's encoding and line endings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Encoded {
     pub(super) text: String,
@@ -57,14 +57,14 @@ impl Encoded {
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok((text.to_owned(), encoding)),
             Err(_) if encoding == Encoding::Utf8 => {
-                // Each byte is the character of its number.
+                // Latin-1 bytes map directly to code points.
                 Ok((bytes.iter().map(|byte| char::from(*byte)).collect(), Encoding::Latin1))
             }
             Err(error) => Err(format!("file is not valid UTF-8: {error}")),
         }
     }
 
-    /// The bytes of another text of the same file.
+    /// Encodes `text` in the same way as the original file.
     pub(super) fn bytes_of(&self, text: &str) -> Result<Vec<u8>, String> {
         let text = if self.has_cr_line_ends { text.replace('\n', "\r") } else { text.to_owned() };
         match self.encoding {

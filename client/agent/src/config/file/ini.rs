@@ -8,7 +8,7 @@ use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_num
 pub(super) fn parse(text: &str) -> Result<Scalars, String> {
     let mut found = Repeated::default();
     let mut section = String::new();
-    // The setting before, and how far in it stands.
+    // The previous key and its indentation.
     let mut before: Option<(String, usize)> = None;
     let end = line_end(text);
     for (at, line) in lines(text) {
@@ -33,7 +33,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             name.split_whitespace().collect::<Vec<_>>().join("_").clone_into(&mut section);
             continue;
         }
-        // Python takes a line that is further in than the setting before it for a part of that.
+        // Python treats a line indented further than the previous setting as a continuation.
         let indent = line.len() - line.trim_start().len();
         if let Some((key, _)) = before.as_ref().filter(|(_, of_key)| indent > *of_key) {
             found.read_only(key, content);
@@ -49,7 +49,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         let rest = line[equals + 1..].trim_start();
         let begin = at + line.len() - rest.len();
         let (raw, value, mut style) = value_of(rest.trim_end());
-        // What is behind it is a comment to some, and a part of the value to others.
+        // INI parsers disagree on whether the trailing text is a comment or part of the value.
         if raw.len() < rest.trim_end().len() {
             style = Style::ReadOnly;
         }
@@ -70,7 +70,7 @@ fn is_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
-/// The part of a line that is the value, what it is, and how it stands there.
+/// Returns the value's raw text, its decoded text and its quoting style.
 fn value_of(rest: &str) -> (&str, String, Style) {
     let quote = rest.chars().next().filter(|c| matches!(c, '"' | '\'' | '`'));
     if let Some(quote) = quote {
@@ -88,19 +88,19 @@ fn value_of(rest: &str) -> (&str, String, Style) {
         }
     }
     let raw = rest[..comment_at(rest)].trim_end();
-    // What some take for quotes or a comment is not written over.
+    // Do not edit values with characters that some parsers treat as quotes or comments.
     let style = if raw.contains(['"', '\'', '`', ';', '#', '\\']) { Style::ReadOnly } else { Style::Plain };
     (raw, raw.to_owned(), style)
 }
 
-/// Where a comment begins behind a value: only after a blank, so that `a#b` is a value.
+/// The offset of a trailing comment. It must follow whitespace, so `a#b` is a value.
 fn comment_at(value: &str) -> usize {
     let begins = |(at, c): &(usize, char)| "#;".contains(*c) && (*at == 0 || value[..*at].ends_with([' ', '\t']));
     value.char_indices().find(begins).map_or(value.len(), |(at, _)| at)
 }
 
 pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, String> {
-    // What some put another value in the place of, or read as a word of theirs.
+    // Some parsers treat these characters as interpolation or operators.
     let is_word = |c: &char| "%$!(){}&|^~".contains(*c);
     if let Some(odd) = value.chars().find(is_word).filter(|_| !before.contains(|c: char| is_word(&c))) {
         return Err(format!(

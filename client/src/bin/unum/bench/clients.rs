@@ -10,7 +10,7 @@ pub(super) const CLIENTS_PER_CONNECTION: usize = 8;
 /// Publishers that share a connection: each has a stream of its own on it.
 pub(super) const PUBLISHERS_PER_CONNECTION: usize = 256;
 
-/// Makes connections to the replicas that are loaded.
+/// Creates connections to the replicas under test.
 pub(super) struct Clients<'a> {
     pub(super) endpoints: &'a [String],
     pub(super) timeout: Duration,
@@ -20,7 +20,7 @@ pub(super) struct Clients<'a> {
 }
 
 impl Clients<'_> {
-    /// The connection of so many-th client or publisher, in turn over the endpoints.
+    /// Creates connection `number`, assigning endpoints round-robin.
     pub(super) fn connect(&self, number: usize) -> Result<Client, Error> {
         let mut endpoints = self.endpoints.to_vec();
         let turn = number % endpoints.len();
@@ -33,7 +33,7 @@ impl Clients<'_> {
     pub(super) fn shared(&self, count: usize, per_connection: usize) -> Result<Vec<Client>, Error> {
         let connections =
             (0..count.div_ceil(per_connection)).map(|number| self.connect(number)).collect::<Result<Vec<_>, _>>()?;
-        // A session of its own each: clones would share the newest revision that any of them saw.
+        // Clients on the same connection are clones of one `Client`.
         Ok((0..count).map(|number| connections[number / per_connection].clone()).collect())
     }
 }

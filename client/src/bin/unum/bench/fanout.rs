@@ -16,14 +16,14 @@ use unum_sdk::{Client, Error, TableSnapshot, Value};
 
 use super::load::{Measured, Recorder};
 
-/// How long a node may take before a client goes on without it.
+/// How long a fan-out waits for each node.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Descriptors that this process needs besides one a listener and two a connection.
+/// File descriptors needed in addition to one per listener and two per connection.
 const DESCRIPTORS_BESIDE: u64 = 128;
 
-/// Fans out again and again; an operation is a whole fan-out. `hanging` of the endpoints take the call and never answer:
-/// an answer without them is not an error, for that is all that a fan-out can do.
+/// Runs fan-outs repeatedly, counting each as one operation. `hanging` endpoints accept calls but never respond. Their
+/// absence from a result is not an error, because a fan-out cannot do better.
 pub(super) async fn run(
     nodes: u32,
     row: &TableSnapshot,
@@ -43,7 +43,7 @@ pub(super) async fn run(
             .push(Client::builder([listener.local_addr().map_err(local)?.to_string()]).timeout(TIMEOUT).build()?);
         endpoints.spawn(serve_stub(listener, (number >= hanging).then(|| rows.clone())));
     }
-    // Connected before it is timed, as Unum's clients are.
+    // Connect before timing starts, as Unum's clients do.
     fan_out(&connections).await;
     let (recorder, started) = (Recorder::new(), Instant::now());
     let task = |_| {
@@ -79,7 +79,7 @@ fn to_batch(table: &TableSnapshot) -> RecordBatch {
     RecordBatch::try_from_iter(columns).expect("columns of one row each")
 }
 
-/// Asks all at once; says how many answered.
+/// Queries all endpoints concurrently and returns how many responded.
 async fn fan_out(connections: &[Client]) -> u32 {
     let answers = join_all(connections.iter().map(|client| client.query("SELECT * FROM node_info"))).await;
     answers.into_iter().filter(Result::is_ok).count() as u32

@@ -9,32 +9,29 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use unum_sdk::Error;
 
-/// The longest latency that is told apart from longer ones.
+/// Longer latencies are recorded as this value.
 const LATENCY_US_MAX: u64 = 600_000_000;
 
 /// Significant digits of a latency.
 const DIGITS: u8 = 3;
 
-/// What came of a load.
+/// The measurements of one workload.
 #[derive(Debug, Clone)]
 pub(super) struct Measured {
-    /// Latencies of what succeeded, microseconds.
+    /// Latencies of successful operations, in microseconds.
     pub latencies: Histogram<u64>,
-    /// What failed.
     pub errors: u64,
-    /// Why the first of these did.
     pub first_error: Option<String>,
-    /// How long all of it took.
+    /// Total elapsed time.
     pub took: Duration,
 }
 
-/// Takes down what comes of a load. Clones share it: a histogram is large, and one for each of 10,000 nodes would be
-/// most of what a bench does.
+/// Records measurements. Clones share one histogram, because one for each of 10,000 nodes would dominate the
+/// benchmark's cost.
 #[derive(Debug, Clone)]
 pub(super) struct Recorder(Arc<Mutex<Measured>>);
 
 impl Recorder {
-    /// Nothing yet.
     pub(super) fn new() -> Self {
         let latencies = Histogram::new_with_bounds(1, LATENCY_US_MAX, DIGITS).expect("the bounds are legal");
         let measured = Measured { latencies, errors: 0, first_error: None, took: Duration::ZERO };
@@ -45,7 +42,7 @@ impl Recorder {
         self.0.lock()
     }
 
-    /// One operation more, which began then, or should have.
+    /// Records an operation that started, or was scheduled to start, at `since`.
     pub(super) fn add<T>(&self, since: Instant, result: Result<T, Error>) {
         let took = since.elapsed();
         match result {
@@ -60,7 +57,7 @@ impl Recorder {
         measured.first_error.get_or_insert(why);
     }
 
-    /// All of it, once what ran side by side since then has ended.
+    /// Waits for `tasks` and returns the combined measurements.
     pub(super) async fn sum(self, tasks: Vec<tokio::task::JoinHandle<()>>, started: Instant) -> Measured {
         for task in tasks {
             if let Err(panicked) = task.await {
@@ -73,7 +70,7 @@ impl Recorder {
     }
 }
 
-/// Does something with each item, so many at a time; the results are in the order of the items.
+/// Maps `items` with bounded concurrency, preserving their order.
 pub(super) async fn each<T, R>(
     items: Vec<T>,
     at_a_time: usize,

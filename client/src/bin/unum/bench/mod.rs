@@ -30,7 +30,7 @@ use self::report::Report;
 use self::server_metrics::Usage;
 use self::work::Askers;
 
-/// How often a node pushes in the mixed work.
+/// Each node's push interval in the mixed workload.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
@@ -102,7 +102,7 @@ fn clients<'a>(args: &BenchArgs, endpoints: &'a [String]) -> Result<Clients<'a>,
     })
 }
 
-/// The endpoints to load: those of the replica that was chosen.
+/// The endpoints selected by `--replica`.
 async fn chosen(args: &BenchArgs) -> Result<Vec<String>, Error> {
     let all = args.connection.endpoints.clone();
     if args.replica == Which::Any {

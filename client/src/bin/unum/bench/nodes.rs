@@ -15,17 +15,17 @@ const TYPES: [&str; 4] = ["bench_pd", "bench_tidb", "bench_tiflash", "bench_tikv
 /// Pushes in flight while the catalog is filled.
 const FILLING: usize = 64;
 
-/// Statements that each node says it runs.
+/// Rows in each node's process list.
 const PROCESSES: i64 = 2;
 
 /// Rows of the third table.
 const LABELS: i64 = 5;
 
-/// Nodes that do not exist, each with this host's `node_info` under its own name.
+/// Simulated nodes. Each publishes this host's `node_info` under its own name.
 pub(super) struct Nodes {
     count: u32,
     template: TableSnapshot,
-    /// Bytes that a row has too few.
+    /// Bytes added to each row to reach the requested size.
     padding: usize,
     /// Bytes of the values of one row.
     row_bytes: usize,
@@ -33,19 +33,19 @@ pub(super) struct Nodes {
     pushed: Pushed,
 }
 
-/// What each of them pushes.
+/// The contents of each node's push.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Pushed {
-    /// So many tables.
+    /// The number of tables.
     pub tables: u8,
-    /// A value under its id besides.
+    /// Whether to add a key-value row keyed by the node's ID.
     pub value: bool,
-    /// The same each time.
+    /// Whether every push has identical contents.
     pub unchanged: bool,
 }
 
-/// A mebibyte of letters without a pattern, the same in every run: what compresses on one side of a comparison and not on the other
-/// would decide it.
+/// 1 MiB of deterministic pseudo-random letters. Compressible data would skew comparisons with systems that do not
+/// compress.
 struct Texts(String);
 
 impl Texts {
@@ -63,7 +63,7 @@ impl Texts {
         Self((0..Self::BYTES + bytes_max).map(letter).collect())
     }
 
-    /// So many bytes, others for each number.
+    /// A slice of `bytes` bytes whose offset depends on `number`.
     fn slice(&self, number: u64, bytes: usize) -> &str {
         let start = number.wrapping_mul(7919) as usize % Self::BYTES;
         &self.0[start..start + bytes]
@@ -71,7 +71,7 @@ impl Texts {
 }
 
 impl Nodes {
-    /// So many nodes, with rows of so many bytes.
+    /// Creates `count` nodes whose rows are padded to `row_bytes`.
     pub(super) async fn new(program: &Program, count: u32, row_bytes: u32, pushed: Pushed) -> Result<Self, Error> {
         let (template, _) = HostTables::new(program, 0).collect_info(&description(0)?).await?;
         let bytes: usize = template.rows[0].iter().map(Value::bytes).sum();
@@ -80,17 +80,15 @@ impl Nodes {
         Ok(Self { count, template, padding, row_bytes, texts: Texts::new(row_bytes), pushed })
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> u32 {
         self.count
     }
 
-    /// The id of one of them.
     pub(super) fn id(number: u32) -> String {
         format!("n{number:06}")
     }
 
-    /// `node_info` of one of them; `busy` tells one push from the next.
+    /// The `node_info` of node `number`. `busy` varies the values between pushes.
     pub(super) fn node_info(&self, number: u32, busy: u64) -> TableSnapshot {
         let mut table = self.template.clone();
         let position = |name: &str| table.schema.position(name);
@@ -121,7 +119,7 @@ impl Nodes {
         Ok(table.snapshot())
     }
 
-    /// A value under the node's id.
+    /// A key-value row keyed by the node's ID.
     fn value(&self, number: u32) -> Result<TableSnapshot, Error> {
         let columns = [("key", DataType::Text, ""), ("value", DataType::Text, "")];
         let value = self.texts.slice(number.into(), self.row_bytes);
@@ -136,7 +134,7 @@ impl Nodes {
         Ok(table.snapshot())
     }
 
-    /// What one of them pushes the `turn`-th time.
+    /// The tables of node `number` for push number `turn`.
     pub(super) fn tables(&self, number: u32, turn: u64) -> Result<Vec<TableSnapshot>, Error> {
         let Pushed { tables, value, unchanged } = self.pushed;
         let turn = if unchanged { 0 } else { turn };
@@ -156,7 +154,7 @@ impl Nodes {
     /// Pushes each node once; returns their publishers in order.
     pub(super) async fn push_all(&self, clients: &Clients<'_>) -> Result<Vec<Publisher>, Error> {
         let connections = clients.shared(self.count as usize, PUBLISHERS_PER_CONNECTION)?;
-        // Those of an earlier bench are live for a day.
+        // Take over from earlier runs, whose leases last a day.
         let publisher =
             |(client, number): (&Client, u32)| Ok((number, client.publisher(description(number)?).taking_over()));
         let made = connections.iter().zip(0..).map(publisher);
@@ -181,7 +179,7 @@ pub(super) fn ip(number: u32) -> String {
 fn description(number: u32) -> Result<NodeDescription, Error> {
     let mut node = NodeDescription::new(NodeKey::parse(node_type(number), &Nodes::id(number))?);
     node.ip = ip(number);
-    // Nobody keeps them alive after the bench.
+    // Use the longest TTL, because no heartbeats follow the benchmark.
     node.ttl_ms = TTL_MS_MAX;
     Ok(node)
 }

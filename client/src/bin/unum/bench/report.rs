@@ -8,7 +8,7 @@ use super::args::{BenchArgs, ReportFormat};
 use super::load::Measured;
 use super::server_metrics::Usage;
 
-/// One work's result.
+/// The result of one workload.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     system: &'static str,
@@ -25,21 +25,20 @@ pub(super) struct Report {
     p999_us: u64,
     max_us: u64,
     errors: u64,
-    /// CPU time of all replicas an operation, microseconds.
+    /// CPU time per operation, summed over all replicas.
     server_cpu_us_per_op: Option<f64>,
-    /// Bytes that all replicas wrote an operation, as the kernel counts them: whole blocks of its cache.
+    /// Disk writes per operation, summed over all replicas. The kernel counts whole page cache blocks.
     written_bytes_per_op: Option<f64>,
     /// Bytes of pushes that clients sent per operation.
     sent_bytes_per_op: Option<f64>,
     /// The largest resident memory of any replica at the end, MB.
     resident_mb_max: Option<f64>,
-    /// Why the first error was one.
     #[serde(skip)]
     pub first_error: Option<String>,
 }
 
 impl Report {
-    /// What was measured of a work, and what the replicas used meanwhile.
+    /// Combines a workload's measurements with the replicas' resource usage.
     pub(super) fn new(work: &str, args: &BenchArgs, measured: Measured, used: Option<Usage>) -> Self {
         let Measured { latencies, errors, first_error, took } = measured;
         let name =

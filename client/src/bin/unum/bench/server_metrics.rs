@@ -9,24 +9,23 @@ use unum_sdk::Error;
 /// How long one replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of an answer.
+/// Response size limit.
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// What all replicas together used.
+/// Resource usage summed over all replicas.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Usage {
-    /// CPU time, seconds.
     pub cpu_s: f64,
     /// Bytes that went to the disk.
     pub written_bytes: f64,
     /// Bytes of pushes that clients sent. Version 0.1.0 does not count them.
     pub received_bytes: Option<f64>,
-    /// The largest resident memory of any, bytes.
+    /// The largest resident memory of any replica.
     pub resident_bytes_max: f64,
 }
 
 impl Usage {
-    /// What the replicas at these HTTP addresses used since they started; none if no address is named.
+    /// Scrapes cumulative usage from these HTTP addresses. Returns `None` if the list is empty.
     pub(super) async fn of_all(addresses: &[String]) -> Result<Option<Self>, Error> {
         let mut sum = Self::default();
         for addr in addresses {
@@ -44,7 +43,7 @@ impl Usage {
         Ok((!addresses.is_empty()).then_some(sum))
     }
 
-    /// What was used since then.
+    /// The increase since `before`.
     pub(super) fn since(&self, before: &Self) -> Self {
         Self {
             cpu_s: self.cpu_s - before.cpu_s,

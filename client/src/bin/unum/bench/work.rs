@@ -11,10 +11,11 @@ use super::load::{Measured, Recorder};
 use super::nodes::Nodes;
 use super::protocol::{Asking, Bound};
 
-/// Between two ids that one client asks for: prime, so that a client meets all of them.
+/// The step between the IDs that a client queries. It is prime, so the client visits every ID unless the node count is
+/// a multiple of it.
 const STRIDE: u32 = 7;
 
-/// The statement of a work.
+/// The SQL that a workload runs.
 fn statement(work: Work) -> &'static str {
     match work {
         Work::Scan => "SELECT * FROM cluster_node_infos",
@@ -28,7 +29,7 @@ fn statement(work: Work) -> &'static str {
     }
 }
 
-/// What is bound to the statement the `turn`-th time, and the column that has it, or what belongs to it.
+/// The parameter for iteration `turn`, and the result column to read.
 fn bound(work: Work, nodes: u32, turn: u32) -> Option<Bound> {
     let column = match work {
         Work::Scan | Work::GroupBy | Work::Join => return None,
@@ -38,7 +39,7 @@ fn bound(work: Work, nodes: u32, turn: u32) -> Option<Bound> {
     Some(Bound { column, value: Nodes::id(turn % nodes) })
 }
 
-/// Rows that an answer has at least: fewer would be another work than was asked for.
+/// The minimum expected row count. Fewer rows would mean measuring a different workload.
 fn rows_min(work: Work, nodes: u32) -> usize {
     match work {
         Work::Scan => nodes as usize,
@@ -46,18 +47,18 @@ fn rows_min(work: Work, nodes: u32) -> usize {
     }
 }
 
-/// The clients that select, and how long each may wait.
+/// The query clients and their timeout.
 pub(super) struct Askers {
     pub clients: Vec<Asking>,
     pub timeout: Duration,
 }
 
-/// What is selected again and again.
+/// The query that a workload repeats.
 #[derive(Clone, Copy)]
 struct Selected {
     work: Work,
     nodes: u32,
-    /// How long an answer may take.
+    /// Timeout per query.
     within: Duration,
 }
 
@@ -72,7 +73,7 @@ impl Selected {
         }
     }
 
-    /// The same, taken down as what began then; says whether the client can go on.
+    /// Runs the query and records its latency from `since`. Returns whether the client is still usable.
     async fn recorded(self, client: &mut Asking, turn: u32, since: Instant, recorder: &Recorder) -> bool {
         let answered = self.once(client, turn).await;
         let goes_on = answered.is_ok() || client.goes_on();
@@ -81,7 +82,7 @@ impl Selected {
     }
 }
 
-/// One statement after the other's answer, on each client.
+/// Runs queries in a closed loop on each client.
 pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, time: Duration) -> Measured {
     let selected = Selected { work, nodes: nodes.count(), within: askers.timeout };
     let (recorder, started) = (Recorder::new(), Instant::now());
@@ -102,7 +103,7 @@ pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, time
     recorder.sum(tasks, started).await
 }
 
-/// Point selects, each at its time: one that waits for a client counts its waiting.
+/// Runs point selects on a fixed schedule. Latency includes time spent waiting for a busy client.
 pub(super) async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64, time: Duration) -> Measured {
     let selected = Selected { work: Work::PointSelect, nodes: nodes.count(), within: askers.timeout };
     let count = askers.clients.len();
@@ -127,7 +128,7 @@ pub(super) async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64,
     recorder.sum(tasks, started).await
 }
 
-/// Pushes: at a rate each node at its times, otherwise `in_flight` at a time, a node after the other.
+/// Pushes on a fixed schedule if `rate` is set. Otherwise cycles through the nodes with `in_flight` concurrent pushes.
 pub(super) async fn push(
     nodes: &Arc<Nodes>,
     publishers: Vec<Publisher>,
@@ -161,7 +162,7 @@ async fn push_one(publisher: &mut Publisher, tables: Result<Vec<TableSnapshot>, 
     publisher.push_whole(tables?).await
 }
 
-/// One push after the other's answer.
+/// Pushes in a closed loop.
 async fn pushes(nodes: Arc<Nodes>, mut publishers: Vec<(Publisher, u32)>, end: Instant, recorder: Recorder) {
     for turn in 1.. {
         for (publisher, number) in &mut publishers {
@@ -175,7 +176,7 @@ async fn pushes(nodes: Arc<Nodes>, mut publishers: Vec<(Publisher, u32)>, end: I
     }
 }
 
-/// One push each interval. One that is late because the one before was late counts that, too.
+/// Pushes once per interval. Latency includes any delay caused by a slow previous push.
 async fn paced_pushes(
     nodes: Arc<Nodes>,
     mut publisher: Publisher,

@@ -38,7 +38,7 @@ impl Asking {
         stream.set_nodelay(true).map_err(|why| refused(&why))?;
         let connected = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (sender, connection) = connected.map_err(|why| refused(&why))?;
-        // What breaks off is told by the request; and it ends with its sender.
+        // The task ends when the sender is dropped. Requests report its errors.
         tokio::spawn(connection);
         Ok(Self { sender, host: format!("{host}:{port}"), consistency })
     }

@@ -13,9 +13,9 @@ use unum_sdk::{Client, Error};
 
 use super::clients::{CLIENTS_PER_CONNECTION, Clients};
 
-/// From the port of gRPC to that of HTTP …
+/// Default offset of the HTTP port from the gRPC port.
 const HTTP_PORT: u16 = 1;
-/// … and to that of MySQL, where a replica is not told others.
+/// Default offset of the MySQL port from the gRPC port.
 const MYSQL_PORT: u16 = 6;
 
 /// What is spoken with the replicas.
@@ -35,26 +35,22 @@ pub(super) enum Protocol {
 /// A value for the one `?` of a statement.
 #[derive(Debug)]
 pub(super) struct Bound {
-    /// What is read of the answer by our own client; the others have read all of it when it is there.
+    /// The column that the gRPC client decodes. The other clients decode the whole result on receipt.
     pub column: &'static str,
     pub value: String,
 }
 
-/// One client, which has one statement at a time.
+/// A client for one of the protocols. Runs one statement at a time.
 #[derive(Debug)]
 pub(super) enum Asking {
-    /// Ours.
     Grpc(Client),
-    /// One of MySQL.
     Mysql(mysql::Asking),
-    /// One of Arrow Flight SQL.
     Flight(Box<FlightClient>),
-    /// One of HTTP.
     Http(http::Asking),
 }
 
 impl Asking {
-    /// So many clients that are connected, in turn over the endpoints. Those whose protocol has one connection for several share it.
+    /// Connects `count` clients, assigning endpoints round-robin. Clients of multiplexed protocols share connections.
     pub(super) async fn connect(protocol: Protocol, clients: &Clients<'_>, count: usize) -> Result<Vec<Self>, Error> {
         let consistency = clients.consistency;
         let endpoint = |number: usize| clients.endpoints[number % clients.endpoints.len()].as_str();
@@ -86,12 +82,12 @@ impl Asking {
         Ok(all)
     }
 
-    /// Whether it asks again after an error. The others' connections may have half an answer.
+    /// Whether the client is usable after an error. Other protocols may leave a partial response on the connection.
     pub(super) fn goes_on(&self) -> bool {
         matches!(self, Self::Grpc(_))
     }
 
-    /// Asks, and reads what comes; returns how many rows it had.
+    /// Runs `sql`, reads the result and returns the row count.
     pub(super) async fn ask(&mut self, sql: &str, bound: Option<&Bound>, within: Duration) -> Result<usize, Error> {
         let value = bound.map(|bound| bound.value.as_str());
         let asked = async {
@@ -113,7 +109,7 @@ impl Asking {
     }
 }
 
-/// The host and the port that is so far after an endpoint's.
+/// The endpoint's host, and its port plus `by`.
 fn beside(endpoint: &str, by: u16) -> Result<(&str, u16), Error> {
     let split = endpoint.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     split.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.checked_add(by)?))).ok_or_else(|| {
