@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_the_place_is_offered() {
+    fn completions_depend_on_the_cursor_context() {
         // `|` marks the cursor.
         for (line, expected) in [
             ("SELECT * FROM no|", vec!["nodes"]),
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn any_cursor_in_any_text_is_legal() {
+    fn completion_starts_at_a_char_boundary_for_any_cursor() {
         let text = "SELECT 'ü' FROM `é` n WHERE n.😀 \\x .";
         for cursor in 0..=text.len() + 1 {
             let (start, _) = candidates(text, cursor, &names());

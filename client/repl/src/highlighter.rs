@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_is_typed_is_changed_by_its_colours() {
+    fn highlighting_preserves_the_input_text() {
         for line in [
             "SELECT 'it''s', \"x\", 1.50e3 FROM `a b` -- end",
             "select 'open",

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_its_users_alone_and_has_no_secrets() {
+    fn history_file_is_private_and_omits_secrets() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("unum/history");
         let mut history = OwnHistory::open(path.clone()).unwrap();

@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_known_in_all_spellings() {
+    fn commands_and_their_aliases_parse() {
         let sql = |text: &str| Ok(Meta::Sql(text.to_owned()));
         for (line, expected) in [
             ("\\d", sql("SHOW TABLES")),

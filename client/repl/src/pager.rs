@@ -74,14 +74,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_larger_than_the_terminal_does_not_fit() {
+    fn text_wider_or_taller_than_the_terminal_does_not_fit() {
         for (text, expected) in [("a\nb\n", true), ("a\nb\nc\n", false), ("12345\n", true), ("123456\n", false)] {
             assert_eq!(fits(text.as_bytes(), 5, 3), expected, "{text:?}");
         }
     }
 
     #[test]
-    fn a_pager_that_is_not_there_lets_the_text_through() {
+    fn missing_pager_falls_back_to_direct_output() {
         assert!(!paged("exec no-such-pager-anywhere 2>/dev/null", b"x").unwrap());
         assert!(paged("cat > /dev/null", b"x").unwrap());
         assert!(paged("true", &vec![b'x'; 1 << 20]).unwrap());

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_cut_where_statements_end() {
+    fn input_is_split_at_statement_terminators() {
         for (text, expected, complete) in [
             ("SELECT 1; SELECT 2", vec![sql("SELECT 1"), sql("SELECT 2")], false),
             ("SELECT ';' ;\n-- a;b\nSELECT \"é;\";;", vec![sql("SELECT ';'"), sql("-- a;b\nSELECT \"é;\"")], true),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_has_the_line_that_it_begins_on() {
+    fn parts_record_their_starting_line() {
         assert_eq!(split("SELECT 1;\n\nSELECT\n2; SELECT 3;\n\\d nodes\nSELECT 4").lines, [1, 3, 4, 5, 6]);
     }
 }

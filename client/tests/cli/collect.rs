@@ -18,7 +18,7 @@ fn names(collected: &Collected) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn what_hardly_changes_goes_out_until_it_is_acknowledged() {
+async fn static_tables_are_collected_until_acknowledged() {
     let mut tables = HostTables::new(&program(), 3);
     let all = ["node_info", "load", "processes", "hardware", "systeminfo"];
     for _ in 0..2 {
@@ -30,7 +30,7 @@ async fn what_hardly_changes_goes_out_until_it_is_acknowledged() {
 }
 
 #[tokio::test]
-async fn no_processes_are_an_empty_table() {
+async fn process_limit_sets_the_row_count() {
     for most in [0, 2] {
         let collected = HostTables::new(&program(), most).collect(&node()).await.unwrap();
         assert_eq!(collected.tables[2].rows.len(), most);
@@ -38,7 +38,7 @@ async fn no_processes_are_an_empty_table() {
 }
 
 #[tokio::test]
-async fn command_lines_are_told_only_where_they_are_wanted() {
+async fn command_lines_are_opt_in() {
     let told = async |mut tables: HostTables| {
         let collected = tables.collect(&node()).await.unwrap();
         let processes = &collected.tables[2];
@@ -51,7 +51,7 @@ async fn command_lines_are_told_only_where_they_are_wanted() {
 
 /// If no helper process can start, the node is still published and reports the read errors.
 #[tokio::test]
-async fn a_host_that_nobody_can_read_is_a_row_without_zeros() {
+async fn unreadable_host_reports_nulls_instead_of_zeros() {
     let mut tables = HostTables::new(&Program::at("/no/such/program"), 3);
     let collected = tables.collect(&node()).await.unwrap();
     assert_eq!(names(&collected), ["node_info"]);
@@ -82,7 +82,7 @@ async fn a_file_is_read_and_replaced_by_a_child() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_helper_ends_with_its_parent() {
+async fn helper_exits_when_its_parent_is_gone() {
     let mut child = tokio::process::Command::new(env!("CARGO_BIN_EXE_unum"))
         .args(["--unum-helper", "host"])
         .stdin(std::process::Stdio::piped())

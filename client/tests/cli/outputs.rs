@@ -34,7 +34,7 @@ fn read(case: &Case) -> Result<Rows, String> {
 }
 
 #[test]
-fn every_output_is_a_table_in_one_step() {
+fn common_tool_outputs_parse_without_preprocessing() {
     let cases = [
         case(
             "ps.txt",
@@ -267,7 +267,7 @@ fn shown(value: &unum_client::Value) -> String {
 }
 
 #[test]
-fn what_is_not_whole_or_not_sure_is_refused() {
+fn truncated_or_ambiguous_input_is_rejected() {
     let refused = |bytes: &[u8]| match Reading::default().table("t", None, bytes) {
         Err(error) => error.to_string(),
         Ok(rows) => panic!("{:?} is {:?}", String::from_utf8_lossy(bytes), rows),

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_named_with_stars() {
+    fn patterns_match_whole_keys_with_wildcards() {
         for (keys, settable, others) in [
             ("log.*, raftstore.store-pool-size", "log.level", "raftstore.store-pool-sizes"),
             ("log.*, raftstore.store-pool-size", "raftstore.store-pool-size", "catalog.level"),
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_may_not_be_set_reaches_nobody() {
+    async fn disallowed_keys_do_not_reach_the_handler() {
         let request = |key: &str| ConfigRequest { change: 1.into(), key: key.into(), value: "1".into(), attempt: 1 };
         let keys: SettableKeys = "a,c".parse().unwrap();
         let set = async |requests: Vec<ConfigRequest>| {

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_command_says_is_kept_within_bounds() {
+    async fn command_output_is_captured_up_to_the_limits() {
         let ran = ended("read a; echo \"$a $UNUM_TEST\"; echo no >&2; exit 3", LONG).await.unwrap();
         assert_eq!((ran.status.code(), ran.output.as_slice(), ran.error.as_str()), (Some(3), &b"in x y\n"[..], "no"));
         // Truncation keeps the start of stdout and the end of stderr.
@@ -263,7 +263,7 @@ mod tests {
 
     /// For example, a hook that runs `systemctl reload` or starts a daemon.
     #[tokio::test]
-    async fn its_own_end_counts_and_not_that_of_what_holds_its_output() {
+    async fn run_does_not_wait_for_background_processes_holding_the_pipes() {
         let began = Instant::now();
         let ran = ended("sleep 600 & echo \"$!\"; echo said >&2", LONG).await.unwrap();
         assert!(began.elapsed() < LONG, "it was not waited for");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_does_not_end_in_time_is_ended_with_all_that_it_started() {
+    async fn timeout_kills_the_whole_process_group() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let command = format!("sleep 600 & echo $! > {}; sleep 600", file.path().display());
         let told = ended(&command, Duration::from_millis(500)).await.unwrap_err();

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_a_time_or_rows() {
+    fn retention_parses_as_a_duration_or_row_count() {
         for (text, expected) in [
             ("1h", Ok(Keep::Age(Duration::from_secs(3600)))),
             ("10000 rows", Ok(Keep::Rows(10_000))),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_file_that_grows_only_the_new_rows_are_added_and_of_another_one_all() {
+    fn grown_file_appends_new_rows_and_replaced_file_appends_all() {
         let mut log = Log { kept: Kept::ALL, known: None };
         let mut news = |text: &str| {
             let rows = parse("t", text, Format::Csv, None).unwrap().snapshot();

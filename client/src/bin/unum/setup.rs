@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_have_ports_of_their_own_or_the_usual_ones() {
+    fn replica_addresses_use_explicit_or_default_ports() {
         let place = |text: &str| Place::of(&replica(text).unwrap()).unwrap();
         assert_eq!(place("10.0.0.1").listens_at(2), "10.0.0.1:7402");
         assert_eq!(place("[fd00::1]:9000").listens_at(1), "[fd00::1]:9001");

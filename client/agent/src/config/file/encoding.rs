@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_goes_as_it_came() {
+    fn file_encoding_round_trips() {
         for bytes in [&b"a = \xc3\xa4\r\n"[..], b"\xef\xbb\xbfa = 1\n", b"a = \xe4\n", b""] {
             let encoded = Encoded::of(bytes, Format::Ini).unwrap();
             assert_eq!(encoded.bytes_of(&encoded.text).unwrap(), bytes);

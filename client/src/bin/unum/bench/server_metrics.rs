@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_metric_is_found_with_and_without_labels_and_not_by_a_part_of_its_name() {
+    fn metric_sums_over_labels_and_matches_whole_names() {
         let text = "# TYPE a counter\na 2\nab 7\nc{x=\"1\"} 1\nc{x=\"2\"} 2.5\n";
         assert_eq!((metric(text, "a"), metric(text, "c"), metric(text, "d")), (Some(2.0), Some(3.5), None));
     }
