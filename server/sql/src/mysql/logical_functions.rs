@@ -17,7 +17,7 @@ use super::functions::definition::{ANY, Argument, Definition};
 use super::operator::Operator;
 use super::types::Type;
 
-/// What is called.
+/// The operator or function being called.
 #[derive(Clone, Copy)]
 pub(super) enum Callee {
     /// An operator.
@@ -27,7 +27,7 @@ pub(super) enum Callee {
 }
 
 impl Callee {
-    /// Its name in a tree.
+    /// The function name used in the syntax tree.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Operator(operator) => operator.name(),
@@ -42,7 +42,7 @@ impl Callee {
         }
     }
 
-    /// How it is written.
+    /// The SQL syntax shown to users.
     pub(super) fn usage(self) -> &'static str {
         match self {
             Self::Operator(operator) => operator.usage(),
@@ -50,7 +50,7 @@ impl Callee {
         }
     }
 
-    /// The type of its value.
+    /// Infers the result type.
     pub(super) fn returns(self, args: &[Argument]) -> Type {
         match self {
             Self::Operator(operator) => operator.returns(args),
@@ -61,18 +61,17 @@ impl Callee {
 
 /// A call in a plan that is not lowered yet.
 pub(super) struct Planned {
-    /// What is called.
+    /// The operator or function being called.
     pub callee: Callee,
     signature: Signature,
 }
 
 impl Planned {
-    /// A call of this.
     pub(super) fn new(callee: Callee) -> Self {
         Self { callee, signature: Signature::user_defined(Volatility::Immutable) }
     }
 
-    /// What a function calls, if it is planned so.
+    /// Returns the callee if `function` is a `Planned`.
     pub(super) fn of(function: &ScalarUDF) -> Option<Callee> {
         let function: &dyn Any = function.inner().as_ref();
         function.downcast_ref::<Self>().map(|planned| planned.callee)
@@ -126,7 +125,7 @@ impl std::fmt::Debug for Planned {
     }
 }
 
-// A name is one callee.
+// The name uniquely identifies the callee.
 impl PartialEq for Planned {
     fn eq(&self, other: &Self) -> bool {
         self.callee.name() == other.callee.name()

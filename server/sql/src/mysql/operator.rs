@@ -6,12 +6,12 @@ use super::functions::definition::{ANY, Argument};
 use super::types::Type;
 use super::value::Value;
 
-/// An operator.
+/// An operator or conversion, represented as an internal function call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Operator {
-    /// `a + b * …`: operators of one text, then what they are between, from left to right.
+    /// A left-to-right chain of binary operators. The arguments are a string of operator codes, then the operands.
     Chain,
-    /// A condition: anything but 0.
+    /// Conversion to a boolean: nonzero is true.
     Truth,
     /// `a AND b AND …`.
     And,
@@ -31,34 +31,33 @@ pub(crate) enum Operator {
     InList,
     /// `CASE WHEN a THEN b … ELSE c END`.
     Case,
-    /// The first that is not NULL.
+    /// `COALESCE(a, …)`.
     Coalesce,
-    /// NULL if both are equal.
+    /// `NULLIF(a, b)`.
     NullIf,
-    /// The largest.
+    /// `GREATEST(a, b, …)`.
     Greatest,
-    /// The smallest.
+    /// `LEAST(a, b, …)`.
     Least,
-    /// `CAST(a AS type)`: the type is a text.
+    /// `CAST(a AS type)`, with the type name as a string argument.
     Cast,
-    /// What SUM adds.
+    /// Conversion to the input type of SUM.
     Summand,
-    /// What an aggregate came to: a double that none is, is out of range.
+    /// Overflow check on an aggregate's result: a non-finite double is out of range.
     Total,
-    /// As a DOUBLE.
+    /// Conversion to DOUBLE.
     Double,
-    /// As a BIGINT.
+    /// Conversion to BIGINT.
     Signed,
-    /// As 64 bits.
+    /// Conversion to a 64-bit pattern.
     Bits,
-    /// As text.
+    /// Conversion to TEXT.
     Text,
-    /// The instant at which the statement began: which form of it, and digits of a second.
+    /// The statement's start time. The arguments select its form and fractional-second precision.
     Now,
 }
 
 impl Operator {
-    /// All of them.
     pub(crate) const ALL: [Self; 23] = [
         Self::Chain,
         Self::Truth,
@@ -85,7 +84,7 @@ impl Operator {
         Self::Now,
     ];
 
-    /// Its name in a tree.
+    /// The function name used in the syntax tree.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Chain => "#chain",
@@ -114,7 +113,7 @@ impl Operator {
         }
     }
 
-    /// How many arguments it has: at least, and at most.
+    /// The minimum and maximum number of arguments.
     pub(crate) const fn arity(self) -> (usize, usize) {
         match self {
             Self::Chain | Self::And | Self::Or | Self::InList | Self::Case => (2, ANY),
@@ -135,7 +134,7 @@ impl Operator {
         }
     }
 
-    /// How it is written.
+    /// The SQL syntax shown to users.
     pub(crate) const fn usage(self) -> &'static str {
         match self {
             Self::Coalesce => "COALESCE(value, …)",
@@ -146,7 +145,7 @@ impl Operator {
         }
     }
 
-    /// The type of its value.
+    /// Infers the result type.
     pub(crate) fn returns(self, args: &[Argument]) -> Type {
         let type_at = |at: usize| args.get(at).map_or(Type::Null, |arg| arg.data_type);
         let types = || args.iter().map(|arg| arg.data_type);
@@ -160,7 +159,7 @@ impl Operator {
                 None => Type::Null,
             },
             Self::Negate => match type_at(0).number() {
-                // A literal below all BIGINTs becomes an exact number; values of columns have to fit.
+                // A negated literal below the BIGINT range becomes DECIMAL. Column values must fit in BIGINT.
                 Type::UInt if args[0].constant.as_ref().and_then(Value::to_whole) > Some(1 << 63) => {
                     Type::Decimal(20, 0)
                 }
@@ -201,7 +200,8 @@ impl Operator {
     }
 }
 
-/// What GREATEST and LEAST return: a number if there is one, as MariaDB has it; else what holds all.
+/// The result type of GREATEST and LEAST. As in MariaDB, numbers take precedence over strings; otherwise it is the
+/// common type of the arguments.
 fn extreme(types: impl Iterator<Item = Type> + Clone) -> Type {
     let has_number = types.clone().any(|one| {
         matches!(one.number(), Type::Int | Type::UInt | Type::Decimal(..)) && !one.is_temporal() || one == Type::Double
@@ -220,7 +220,7 @@ fn extreme(types: impl Iterator<Item = Type> + Clone) -> Type {
     }
 }
 
-/// An operator between two values.
+/// A binary operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Binary {
     /// `+`
@@ -261,7 +261,7 @@ pub(crate) enum Binary {
     Same,
 }
 
-/// Each with its letter in the text of a chain, and as it is typed.
+/// Each operator with its one-character chain code and its SQL spelling.
 const SIGNS: [(Binary, char, &str); 18] = [
     (Binary::Add, '+', "+"),
     (Binary::Subtract, '-', "-"),
@@ -284,28 +284,27 @@ const SIGNS: [(Binary, char, &str); 18] = [
 ];
 
 impl Binary {
-    /// The operator of a letter.
+    /// Looks up an operator by its chain code.
     pub(crate) fn of_sign(sign: char) -> Self {
         SIGNS.iter().find(|(_, letter, _)| *letter == sign).map_or(Self::Add, |(op, ..)| *op)
     }
 
-    /// Its letter.
+    /// The one-character code used in chains.
     pub(crate) fn sign(self) -> char {
         SIGNS.iter().find(|(op, ..)| *op == self).map_or('+', |(_, letter, _)| *letter)
     }
 
-    /// As it is typed.
+    /// The SQL spelling.
     pub(crate) fn typed(self) -> &'static str {
         SIGNS.iter().find(|(op, ..)| *op == self).map_or("+", |(.., typed)| typed)
     }
 
-    /// Whether it compares.
     pub(crate) fn is_comparison(self) -> bool {
         use Binary::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual, Same};
         matches!(self, Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Same)
     }
 
-    /// The comparison that says the same of its sides the other way round.
+    /// The equivalent comparison with the operands swapped.
     pub(crate) fn turned(self) -> Self {
         match self {
             Self::Less => Self::Greater,
@@ -316,7 +315,7 @@ impl Binary {
         }
     }
 
-    /// The type of its value.
+    /// Infers the result type.
     pub(crate) fn returns(self, left: Type, right: Type) -> Type {
         match self {
             Self::Add => left.arithmetic('+', right),
@@ -335,24 +334,21 @@ impl Binary {
 /// The type of a CAST.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
-    /// SIGNED.
     Signed,
-    /// UNSIGNED.
     Unsigned,
-    /// CHAR, of so many characters at most.
+    /// CHAR, with an optional maximum length in characters.
     Char(Option<usize>),
-    /// BINARY, of so many bytes.
+    /// BINARY, with an optional length in bytes.
     Binary(Option<usize>),
     /// Any other type.
     Plain(Type),
-    /// YEAR.
     Year,
     /// Single-precision FLOAT.
     Float,
 }
 
 impl Target {
-    /// The type of that name, as `DECIMAL(10,2)`.
+    /// Parses a type name such as `DECIMAL(10,2)`.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let name = name.trim().to_ascii_uppercase();
         let (word, numbers) = match name.split_once('(') {
@@ -407,7 +403,7 @@ impl Target {
     }
 }
 
-/// Digits of a second that there is a type for.
+/// Rounds a fractional-second precision up to 0, 3 or 6.
 pub(crate) fn rounded_up(digits: u8) -> u8 {
     match digits {
         0 => 0,

@@ -17,32 +17,32 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// Rows of one call between two looks at whether the statement is over. One row may take a millisecond.
+/// Rows evaluated between cancellation checks. A single row can take a millisecond.
 const ROWS_UNWATCHED: usize = 4;
 
-/// Starts a task on the threads of queries. What it gives back ends the task when it is dropped.
+/// Spawns a task on the query threads. Dropping the returned handle aborts the task.
 pub type Start = Arc<dyn Fn(BoxFuture<'static, ()>) -> Box<dyn Any + Send> + Send + Sync>;
 
-/// A statement that runs. Clones are the same.
+/// The context of a running statement. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Running {
-    /// Fires when its result is not wanted any more.
+    /// Cancelled when the result is no longer needed.
     ended: CancellationToken,
-    /// Where its tasks run; none: where DataFusion starts them.
+    /// Spawns the statement's tasks. With `None`, they run where DataFusion spawns them.
     start: Option<Start>,
-    /// Bytes of values that nobody asked memory for, so far.
+    /// Total bytes of values produced without a memory reservation.
     made: Arc<AtomicUsize>,
-    /// What it has told, each once.
+    /// The distinct warnings raised so far.
     pub(super) told: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Running {
-    /// A statement that is over when `ended` fires.
+    /// Creates the context of a statement that `ended` cancels.
     pub fn new(ended: CancellationToken) -> Self {
         Self { ended, ..Self::default() }
     }
 
-    /// The same, whose tasks run there.
+    /// Returns a clone that spawns its tasks with `start`.
     #[must_use]
     pub fn on(&self, start: Start) -> Self {
         Self { start: Some(start), ..self.clone() }
@@ -59,11 +59,11 @@ tokio::task_local! {
     static RUNNING: Running;
 }
 
-/// Runs a statement.
+/// Runs `statement` with `running` as its task-local context.
 pub async fn scope<T>(running: Running, statement: impl Future<Output = T>) -> T {
     static FOLLOWED: OnceLock<()> = OnceLock::new();
     FOLLOWED.get_or_init(|| {
-        // There can be another one only where a program has set its own; then its tasks tell nothing.
+        // This fails only if the embedding program installed its own tracer. Spawned tasks then report no warnings.
         if let Err(other) = set_join_set_tracer(&Follows) {
             tracing::warn!("failed to install the query task tracer: {other}");
         }
@@ -71,26 +71,27 @@ pub async fn scope<T>(running: Running, statement: impl Future<Output = T>) -> T
     RUNNING.scope(running, statement).await
 }
 
-/// Asks the statement that runs, if there is one.
+/// Calls `ask` with the current statement's context, if there is one.
 pub(super) fn with<T>(ask: impl FnOnce(&Running) -> T) -> Option<T> {
     RUNNING.try_with(ask).ok()
 }
 
-/// Whether nobody wants the result any more: what takes long may stop anywhere, with any result.
+/// Whether the current statement is cancelled. If so, long computations may stop early with an arbitrary result.
 pub fn is_over() -> bool {
     with(|running| running.ended.is_cancelled()).unwrap_or(false)
 }
 
-/// Bytes of values that a statement may make for which nobody asks for memory: of windows, each of whose rows may have a large one.
+/// Maximum bytes that a statement may produce without reserving memory. This bounds window aggregates, which can
+/// produce a large value for every row.
 const MADE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Smaller values are as many as rows, which are counted elsewhere.
+/// Smaller values are not counted: their total is proportional to the row count, which is tracked elsewhere.
 const SMALL_BYTES: usize = 256;
 
-/// The statement makes a value of so many bytes, so many times.
+/// Accounts for `times` copies of a value of `bytes` bytes.
 ///
 /// # Errors
-/// When all of them are too many.
+/// If the statement's total exceeds `MADE_BYTES_MAX`.
 pub fn makes(bytes: usize, times: usize) -> Result<()> {
     if bytes < SMALL_BYTES {
         return Ok(());
@@ -105,7 +106,7 @@ pub fn makes(bytes: usize, times: usize) -> Result<()> {
     }
 }
 
-/// Looks now and then whether the statement is over, while a function goes through rows.
+/// Checks periodically for cancellation while a function iterates over rows.
 #[derive(Debug)]
 pub struct Watch {
     ended: Option<CancellationToken>,
@@ -113,24 +114,24 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Of the statement that runs.
+    /// Watches the current statement.
     pub fn of_statement() -> Self {
         Self { ended: with(|running| running.ended.clone()), rows: 0 }
     }
 
-    /// One more row.
+    /// Counts a row, and checks for cancellation every `ROWS_UNWATCHED` rows.
     ///
     /// # Errors
-    /// When the statement is over.
+    /// If the check finds the statement cancelled.
     pub fn row(&mut self) -> Result<()> {
         self.rows += 1;
         if self.rows.is_multiple_of(ROWS_UNWATCHED) { self.look() } else { Ok(()) }
     }
 
-    /// A look.
+    /// Checks for cancellation immediately.
     ///
     /// # Errors
-    /// When the statement is over.
+    /// If the statement is cancelled.
     pub fn look(&self) -> Result<()> {
         match &self.ended {
             Some(ended) if ended.is_cancelled() => Err(resources_datafusion_err!("the query was cancelled")),
@@ -139,7 +140,7 @@ impl Watch {
     }
 }
 
-/// Tasks of a statement are part of it.
+/// Propagates the statement's context to the tasks that DataFusion spawns.
 struct Follows;
 
 type Made = Box<dyn Any + Send>;
@@ -150,16 +151,16 @@ impl JoinSetTracer for Follows {
         let start = running.start.clone();
         let task = RUNNING.scope(running, task);
         let Some(start) = start else { return task.boxed() };
-        // Begun at once, as it would be otherwise.
+        // Start the task immediately, as a normal spawn would.
         let (sender, made) = oneshot::channel();
         let started = start(Box::pin(async move {
-            // Who does not wait for it any more has dropped it.
+            // Sending fails only if the caller has stopped waiting.
             let _ = sender.send(task.await);
         }));
         Box::pin(async move {
             let made = made.await;
             drop(started);
-            // It has no result to give: it panicked, or the threads are gone.
+            // The sender is dropped only if the task panicked or the runtime shut down.
             made.expect("a task of the statement ended without a result")
         })
     }

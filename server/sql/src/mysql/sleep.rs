@@ -11,10 +11,9 @@ use datafusion::common::{Result, internal_err};
 use datafusion::logical_expr::async_udf::{AsyncScalarUDF, AsyncScalarUDFImpl};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility};
 
-/// How long one call sleeps at most; the deadline of the query comes before most often.
+/// Maximum duration of one call. The query deadline usually expires first.
 const SECONDS_MAX: f64 = 3_600.0;
 
-/// The function, as it is registered.
 pub(super) fn function() -> Arc<ScalarUDF> {
     let sleep = Sleep { signature: Signature::exact(vec![DataType::Float64], Volatility::Volatile) };
     Arc::new(AsyncScalarUDF::new(Arc::new(sleep)).into_scalar_udf())
@@ -45,7 +44,7 @@ impl ScalarUDFImpl for Sleep {
 
 #[async_trait]
 impl AsyncScalarUDFImpl for Sleep {
-    /// One row after the other.
+    /// Sleeps once per row, sequentially.
     async fn invoke_async_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let rows = args.number_rows;
         let seconds = ColumnarValue::values_to_arrays(&args.args)?;

@@ -7,13 +7,13 @@ use arrow::datatypes::{DataType, TimeUnit};
 
 use super::value::{DIGITS_MAX, DIVISION_DIGITS, HIDDEN_MAX, SCALE_MAX, quotient_digits};
 
-/// Digits of a second of a column of a table.
+/// Fractional-second precision of table columns.
 pub(crate) const COLUMN_DIGITS: u8 = 6;
 
 /// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Type {
-    /// Of NULL alone.
+    /// The type of the NULL literal.
     Null,
     /// BOOLEAN: a number that is 0 or 1.
     Bool,
@@ -21,8 +21,8 @@ pub enum Type {
     Int,
     /// BIGINT UNSIGNED.
     UInt,
-    /// DECIMAL(precision, scale). A quotient is calculated with more digits than it shows: its scale counts them all, and its
-    /// precision is above [`DIGITS_MAX`] by as many as are hidden ([`Type::exact`]).
+    /// DECIMAL(precision, scale). A quotient carries hidden fractional digits. Its scale includes them, and its
+    /// precision exceeds [`DIGITS_MAX`] by their count (see [`Type::exact`]).
     Decimal(u8, u8),
     /// DOUBLE.
     Double,
@@ -34,9 +34,9 @@ pub enum Type {
     Json,
     /// DATE.
     Date,
-    /// DATETIME with 0, 3 or 6 digits of a second.
+    /// DATETIME with a fractional-second precision of 0, 3 or 6.
     DateTime(u8),
-    /// TIME with 0, 3 or 6 digits of a second.
+    /// TIME with a fractional-second precision of 0, 3 or 6.
     Time(u8),
 }
 
@@ -83,9 +83,9 @@ impl From<&DataType> for Type {
 }
 
 impl Type {
-    /// Arrow's type of it.
+    /// The corresponding Arrow type.
     pub fn arrow(self) -> DataType {
-        /// Digits of a Decimal128.
+        /// Maximum precision of a Decimal128.
         const SHORT_MAX: u8 = 38;
         match self {
             Self::Null => DataType::Null,
@@ -104,13 +104,14 @@ impl Type {
         }
     }
 
-    /// A DECIMAL of that many digits, as many as there may be; those in front of the point go first.
+    /// A DECIMAL with `whole` integer digits and `scale` fractional digits. If the total exceeds the maximum precision,
+    /// integer digits are dropped.
     pub fn decimal(whole: u8, scale: u8) -> Self {
         let scale = scale.min(SCALE_MAX);
         Self::Decimal(whole.saturating_add(scale).clamp(1, DIGITS_MAX), scale)
     }
 
-    /// A DECIMAL that shows `scale` digits behind the point, and is calculated with `kept` of them.
+    /// A DECIMAL that displays `scale` fractional digits but uses `kept` in calculations.
     fn exact(whole: u8, scale: u8, kept: u8) -> Self {
         let scale = scale.min(SCALE_MAX);
         match kept.saturating_sub(scale).min(HIDDEN_MAX) {
@@ -119,7 +120,7 @@ impl Type {
         }
     }
 
-    /// Digits behind the point that it is calculated with.
+    /// The scale used in calculations, including hidden digits.
     fn kept(self) -> u8 {
         match self.number() {
             Self::Decimal(_, kept) => kept,
@@ -127,7 +128,7 @@ impl Type {
         }
     }
 
-    /// The type of what is shown of it, is compared and is sorted: without hidden digits.
+    /// The type without hidden digits, used for output, comparison and sorting.
     pub fn plain(self) -> Self {
         match self {
             Self::Decimal(precision, _) if precision > DIGITS_MAX => {
@@ -138,9 +139,10 @@ impl Type {
         }
     }
 
-    /// The type in which DataFusion's SUM is exact: it adds digits to the precision, and hidden ones stay hidden.
+    /// The input type for an exact SUM. DataFusion widens the precision, so this compensates to preserve the number of
+    /// hidden digits.
     pub fn summand(self) -> Self {
-        /// Digits that SUM adds, and those of a Decimal128.
+        /// The precision that SUM adds, and the maximum precision of a Decimal128.
         const ADDED: u8 = 10;
         const SHORT_MAX: u8 = 38;
         match self.number() {
@@ -168,12 +170,12 @@ impl Type {
         matches!(self, Self::Date | Self::DateTime(_) | Self::Time(_))
     }
 
-    /// With a date in it.
+    /// Whether this is DATE or DATETIME.
     pub fn has_date(self) -> bool {
         matches!(self, Self::Date | Self::DateTime(_))
     }
 
-    /// Digits of a second.
+    /// The fractional-second precision when converted to a temporal type.
     pub fn second_digits(self) -> u8 {
         match self {
             Self::DateTime(digits) | Self::Time(digits) => digits,
@@ -183,7 +185,7 @@ impl Type {
         }
     }
 
-    /// The type of the number that it is in arithmetic.
+    /// The type that this is coerced to in arithmetic.
     pub fn number(self) -> Self {
         match self {
             Self::Bool | Self::Date | Self::Time(0) | Self::DateTime(0) => Self::Int,
@@ -194,7 +196,7 @@ impl Type {
         }
     }
 
-    /// Digits before the point and behind it of an exact number.
+    /// The number of integer digits and visible fractional digits of an exact number.
     pub fn digits(self) -> (u8, u8) {
         match self.number() {
             Self::Int => (19, 0),
@@ -207,7 +209,7 @@ impl Type {
         }
     }
 
-    /// The type that holds the values of both: of CASE, COALESCE, UNION.
+    /// The common supertype, as used by CASE, COALESCE and UNION.
     pub fn merged(self, other: Self) -> Self {
         use Type::{Bool, Date, DateTime, Decimal, Double, Int, Json, Null, Text, Time, UInt};
         match (self, other) {
@@ -237,7 +239,7 @@ impl Type {
         }
     }
 
-    /// The type that holds the values of all.
+    /// The common supertype of all `types`.
     pub fn merged_all(types: impl IntoIterator<Item = Self>) -> Self {
         types.into_iter().fold(Self::Null, Self::merged)
     }
@@ -259,7 +261,8 @@ impl Type {
         }
     }
 
-    /// The type of `/`: it shows [`DIVISION_DIGITS`] more digits, and is calculated to the end of a word.
+    /// The result type of `/`. The visible scale grows by [`DIVISION_DIGITS`], and the internal scale is rounded up to
+    /// whole nine-digit words.
     pub fn quotient(self, other: Self) -> Self {
         let (a, b) = (self.number(), other.number());
         let ((whole, scale), (_, under)) = (a.digits(), b.digits());
@@ -288,7 +291,7 @@ impl Type {
         }
     }
 
-    /// What a column of it is called in SQL.
+    /// The SQL type name.
     pub fn name(self) -> String {
         match self {
             Self::Null => "NULL".into(),

@@ -7,26 +7,26 @@ use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
 use super::running::{self, Running};
 
-/// MySQL's codes: of what has none of its own, of a value that is none of its type, of a division by 0.
+/// MySQL error codes used for warnings.
 const ER_UNKNOWN_ERROR: i64 = 1105;
 const ER_TRUNCATED_WRONG_VALUE: i64 = 1292;
 const ER_DIVISION_BY_ZERO: i64 = 1365;
 
-/// How warnings begin: those of a text that has more in it than a number, of a value that is no time, of a division by 0.
+/// Message prefixes that `code` uses to classify a warning.
 const TRUNCATED: &str = "Truncated incorrect ";
 const INCORRECT: &str = "Incorrect ";
 const DIVISION_BY_ZERO: &str = "Division by 0";
 
-/// Characters of a value that a warning shows.
+/// Maximum number of characters of a value quoted in a warning.
 const SHOWN_MAX: usize = 64;
 
-/// What the statement that runs has told so far; it is not told again.
+/// Removes and returns the current statement's warnings.
 pub fn taken() -> Vec<String> {
     let take = |running: &Running| std::mem::take(&mut *running.told.lock());
     running::with(take).unwrap_or_default().into_iter().collect()
 }
 
-/// MySQL's number of a warning.
+/// Returns the MySQL error code for a warning.
 pub fn code(warning: &str) -> i64 {
     match warning {
         DIVISION_BY_ZERO => ER_DIVISION_BY_ZERO,
@@ -42,7 +42,7 @@ fn tell(warning: impl FnOnce() -> String) {
             told.insert(warning());
         }
     };
-    // Nobody listens outside of a statement.
+    // Warnings raised outside a statement are discarded.
     running::with(add).unwrap_or_default();
 }
 
@@ -55,17 +55,17 @@ fn shown(text: &str) -> String {
     text.chars().take(SHOWN_MAX).collect()
 }
 
-/// A text has more in it than the number that it begins with.
+/// Warns that converting `text` to the numeric type `of` ignored part of it.
 pub fn truncated(of: &str, text: &str) {
     tell(|| format!("{TRUNCATED}{of} value: '{}'", shown(text)));
 }
 
-/// A value is no time.
+/// Warns that `text` is not a valid value of the temporal type `of`.
 pub fn no_time(of: &str, text: &str) {
     tell(|| format!("{INCORRECT}{of} value: '{}'", shown(text)));
 }
 
-/// Something was divided by 0.
+/// Warns about a division by zero.
 pub fn division_by_zero() {
     tell(|| DIVISION_BY_ZERO.to_owned());
 }

@@ -49,7 +49,7 @@ impl PhysicalOptimizerRule for CooperativeJoins {
     }
 }
 
-/// The join with a condition that ends with its statement.
+/// Wraps a join's filter in a cancellation check.
 fn watched(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let filter = |filter: &JoinFilter| {
         let condition = Arc::new(Watched(Arc::clone(filter.expression())));
@@ -68,11 +68,11 @@ fn watched(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     Ok(plan)
 }
 
-/// A condition that nobody answers any more when its statement is over.
+/// A predicate that stops evaluating once its statement is cancelled.
 #[derive(Debug, Eq)]
 struct Watched(Arc<dyn PhysicalExpr>);
 
-// What derive makes of it does not compile: rust-lang/rust#78808.
+// Deriving this does not compile: rust-lang/rust#78808.
 impl PartialEq for Watched {
     fn eq(&self, other: &Self) -> bool {
         self.0.eq(&other.0)
@@ -125,7 +125,7 @@ impl PhysicalExpr for Watched {
     }
 }
 
-/// Whether every operator of a plan comes to an end or yields within moments.
+/// Whether every operator in the plan finishes or yields promptly.
 pub fn is_cooperative(plan: &Arc<dyn ExecutionPlan>) -> bool {
     plan.name() != "NestedLoopJoinExec" && plan.children().into_iter().all(is_cooperative)
 }

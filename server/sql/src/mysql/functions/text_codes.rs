@@ -8,7 +8,6 @@ use crate::mysql::functions::letters::{letters, made};
 use crate::mysql::functions::returns;
 use crate::mysql::value::Value;
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("ascii", "ascii(text)", (1, 1), returns::int, ascii),
     Definition::new("ord", "ord(text)", (1, 1), returns::int, ord),
@@ -29,7 +28,7 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("from_base64", "from_base64(text)", (1, 1), returns::bytes, from_base64),
 ];
 
-/// The bits are no text.
+/// The return type ignores the first argument, which is the bit mask.
 fn set_type(args: &[Argument]) -> crate::mysql::types::Type {
     returns::letters(args.get(1..).unwrap_or_default())
 }
@@ -48,7 +47,7 @@ fn ord(call: &Call<'_>) -> Outcome {
     Ok(Value::Int(text.bytes().take(length).fold(0, |number, byte| (number << 8) | i64::from(byte))))
 }
 
-/// The bytes of each number, without those of it that are 0 in front; NULLs are left out.
+/// Concatenates the big-endian bytes of each number, without leading zero bytes. Skips NULLs.
 fn char_bytes(call: &Call<'_>) -> Result<Vec<u8>, Stop> {
     let mut bytes = Vec::new();
     for bits in call.args.iter().filter_map(Value::to_bits) {
@@ -60,23 +59,23 @@ fn char_bytes(call: &Call<'_>) -> Result<Vec<u8>, Stop> {
     Ok(bytes)
 }
 
-/// NULL if the bytes are no text.
+/// Returns NULL if the bytes are not valid UTF-8.
 fn char_text(call: &Call<'_>) -> Outcome {
     Ok(Value::text(some(String::from_utf8(char_bytes(call)?).ok())?))
 }
 
 const DIGITS: &[u8; 36] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Text as its bytes, a number as its bits.
+/// Hex-encodes the bytes of a string, or the 64-bit value of a number.
 fn hex(call: &Call<'_>) -> Outcome {
     match call.value(0)? {
-        // What is past the ends is all ones.
+        // Out-of-range values give all ones.
         Value::Double(_) | Value::Decimal(_)
             if call.double(0)? <= i64::MIN as f64 || call.double(0)? >= u64::MAX as f64 =>
         {
             Ok(Value::text(format!("{:X}", u64::MAX)))
         }
-        // Unlike elsewhere, a half of a double is rounded away from 0.
+        // Unlike other conversions of doubles, HEX rounds ties away from zero.
         Value::Double(double) => Ok(Value::text(format!("{:X}", some(Value::Double(double.round()).to_bits())?))),
         Value::Int(_) | Value::UInt(_) | Value::Decimal(_) => Ok(Value::text(format!("{:X}", call.bits(0)?))),
         _ => {
@@ -88,7 +87,7 @@ fn hex(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// A digit that is missing in front is 0.
+/// Pads an odd number of digits with a leading zero.
 fn unhex(call: &Call<'_>) -> Outcome {
     let text = call.text(0)?;
     let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).and_then(|d| u8::try_from(d).ok())).collect();
@@ -99,7 +98,7 @@ fn unhex(call: &Call<'_>) -> Outcome {
     Ok(Value::Bytes(digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, four| (byte << 4) | four)).collect()))
 }
 
-/// The whole number that the text of a value begins with, in another base.
+/// Parses the argument's leading decimal integer and formats it in `base`.
 fn based(call: &Call<'_>, base: u32) -> Outcome {
     let text = call.text(0)?;
     match text.is_empty() {
@@ -108,12 +107,12 @@ fn based(call: &Call<'_>, base: u32) -> Outcome {
     }
 }
 
-/// The whole number that a text begins with in that base, as 64 bits; what has more of them is the largest.
+/// Parses a leading integer in `base` as a 64-bit pattern, saturating on overflow.
 fn bits_in_base(text: &str, base: u32) -> u64 {
     magnitude(text, base).map_or(0, |(negative, bits)| if negative { bits.wrapping_neg() } else { bits })
 }
 
-/// The same as 63 bits and a sign.
+/// Like `bits_in_base`, but saturates to the signed range.
 fn signed_in_base(text: &str, base: u32) -> u64 {
     let bits = match magnitude(text, base) {
         None => 0,
@@ -135,7 +134,7 @@ fn magnitude(text: &str, base: u32) -> Option<(bool, u64)> {
         let next = value.unwrap_or(0_u64).checked_mul(u64::from(base)).and_then(|v| v.checked_add(u64::from(digit)));
         match next {
             Some(next) => value = Some(next),
-            // Too large, of either sign, is the largest.
+            // Overflow gives the maximum, regardless of the sign.
             None => return Some((false, u64::MAX)),
         }
     }
@@ -155,7 +154,7 @@ fn digits_in_base(mut bits: u64, base: u32) -> String {
     reversed.iter().rev().map(|byte| char::from(*byte)).collect()
 }
 
-/// A base below 0 has numbers with a sign.
+/// A negative base selects signed numbers.
 fn conv(call: &Call<'_>) -> Outcome {
     let (from, to) = (call.int(1)?, call.int(2)?);
     let base = |number: i64| u32::try_from(number.unsigned_abs()).ok().filter(|base| (2..=36).contains(base));
@@ -192,7 +191,7 @@ fn quote(call: &Call<'_>) -> Outcome {
     made(call, quoted)
 }
 
-/// The sound of a letter; those that are not told apart are 0.
+/// Returns the Soundex code of a letter, or `0` for characters that Soundex ignores.
 fn sound(c: char) -> char {
     const SOUNDS: &[u8; 26] = b"01230120022455012623010202";
     match u8::try_from(u32::from(c.to_ascii_uppercase())) {
@@ -201,7 +200,7 @@ fn sound(c: char) -> char {
     }
 }
 
-/// The original algorithm: vowels go first and doubles second, and the result is as long as the text makes it.
+/// The original Soundex algorithm, which drops vowels before duplicates. The result is not truncated.
 fn soundex(call: &Call<'_>) -> Outcome {
     const LENGTH: usize = 4;
     let text = call.text(0)?;
@@ -221,7 +220,7 @@ fn soundex(call: &Call<'_>) -> Outcome {
     Ok(Value::text(sounds))
 }
 
-/// The texts whose bits are set, in between commas.
+/// Joins the strings whose bits are set, separated by commas.
 fn make_set(call: &Call<'_>) -> Outcome {
     let bits = call.bits(0)?;
     let mut set = String::new();
@@ -238,13 +237,13 @@ fn make_set(call: &Call<'_>) -> Outcome {
     made(call, set)
 }
 
-/// A text for each bit, the lowest first.
+/// Joins the `on` or `off` string for each bit, starting with the least significant.
 fn export_set(call: &Call<'_>) -> Outcome {
     const BITS: i64 = 64;
     let (bits, on, off) = (call.bits(0)?, letters(call, 1)?, letters(call, 2)?);
     let separator = if call.count() > 3 { letters(call, 3)? } else { ",".into() };
     let count = if call.count() > 4 { call.int(4)? } else { BITS };
-    // MySQL reads the count without a sign: what is below 0 is as many as there are.
+    // MySQL treats the count as unsigned, so a negative count means all 64 bits.
     let count = if (0..=BITS).contains(&count) { count } else { BITS };
     call.allow((on.len().max(off.len()) + separator.len()).saturating_mul(64))?;
     let texts: Vec<&str> = (0..count).map(|bit| if bits >> bit & 1 == 1 { &*on } else { &*off }).collect();
@@ -255,7 +254,7 @@ fn export_set(call: &Call<'_>) -> Outcome {
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
-/// Bytes in base 64, in lines of at most 76 characters if that is asked for.
+/// Encodes bytes as Base64, wrapped at 76 columns if `in_lines` is set.
 pub(crate) fn base64_text(bytes: &[u8], in_lines: bool) -> String {
     const LINE_BYTES: usize = 76 / 4 * 3;
     match in_lines {
@@ -270,7 +269,7 @@ fn to_base64(call: &Call<'_>) -> Outcome {
     Ok(Value::text(base64_text(&bytes, true)))
 }
 
-/// NULL if it is not whole, or has other characters than those and white space.
+/// Ignores whitespace. Returns NULL for truncated or invalid Base64.
 fn from_base64(call: &Call<'_>) -> Outcome {
     let text = call.bytes(0)?;
     let letters: Vec<u8> = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();

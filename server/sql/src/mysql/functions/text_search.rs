@@ -14,7 +14,6 @@ use crate::mysql::functions::returns;
 use crate::mysql::running::is_over;
 use crate::mysql::value::{Number, Value};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("instr", "instr(text, substring)", (2, 2), returns::int, |call| located(call, 1, 0, 1)),
     Definition::new("locate", "locate(substring, text[, from])", (2, 3), returns::int, locate),
@@ -52,7 +51,7 @@ fn locate(call: &Call<'_>) -> Outcome {
     }
     let from = call.int(2)?;
     call.value(0)?;
-    // Nothing is found past the last character, not even an empty text.
+    // Nothing matches past the last character, not even the empty string.
     let characters = letters(call, 1)?.chars().count();
     match usize::try_from(from) {
         Ok(from @ 1..) if from > characters => count(0),
@@ -60,8 +59,8 @@ fn locate(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// The position of the part in the whole, both arguments, from 1; 0 if it is not there. It counts what the whole is made of:
-/// characters of a text, also where bytes are looked for in it, and bytes of what is binary.
+/// Returns the 1-based position of argument `part` in argument `whole`, or 0 if it is absent. Counts bytes if `whole`
+/// is binary, and characters otherwise, even if `part` is binary.
 fn located(call: &Call<'_>, part: usize, whole: usize, from: i64) -> Outcome {
     let skipped = usize::try_from(from).ok().and_then(|from| from.checked_sub(1));
     if matches!(call.value(whole)?, Value::Bytes(_)) {
@@ -75,22 +74,23 @@ fn located(call: &Call<'_>, part: usize, whole: usize, from: i64) -> Outcome {
     count(found.map_or(0, |at| position(&whole, at)))
 }
 
-/// The byte at which the part begins for the first time, from that byte on.
+/// Returns the byte offset of the first occurrence of `part` at or after `start`.
 fn found_at(whole: &[u8], part: &[u8], start: usize) -> Option<usize> {
     memmem::find(whole.get(start..)?, part).map(|at| start + at)
 }
 
-/// The byte at which the character of that number begins, or the text ends.
+/// Converts a character index to a byte offset. The end of the string is a valid index.
 fn offset(text: &str, characters: usize) -> Option<usize> {
     text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(characters)
 }
 
-/// The position of a byte in characters, from 1.
+/// Converts a byte offset to a 1-based character position.
 fn position(text: &str, byte: usize) -> usize {
     text.get(..byte).map_or(0, |before| before.chars().count() + 1)
 }
 
-/// Which of the other arguments the first one is, from 1: as numbers if none is text, as text if all are, else as doubles.
+/// Returns the 1-based position of the first argument among the others. Compares as numbers if all are numbers, as
+/// strings if all are strings, and otherwise as doubles.
 fn field(call: &Call<'_>) -> Outcome {
     if call.any(0).is_null() {
         return count(0);
@@ -126,25 +126,25 @@ fn strcmp(call: &Call<'_>) -> Outcome {
     Ok(Value::Int(a.cmp(&b) as i64))
 }
 
-/// `%` is any text and `_` any character, but behind the escape.
+/// Unless escaped, `%` matches any string and `_` matches any character.
 fn like(call: &Call<'_>) -> Outcome {
     let (text, pattern) = (letters(call, 0)?, letters(call, 1)?);
     let escape = if call.count() > 2 { letters(call, 2)?.chars().next() } else { Some('\\') };
     Ok(Value::bool(is_like(&text, &pattern, escape)))
 }
 
-/// One part of a pattern of LIKE.
+/// A token of a LIKE pattern.
 enum Part {
     Exactly(char),
     One,
     Any,
 }
 
-/// The part that a pattern begins with, and what is behind it.
+/// Splits a pattern into its first token and the remainder.
 fn first_part(pattern: &str, escape: Option<char>) -> Option<(Part, &str)> {
     let mut rest = pattern.chars();
     let part = match rest.next()? {
-        // An escape with nothing behind it is itself.
+        // A trailing escape character matches itself.
         c if Some(c) == escape => Part::Exactly(rest.next().unwrap_or(c)),
         '%' => Part::Any,
         '_' => Part::One,
@@ -153,12 +153,12 @@ fn first_part(pattern: &str, escape: Option<char>) -> Option<(Part, &str)> {
     Some((part, rest.as_str()))
 }
 
-/// Ways that are tried between two looks at whether the statement is over: each may be as long as the pattern.
+/// Backtracking attempts between cancellation checks. Each attempt may scan the whole pattern.
 const WAYS_UNWATCHED: u32 = 1024;
 
-/// Whether a text is like a pattern.
+/// Whether `text` matches a LIKE pattern.
 pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -> bool {
-    // One way back is enough: what an earlier `%` could take besides, the last one can as well.
+    // One backtrack point suffices: the latest `%` can absorb anything that an earlier one could.
     let mut way_back: Option<(&str, &str)> = None;
     let mut ways = 0;
     loop {
@@ -195,7 +195,7 @@ pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -
     }
 }
 
-/// The regular expression of the second argument, with the flags of the argument at a position.
+/// Calls `with` on the pattern in the second argument, compiled with the optional flags at index `flags`.
 fn with_regex<T>(call: &Call<'_>, flags: usize, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
     let pattern = call.text(1)?;
     if call.count() <= flags {
@@ -204,12 +204,12 @@ fn with_regex<T>(call: &Call<'_>, flags: usize, with: impl FnOnce(&Regex) -> T) 
     let (mut any_case, mut set) = (false, String::new());
     for flag in call.text(flags)?.chars() {
         match flag {
-            // The last of the two counts.
+            // If both `c` and `i` are given, the last one wins.
             'c' => any_case = false,
             'i' => any_case = true,
             'm' => set.push('m'),
             'n' => set.push('s'),
-            // Lines end with line feeds here in any case.
+            // Unix line endings are already the default.
             'u' => {}
             _ => return Err(Stop::error(format!("Incorrect arguments to {}", call.name))),
         }
@@ -228,7 +228,7 @@ fn regexp_like(call: &Call<'_>) -> Outcome {
     with_regex(call, 2, |regex| Value::bool(regex.is_match(&text)))
 }
 
-/// The byte of the character at which the search begins; `at` is the argument that says so, if it is there.
+/// Converts the optional 1-based start position in argument `at` to a byte offset.
 fn search_start(call: &Call<'_>, text: &str, at: usize) -> Result<usize, Stop> {
     if call.count() <= at {
         return Ok(0);
@@ -238,13 +238,13 @@ fn search_start(call: &Call<'_>, text: &str, at: usize) -> Result<usize, Stop> {
         .ok_or_else(|| Stop::error("Index out of bounds in regular expression search."))
 }
 
-/// Where the match of that number is.
+/// Returns the byte range of the given 1-based occurrence.
 fn nth_match(regex: &Regex, text: &str, start: usize, occurrence: i64) -> Option<std::ops::Range<usize>> {
     let wanted = usize::try_from(occurrence.max(1)).ok()?;
     all_matches(regex, text, start).nth(wanted - 1).map(|captures| captures.get_match().range())
 }
 
-/// All matches that begin there or later. What is in front is still seen, by `^` for one.
+/// Iterates over matches at or after `start`. Anchors such as `^` still see the preceding text.
 fn all_matches<'r, 't>(
     regex: &'r Regex,
     text: &'t str,
@@ -256,7 +256,7 @@ fn all_matches<'r, 't>(
         let found = captures.get_match();
         next = match found.is_empty() {
             false => Some(found.end()),
-            // An empty match is behind itself: on with the next character.
+            // Advance by one character after an empty match, or it would match again.
             true => text.get(found.end()..)?.chars().next().map(|c| found.end() + c.len_utf8()),
         };
         Some(captures)
@@ -308,7 +308,7 @@ fn regexp_replace(call: &Call<'_>) -> Outcome {
     made(call, changed)
 }
 
-/// What a match is replaced by: `$2` is its second group, `\` takes the next character as it is.
+/// Appends the replacement `by` to `out`. `$2` expands to group 2, and `\` escapes the next character.
 fn push_replacement(by: &str, captures: &Captures<'_>, out: &mut String) -> Result<(), Stop> {
     let mut rest = by.chars();
     while let Some(c) = rest.next() {
@@ -316,7 +316,7 @@ fn push_replacement(by: &str, captures: &Captures<'_>, out: &mut String) -> Resu
             '\\' => out.extend(rest.next()),
             '$' => {
                 let mut group: Option<usize> = None;
-                // As many digits as there are groups for.
+                // Consume digits as long as they form a valid group number.
                 while let Some(digit) = rest.clone().next().and_then(|c| c.to_digit(10)) {
                     let longer = group.unwrap_or(0).saturating_mul(10).saturating_add(digit as usize);
                     if group.is_some() && longer >= captures.len() {

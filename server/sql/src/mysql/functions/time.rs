@@ -12,7 +12,6 @@ use crate::mysql::functions::{calendar, interval, returns, time_format};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Decimal, TIME_MICROS_MAX, Value, is_timestamp};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("year", "year(date)", (1, 1), returns::int, |call| int(call.date(0)?.year())),
     Definition::new("quarter", "quarter(date)", (1, 1), returns::int, |call| int(call.date(0)?.month0() / 3 + 1)),
@@ -70,12 +69,12 @@ fn int(number: impl Into<i64>) -> Outcome {
     Ok(Value::Int(number.into()))
 }
 
-/// A TIME of the digits that were announced.
+/// Returns a TIME with the precision of the declared return type.
 pub(crate) fn clock(call: &Call<'_>, clock: Clock) -> Outcome {
     Ok(Value::Time(clock, call.returns.second_digits()))
 }
 
-/// Whether a value is a date rather than a span of time where it could be either.
+/// Whether to interpret a value as a DATETIME where a TIME is also accepted.
 pub(crate) fn is_datetime(value: &Value<'_>) -> bool {
     match value {
         Value::Date(_) | Value::DateTime(..) => true,
@@ -85,11 +84,11 @@ pub(crate) fn is_datetime(value: &Value<'_>) -> bool {
 }
 
 fn week_mode(call: &Call<'_>) -> i64 {
-    // As in MySQL, no mode and NULL are the same.
+    // As in MySQL, a missing or NULL mode means 0.
     call.any(1).to_i64().unwrap_or(0) & 7
 }
 
-/// The week always belongs to one year alone.
+/// Never returns week 0: those days count toward the last week of the previous year.
 fn yearweek(call: &Call<'_>) -> Outcome {
     let (week, year) = calendar::week(call.date(0)?, week_mode(call) | 2);
     int(i64::from(year) * 100 + i64::from(week))
@@ -103,7 +102,7 @@ fn timestamp(call: &Call<'_>) -> Outcome {
     let (time, _) = call.datetime(0)?;
     let added = match call.count() {
         1 => Clock::ZERO,
-        // What is added is a span of time, never a date.
+        // The second argument must be a duration, not a date.
         _ if is_datetime(call.value(1)?) => return Err(Stop::Null),
         _ => call.time(1)?.0,
     };
@@ -116,12 +115,12 @@ fn to_seconds(call: &Call<'_>) -> Outcome {
     int(calendar::day_number(time.date()) * 86_400 + i64::from(time.num_seconds_from_midnight()))
 }
 
-/// Seconds of text and of doubles have as many digits as there are.
+/// Strings and doubles give the maximum fractional-second precision.
 fn sec_to_time_type(args: &[Argument]) -> Type {
     Type::Time(args.first().map_or(0, |arg| returns::unit_digits(arg.data_type.second_digits())))
 }
 
-/// What is longer than the longest TIME is that.
+/// Converts seconds to a TIME, saturating at the ends of its range.
 fn clock_of_seconds(seconds: Decimal) -> Clock {
     let longest = if seconds.is_negative() { -TIME_MICROS_MAX } else { TIME_MICROS_MAX };
     Clock::clamped(interval::micros_of(seconds).and_then(|micros| i64::try_from(micros).ok()).unwrap_or(longest))
@@ -133,7 +132,7 @@ fn sec_to_time(call: &Call<'_>) -> Outcome {
     clock(call, clock_of_seconds(seconds))
 }
 
-/// The day of that number in a year; the years below 100 are those near 2000.
+/// Builds a date from a year and a day of the year. Years below 100 map to 1970 through 2069.
 fn makedate(call: &Call<'_>) -> Outcome {
     let (year, day) = (call.int(0)?, call.int(1)?);
     if !(0..=i64::from(calendar::YEAR_MAX)).contains(&year) || day <= 0 {
@@ -171,7 +170,7 @@ fn time_formatted(call: &Call<'_>) -> Outcome {
 }
 
 fn formatted(call: &Call<'_>, moment: time_format::Moment, format: &str) -> Outcome {
-    // `%W` of a Wednesday is the longest of a letter.
+    // The longest expansion of a specifier is `%W` to `Wednesday`.
     call.allow(format.len().saturating_mul(6))?;
     if format.is_empty() {
         return Err(Stop::Null);
@@ -179,7 +178,7 @@ fn formatted(call: &Call<'_>, moment: time_format::Moment, format: &str) -> Outc
     Ok(Value::text(some(time_format::format(moment, format))?))
 }
 
-/// The format of dates or times at a place; NULL for a place that MySQL does not know.
+/// Returns the format string for a standard such as `USA` or `EUR`, or NULL if the standard is unknown.
 fn get_format(call: &Call<'_>) -> Outcome {
     let (kind, place) = (call.text(0)?.to_ascii_uppercase(), call.text(1)?.to_ascii_uppercase());
     let [usa, jis, eur, internal] = match kind.as_str() {
@@ -196,7 +195,7 @@ fn get_format(call: &Call<'_>) -> Outcome {
     }))
 }
 
-/// By the format if it is the same for all rows, else a date and time.
+/// Infers the type from a constant format. A non-constant format gives DATETIME.
 fn str_to_date_type(args: &[Argument]) -> Type {
     match args
         .get(1)

@@ -10,7 +10,6 @@ use crate::mysql::functions::{calendar, interval, returns};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, TIME_MICROS_MAX, Value, date_text, datetime_text, has_clock, time_text};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new(
         "date_add",
@@ -50,7 +49,7 @@ fn unit(call: &Call<'_>, at: usize) -> Result<Unit, Stop> {
     })
 }
 
-/// The type of a time to which units are added; `at` has the positions of the time, the count and the unit.
+/// The result type of interval arithmetic. `at` holds the argument indexes of the time, count and unit.
 fn moved_type(args: &[Argument], at: [usize; 3]) -> Type {
     let [time, count, unit] = at.map(|at| args.get(at));
     let Some(time) = time else { return Type::Text };
@@ -58,7 +57,7 @@ fn moved_type(args: &[Argument], at: [usize; 3]) -> Type {
     let added = match unit {
         Some(unit) if unit.has_micros() => 6,
         Some(Unit::Micros(SECOND)) => count.map_or(0, |count| match count.data_type {
-            // Any text may have a fraction.
+            // A string may contain fractional seconds.
             text if text.is_textual() => 6,
             number => unit_digits(number.second_digits()),
         }),
@@ -102,7 +101,7 @@ fn moved(call: &Call<'_>, at: [usize; 3], back: bool) -> Outcome {
     }
 }
 
-/// A time as text, with the fraction of its second if there is one.
+/// Formats a DATETIME, including microseconds only if they are nonzero.
 fn shown(time: NaiveDateTime) -> String {
     datetime_text(time, if time.and_utc().timestamp_subsec_micros() == 0 { 0 } else { 6 })
 }
@@ -112,7 +111,7 @@ fn timestampdiff(call: &Call<'_>) -> Outcome {
     Ok(Value::Int(some(interval::difference(unit, a, b))?))
 }
 
-/// A time of day, with the day of its month, or the days that a span of time has.
+/// Splits a temporal value into its day and time parts.
 fn day_and_clock(value: &Value<'_>) -> Option<(i64, Clock)> {
     match value {
         Value::Time(clock, _) => Some((0, *clock)),
@@ -177,7 +176,7 @@ fn datediff(call: &Call<'_>) -> Outcome {
     Ok(Value::Int(calendar::day_number(call.date(0)?) - calendar::day_number(call.date(1)?)))
 }
 
-/// Text of text; a TIME of a TIME, and a DATETIME of what has a date.
+/// DATETIME if the first argument has a date, TIME if it is a TIME, and TEXT otherwise.
 fn addtime_type(args: &[Argument]) -> Type {
     let digits = args.iter().map(|arg| second_digits(Some(arg))).max().unwrap_or(0);
     match args.first().map(|arg| arg.data_type) {
@@ -189,7 +188,7 @@ fn addtime_type(args: &[Argument]) -> Type {
 
 fn addtime(call: &Call<'_>, sign: i64) -> Outcome {
     let (first, second) = (call.value(0)?, call.value(1)?);
-    // What is added is a span of time, never a date.
+    // The second argument must be a duration, not a date.
     if is_datetime(second) {
         return Err(Stop::Null);
     }
@@ -209,7 +208,7 @@ fn addtime(call: &Call<'_>, sign: i64) -> Outcome {
     }
 }
 
-/// Both are dates, or both are dates with a time, or both are none.
+/// Returns NULL unless both arguments are of the same kind: DATE, DATETIME or TIME.
 fn timediff(call: &Call<'_>) -> Outcome {
     let (first, second) = (call.value(0)?, call.value(1)?);
     let is_date = |value: &Value<'_>| matches!(value, Value::Date(_));
@@ -229,7 +228,7 @@ fn timediff(call: &Call<'_>) -> Outcome {
 
 /// `YYMM` or `YYYYMM` as months since the year 0.
 fn months_of_period(call: &Call<'_>, at: usize) -> Result<i64, Stop> {
-    /// In MySQL more are no number of months any more.
+    /// The largest period that MySQL accepts.
     const PERIOD_MAX: i64 = u32::MAX as i64;
     let period = call.int(at)?;
     let (year, month) = (calendar::full_year(period / 100), period % 100);

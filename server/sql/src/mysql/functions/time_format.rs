@@ -7,7 +7,7 @@ use crate::mysql::functions::calendar::{MONTHS, WEEKDAYS, month_name, week, week
 use crate::mysql::types::Type;
 use crate::mysql::value::Clock;
 
-/// What is formatted: a date and a time of day, or a time alone.
+/// A value to format: a time with an optional date.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Moment {
     date: Option<NaiveDate>,
@@ -26,7 +26,8 @@ impl From<Clock> for Moment {
     }
 }
 
-/// A moment as MySQL's letters say, which are not those of C. None where they ask for the name of a day of no date.
+/// Formats with MySQL's specifiers, which differ from `strftime`. Returns `None` if a specifier requires a date and
+/// there is none.
 pub(crate) fn format(moment: Moment, format: &str) -> Option<String> {
     let mut out = String::with_capacity(format.len() + 8);
     if moment.clock < Clock::ZERO {
@@ -80,7 +81,7 @@ fn push_letter(moment: Moment, letter: char, out: &mut String) -> Option<()> {
         'x' => format!("{:04}", week(moment.date?, 3).1),
         'Y' => format!("{year:04}"),
         'y' => format!("{:02}", year.rem_euclid(100)),
-        // MySQL shows a letter that it does not know as it is.
+        // MySQL prints an unknown specifier literally.
         other => other.to_string(),
     });
     Some(())
@@ -98,7 +99,7 @@ fn ordinal_suffix(day: u32) -> &'static str {
     }
 }
 
-/// The type of what a format reads: a DATE, a TIME, or both.
+/// The type that a format parses to: DATE, TIME or DATETIME.
 pub(crate) fn format_type(format: &str) -> Type {
     const DATE: &str = "MVUXYWabcjmvuxyDdew";
     const TIME: &str = "fHISThiklprs";
@@ -112,7 +113,7 @@ pub(crate) fn format_type(format: &str) -> Type {
     }
 }
 
-/// What a text says by a format, part by part.
+/// The date and time fields parsed so far.
 #[derive(Debug, Default)]
 struct Read {
     year: i64,
@@ -122,11 +123,11 @@ struct Read {
     minute: i64,
     second: i64,
     micros: i64,
-    /// Whether an hour of 12 was read.
+    /// Whether the hour uses the 12-hour clock.
     hour_of_half: bool,
     afternoon: bool,
     day_of_year: i64,
-    /// From 1, Monday.
+    /// Monday is 1.
     weekday: i64,
     week: Option<i64>,
     week_year: Option<i64>,
@@ -134,11 +135,11 @@ struct Read {
     strict_week: bool,
 }
 
-/// What is left of the text.
+/// The remaining input.
 struct Rest<'a>(&'a str);
 
 impl<'a> Rest<'a> {
-    /// A number of at most so many digits, and how many it had.
+    /// Consumes up to `most` digits. Returns their value and count.
     fn number(&mut self, most: usize) -> Option<(i64, usize)> {
         let length = self.0.bytes().take(most).take_while(u8::is_ascii_digit).count();
         let (digits, rest) = self.0.split_at(length);
@@ -150,7 +151,7 @@ impl<'a> Rest<'a> {
         self.number(2).map(|(number, _)| number)
     }
 
-    /// Which of the names the text goes on with, from 1; by their first letters alone if `length` says so.
+    /// Consumes one of `names`, abbreviated to `length` letters, and returns its 1-based index.
     fn name(&mut self, names: &[&str], length: usize) -> Option<i64> {
         for (at, name) in (1..).zip(names) {
             let name = name.get(..length.min(name.len()))?;
@@ -167,8 +168,8 @@ impl<'a> Rest<'a> {
     }
 }
 
-/// `STR_TO_DATE`: the time that a text says by a format, as the date and the time of day that it has. What the text ends
-/// before is 0, and what is behind the format does not count. None if they do not match, or say no time.
+/// Parses `text` for `STR_TO_DATE`. Fields missing at the end default to 0, and trailing text is ignored. Returns
+/// `None` on a mismatch or an invalid date or time.
 pub(crate) fn parse_format(text: &str, format: &str) -> Option<(Option<NaiveDate>, Clock)> {
     let mut read = Read::default();
     read_format(&mut Rest(text), format, &mut read)?;
@@ -193,12 +194,12 @@ fn date_of(read: &Read) -> Option<NaiveDate> {
     NaiveDate::from_ymd_opt(year, u32::try_from(read.month).ok()?, u32::try_from(read.day).ok()?)
 }
 
-/// The day of the week in a week of a year.
+/// Computes the date from a year, week number and weekday.
 fn date_of_week(read: &Read, week: i64) -> Option<NaiveDate> {
-    // A week that belongs to one year alone needs that year.
+    // Strict week numbers (`%V`, `%v`) require the week-based year.
     let year = if read.strict_week { read.week_year? } else { read.year };
     let first = calendar::day_number(NaiveDate::from_ymd_opt(i32::try_from(year).ok()?, 1, 1)?);
-    // From 0: Monday, or Sunday.
+    // The weekday of January 1, where 0 is the first day of the week.
     let weekday = (first + if read.sunday_first { 6 } else { 5 }) % 7;
     let days = match read.sunday_first {
         true => (if weekday == 0 { 0 } else { 7 }) - weekday + (week - 1) * 7 + read.weekday % 7,
@@ -283,7 +284,7 @@ fn read_letter(rest: &mut Rest<'_>, letter: char, read: &mut Read) -> Option<()>
     Some(())
 }
 
-/// A date and a time of day as one.
+/// Combines a date and a time of day. Returns `None` if the result is out of range.
 pub(crate) fn joined(date: NaiveDate, clock: Clock) -> Option<NaiveDateTime> {
     let time = date.and_hms_opt(0, 0, 0)?.checked_add_signed(chrono::Duration::microseconds(clock.micros()))?;
     (time.year() <= calendar::YEAR_MAX && time.nanosecond() < 1_000_000_000).then_some(time)

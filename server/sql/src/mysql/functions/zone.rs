@@ -13,7 +13,6 @@ use crate::mysql::functions::returns::{second_digits, unit_digits};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Decimal, Value};
 
-/// The functions of this file.
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp),
     Definition::new("from_unixtime_in", "from_unixtime(seconds)", (2, 2), from_unixtime_type, from_unixtime),
@@ -40,20 +39,20 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     ),
 ];
 
-/// The last second that MySQL 8.4 converts: the end of the year 3000.
+/// The largest Unix timestamp that MySQL 8.4 converts (in January 3001).
 const SECONDS_MAX: i64 = 32_536_771_199;
 
-/// A zone of time.
+/// A time zone.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Zone {
-    /// So many seconds ahead of UTC.
+    /// A fixed offset, in seconds east of UTC.
     Fixed(i64),
-    /// With the rules of a place.
+    /// A zone from the IANA database.
     Named(Tz),
 }
 
 impl Zone {
-    /// `+02:00` between -13:59 and +14:00, `SYSTEM`, which is UTC, or a name in any case.
+    /// Parses an offset from `-13:59` to `+14:00`, `SYSTEM` (UTC), or a case-insensitive zone name.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         if name.starts_with(['+', '-']) {
             return offset(name).map(Self::Fixed);
@@ -65,7 +64,7 @@ impl Zone {
         Tz::from_str(name).ok().or_else(known).map(Self::Named)
     }
 
-    /// The time in this zone at a time of UTC.
+    /// Converts UTC to local time.
     pub(crate) fn local(self, utc: NaiveDateTime) -> Option<NaiveDateTime> {
         let ahead = match self {
             Self::Fixed(seconds) => seconds,
@@ -74,8 +73,8 @@ impl Zone {
         utc.checked_add_signed(Duration::seconds(ahead))
     }
 
-    /// The time of UTC at a time in this zone. One that there is twice is the first; one that clocks skip is the instant
-    /// at which they do.
+    /// Converts local time to UTC. An ambiguous time maps to its first occurrence, and a time in a daylight saving gap
+    /// maps to the transition.
     pub(crate) fn utc(self, local: NaiveDateTime) -> Option<NaiveDateTime> {
         let zone = match self {
             Self::Fixed(seconds) => return local.checked_sub_signed(Duration::seconds(seconds)),
@@ -84,7 +83,7 @@ impl Zone {
         match zone.from_local_datetime(&local) {
             LocalResult::Single(time) | LocalResult::Ambiguous(time, _) => Some(time.naive_utc()),
             LocalResult::None => {
-                // Clocks are put forward by quarters of an hour, by a day at most.
+                // Gaps are multiples of 15 minutes and last at most a day.
                 const QUARTERS: i64 = 4 * 25;
                 let past = Duration::seconds(i64::from(local.num_seconds_from_midnight()) % 900)
                     + Duration::nanoseconds(i64::from(local.nanosecond()));
@@ -98,7 +97,7 @@ impl Zone {
     }
 }
 
-/// Seconds ahead of UTC.
+/// Parses an offset such as `+02:00` into seconds east of UTC.
 fn offset(name: &str) -> Option<i64> {
     let (hours, minutes) = name.get(1..)?.split_once(':')?;
     let number = |digits: &str, lengths: std::ops::RangeInclusive<usize>| {
@@ -111,7 +110,7 @@ fn offset(name: &str) -> Option<i64> {
     (-13 * 3_600 - 59 * 60..=14 * 3_600).contains(&seconds).then_some(seconds)
 }
 
-/// NULL for a zone that there is not.
+/// An unknown zone gives NULL.
 fn zone(call: &Call<'_>, at: usize) -> Result<Zone, Stop> {
     some(Zone::parse(&call.text(at)?))
 }
@@ -120,7 +119,7 @@ fn datetime_type(args: &[Argument], at: usize) -> Type {
     Type::DateTime(second_digits(args.get(at)))
 }
 
-/// NULL past the calendar's ends, which a zone can lead to.
+/// Returns NULL if the zone conversion left the supported range of years.
 fn datetime(call: &Call<'_>, time: NaiveDateTime) -> Outcome {
     if !(0..=YEAR_MAX).contains(&time.year()) {
         return Err(Stop::Null);
@@ -128,7 +127,7 @@ fn datetime(call: &Call<'_>, time: NaiveDateTime) -> Outcome {
     Ok(Value::DateTime(time, call.returns.second_digits()))
 }
 
-/// Whole seconds are a BIGINT.
+/// BIGINT if the argument has no fractional seconds, otherwise DECIMAL.
 fn unix_timestamp_type(args: &[Argument]) -> Type {
     match second_digits(args.get(1)) {
         0 => Type::Int,
@@ -136,7 +135,7 @@ fn unix_timestamp_type(args: &[Argument]) -> Type {
     }
 }
 
-/// 0 outside of the times that MySQL converts.
+/// Returns 0 outside MySQL's timestamp range.
 fn unix_timestamp(call: &Call<'_>) -> Outcome {
     let (zone, (time, _)) = (zone(call, 0)?, call.datetime(1)?);
     let micros = some(zone.utc(time))?.and_utc().timestamp_micros();
@@ -147,7 +146,7 @@ fn unix_timestamp(call: &Call<'_>) -> Outcome {
     })
 }
 
-/// Numbers that are no decimals have all digits.
+/// The precision follows the argument's scale. Doubles and strings give the maximum.
 fn from_unixtime_type(args: &[Argument]) -> Type {
     Type::DateTime(args.get(1).map_or(0, |arg| unit_digits(arg.data_type.second_digits())))
 }
@@ -165,7 +164,7 @@ fn from_unixtime(call: &Call<'_>) -> Outcome {
     datetime(call, some(zone.local(utc))?)
 }
 
-/// A time that is out of range in UTC stays as it is.
+/// Returns the time unchanged if it is outside the timestamp range in UTC.
 fn convert_tz(call: &Call<'_>) -> Outcome {
     let (time, from, to) = (call.datetime(0)?.0, zone(call, 1)?, zone(call, 2)?);
     let utc = some(from.utc(time))?;

@@ -16,7 +16,7 @@ use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
-/// Arguments of functions that are numbers, where not all are.
+/// Indexes of the numeric arguments of functions that also take other types.
 const NUMBERS: &[(&str, &[usize])] = &[
     ("date_add", &[1]),
     ("date_sub", &[1]),
@@ -50,12 +50,12 @@ const NUMBERS: &[(&str, &[usize])] = &[
     ("conv", &[1, 2]),
 ];
 
-/// Which arguments are hexadecimal literals, before any is lowered: bytes that a call comes to are none.
+/// Flags the hexadecimal literals. Call this before lowering, which can fold other calls into binary literals.
 pub(super) fn typed(args: &[Expr]) -> Vec<bool> {
     args.iter().map(|arg| matches!(arg, Expr::Literal(ScalarValue::Binary(Some(_)), _))).collect()
 }
 
-/// The arguments of a call with hexadecimal literals as numbers, where it takes numbers.
+/// Converts hexadecimal literals to numbers where the callee expects a number.
 pub(super) fn as_numbers(
     callee: Callee,
     args: Vec<Expr>,
@@ -83,8 +83,8 @@ pub(super) fn as_numbers(
     args.into_iter().enumerate().map(number).collect()
 }
 
-/// The arguments of a call with hexadecimal literals as text, where a text of a column's stands beside them: it says what
-/// the letters of all are, as long as no bytes do that are more than a literal. What is no UTF-8 stays bytes.
+/// Converts hexadecimal literals to text if another argument is text from a column, whose character set takes
+/// precedence. Does nothing if another kind of binary argument is present. Invalid UTF-8 stays binary.
 pub(super) fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema: &DFSchema) -> Result<Vec<Expr>> {
     let is_hexadecimal = |at: usize| hexadecimals.get(at) == Some(&true);
     if !hexadecimals.contains(&true) || !is_of_letters(callee) {
@@ -108,7 +108,7 @@ pub(super) fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], sc
     args.into_iter().enumerate().map(text).collect()
 }
 
-/// Whether bytes among the arguments make a difference to what a call comes to.
+/// Whether the result depends on the arguments being binary or text.
 fn is_of_letters(callee: Callee) -> bool {
     match callee {
         Callee::Operator(operator) => {
@@ -120,7 +120,7 @@ fn is_of_letters(callee: Callee) -> bool {
     }
 }
 
-/// Whether a function gives letters of its arguments: bytes of bytes, and text of text.
+/// Whether a function returns binary for binary arguments and text for text arguments.
 fn gives_letters(definition: &Definition) -> bool {
     let of = |data_type: Type| {
         let args = vec![Argument { data_type, constant: None }; definition.least.max(1)];
@@ -129,7 +129,7 @@ fn gives_letters(definition: &Definition) -> bool {
     of(Type::Bytes) == Type::Bytes && of(Type::Text) == Type::Text
 }
 
-/// Whether an expression is text of a column, which is more than a literal's is.
+/// Whether `expr` is text from a column, whose character set takes precedence over a literal's.
 fn has_own_letters(expr: &Expr, schema: &DFSchema) -> Result<bool> {
     if type_of(expr, schema)? != Type::Text {
         return Ok(false);
@@ -173,9 +173,9 @@ fn of_operator(operator: Operator, at: usize, types: &[Type], ops: &str) -> bool
         | Operator::Signed
         | Operator::Summand
         | Operator::Double => true,
-        // Conditions.
+        // The WHEN conditions.
         Operator::Case => at.is_multiple_of(2) && at + 1 < types.len(),
-        // After the operators come what they are between; from the second one on, a number is on the left.
+        // Operands follow the operator string. Every operator after the first has a numeric left operand.
         Operator::Chain => {
             let compares = ops.chars().next().is_some_and(|op| Binary::of_sign(op).is_comparison());
             at > 2 || !compares || is_number(types[3 - at])
@@ -200,7 +200,7 @@ pub(super) fn is_number_of(name: &str, at: usize) -> bool {
         || NUMBERS.iter().any(|(known, positions)| *known == name && positions.contains(&at))
 }
 
-/// The number that the bytes of a literal are: those that do not fit are left out in front, as MySQL does.
+/// Reads a binary literal as a big-endian integer. As in MySQL, only the last eight bytes are used.
 pub(super) fn number_of(literal: Expr) -> Result<Expr> {
     let Some(Value::Bytes(bytes)) = literal_value(&literal)? else { return Ok(literal) };
     let fitting = &bytes[bytes.len().saturating_sub(size_of::<u64>())..];

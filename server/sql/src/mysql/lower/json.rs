@@ -8,7 +8,7 @@ use super::convert::literal_value;
 use super::types::{literal, type_of};
 use crate::mysql::types::Type;
 
-/// In the metadata of a BOOLEAN column of a table.
+/// Field metadata key that marks a table's BOOLEAN column.
 pub(crate) const BOOLEAN_COLUMN: &str = "unum.boolean";
 
 /// Whether a function puts its arguments into a JSON document.
@@ -27,7 +27,7 @@ pub(super) fn holds_json(name: &str) -> bool {
     HOLDING.contains(&name)
 }
 
-/// Whether the argument at a position of such a function is a value, and no document that is changed and no key.
+/// Whether argument `at` of a JSON function is a value, as opposed to the target document or a key.
 pub(super) fn is_value(name: &str, at: usize) -> bool {
     match name {
         "json_array" => true,
@@ -36,7 +36,7 @@ pub(super) fn is_value(name: &str, at: usize) -> bool {
     }
 }
 
-/// In JSON a condition is `true` or `false`; a column of a table that is BOOLEAN is a number, as in MySQL.
+/// Converts a boolean expression to JSON `true` or `false`. BOOLEAN columns stay numeric, as in MySQL.
 pub(super) fn json_condition(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_column = match &expr {
         Expr::Column(column) => {

@@ -6,17 +6,15 @@ use datafusion::logical_expr::{Expr, ExprSchemable};
 
 use crate::mysql::types::Type;
 
-/// The type of an expression.
 pub(crate) fn type_of(expr: &Expr, schema: &DFSchema) -> Result<Type> {
     expr.get_type(schema).map(|data_type| Type::from(&data_type))
 }
 
-/// A literal.
 pub(super) fn literal(value: ScalarValue) -> Expr {
     Expr::Literal(value, None)
 }
 
-/// NULL of a type.
+/// A typed NULL literal.
 pub(super) fn null_of(data_type: &DataType) -> Result<Expr> {
     ScalarValue::try_from(data_type).map(literal)
 }

@@ -5,7 +5,8 @@ use sqlparser::ast::{Expr, Query, SelectItem, SetExpr};
 use super::select::{name, output_names};
 use crate::mysql::expr::null;
 
-/// What a SELECT inside another one makes is called as it was typed, as in MySQL: `a + 1` can be asked for in backticks.
+/// Names a subquery's unaliased columns after their SQL text, as MySQL does. The outer query can then refer to `a + 1`
+/// in backticks.
 pub(crate) fn name_as_typed(query: &mut Query) {
     let mut body = query.body.as_mut();
     let select = loop {

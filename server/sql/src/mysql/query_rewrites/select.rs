@@ -7,10 +7,10 @@ use sqlparser::ast::{
 
 use crate::mysql::expr::{call, null};
 
-/// The table that a subquery becomes.
+/// The alias of a subquery that is wrapped as a derived table.
 pub(crate) const QUERY: &str = "#query";
 
-/// A name in backticks, that nobody can have typed.
+/// Builds a backtick-quoted identifier for an internal name.
 pub(crate) fn name(text: &str) -> Ident {
     Ident::with_quote('`', text)
 }
@@ -19,7 +19,7 @@ pub(crate) fn column_name(position: usize) -> String {
     format!("#{}", position + 1)
 }
 
-/// A SELECT of these items from a query, whose columns are `#1`, `#2`, ….
+/// Builds `SELECT items FROM (query)`, naming the query's columns `#1`, `#2` and so on.
 pub(crate) fn select_from(items: Vec<SelectItem>, mut query: Query, columns: usize) -> Select {
     if columns > 0 {
         name_items(&mut query.body);
@@ -33,7 +33,7 @@ pub(crate) fn select_from(items: Vec<SelectItem>, mut query: Query, columns: usi
     select
 }
 
-/// Each column has a name of its own, for a derived table has no two of one name.
+/// Aliases the unnamed select items, because a derived table's column names must be unique.
 fn name_items(body: &mut SetExpr) {
     match body {
         SetExpr::Select(select) => {
@@ -82,7 +82,7 @@ pub(crate) fn empty_select() -> Select {
     }
 }
 
-/// A query that is nothing but this body.
+/// Wraps `body` in a query with no other clauses.
 pub(crate) fn query_of(body: SetExpr) -> Query {
     Query {
         with: None,
@@ -98,7 +98,7 @@ pub(crate) fn query_of(body: SetExpr) -> Query {
     }
 }
 
-/// `COUNT(*)` and its like.
+/// Builds `function(*)`, such as `COUNT(*)`.
 pub(crate) fn call_star(function: &str) -> Expr {
     let mut made = call(function, Vec::new());
     if let Expr::Function(Function { args: FunctionArguments::List(list), .. }) = &mut made {
@@ -107,7 +107,7 @@ pub(crate) fn call_star(function: &str) -> Expr {
     made
 }
 
-/// The names of a body's columns, as far as they are plain.
+/// The output column names, with `None` for items that are neither aliased nor plain columns.
 pub(crate) fn output_names(body: &SetExpr) -> Vec<Option<Ident>> {
     match body {
         SetExpr::Select(select) => select

@@ -6,7 +6,7 @@ use super::select::{QUERY, column_name, empty_select, name, output_names, query_
 use crate::Error;
 use crate::mysql::expr::call;
 
-/// How many columns a body has, if it says so.
+/// The number of output columns, if it is known without expanding wildcards.
 fn width(body: &SetExpr) -> Option<usize> {
     match body {
         SetExpr::Select(select) => {
@@ -21,7 +21,7 @@ fn width(body: &SetExpr) -> Option<usize> {
     }
 }
 
-/// `EXCEPT ALL` and `INTERSECT ALL`: which of several equal rows it is counts, too.
+/// Rewrites `EXCEPT ALL` and `INTERSECT ALL` by numbering duplicate rows, so that each copy is matched separately.
 pub(crate) fn numbered_set_operation(body: &mut SetExpr) -> Result<(), Error> {
     let SetExpr::SetOperation { op: op @ (SetOperator::Except | SetOperator::Intersect), set_quantifier, left, right } =
         body

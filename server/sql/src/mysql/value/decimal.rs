@@ -5,17 +5,17 @@ use std::fmt;
 
 use arrow::datatypes::i256;
 
-/// Digits of a DECIMAL.
+/// Maximum precision of a DECIMAL.
 pub(crate) const DIGITS_MAX: u8 = 65;
-/// Digits behind the point.
+/// Maximum scale of a DECIMAL.
 pub(crate) const SCALE_MAX: u8 = 30;
-/// Digits that a division has more behind the point than what is divided: `div_precision_increment`.
+/// The digits that division adds to the dividend's scale (`div_precision_increment`).
 pub(crate) const DIVISION_DIGITS: u8 = 4;
 
-/// Digits of a word of MySQL's decimals: quotients end at one.
+/// Digits per word in MySQL's decimal representation. Quotients are computed to a word boundary.
 const WORD_DIGITS: u8 = 9;
 
-/// Digits of a quotient that are calculated with and not shown: what Arrow's longest decimal has place for.
+/// Maximum number of hidden fractional digits in a quotient, limited by Arrow's widest decimal.
 pub(crate) const HIDDEN_MAX: u8 = 10;
 
 /// An exact decimal.
@@ -25,7 +25,7 @@ pub struct Decimal {
     scale: u8,
 }
 
-/// 10 to a power that fits.
+/// 10 to the power of `exponent`. The result must fit in an `i256`.
 fn power(exponent: u8) -> i256 {
     match exponent {
         0..=38 => i256::from_i128(10_i128.pow(u32::from(exponent))),
@@ -47,25 +47,25 @@ impl Decimal {
         self.unscaled
     }
 
-    /// How many of them are behind the point.
+    /// The number of fractional digits.
     pub const fn scale(self) -> u8 {
         self.scale
     }
 
-    /// A decimal that has no more digits than there are in a calculation, if this one does; those past the scale are rounded.
+    /// Rounds to the maximum internal scale. Returns `None` if the result exceeds the maximum internal precision.
     fn bounded(self) -> Option<Self> {
         const SCALE: u8 = SCALE_MAX + HIDDEN_MAX;
         let fits = if self.scale > SCALE { self.rescaled(SCALE)? } else { self };
         (fits.digits() <= DIGITS_MAX + HIDDEN_MAX).then_some(fits)
     }
 
-    /// How many digits it has, without zeros in front.
+    /// The number of digits, excluding leading zeros.
     pub fn digits(self) -> u8 {
         let text = self.unscaled.to_string();
         u8::try_from(text.trim_start_matches('-').len()).unwrap_or(u8::MAX)
     }
 
-    /// The number that a text is, with an exponent or without; none if it is none, or too long.
+    /// Parses a number with an optional exponent. Returns `None` if it is invalid or too long.
     pub fn parse(text: &str) -> Option<Self> {
         let (mantissa, exponent) = match text.split_once(['e', 'E']) {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
@@ -112,10 +112,10 @@ impl Decimal {
         }
     }
 
-    /// The decimal that a double shows.
+    /// Converts a double using its shortest decimal representation.
     pub fn from_f64(value: f64) -> Option<Self> {
         value.is_finite().then(|| Self::parse(&format!("{value:e}"))).flatten().or_else(|| {
-            // Digits past the scale round away.
+            // Values too small for the maximum scale round to zero.
             (value.is_finite() && value.abs() < 1.0).then_some(Self::ZERO)
         })
     }
@@ -125,7 +125,7 @@ impl Decimal {
         self.to_string().parse().unwrap_or(f64::NAN)
     }
 
-    /// With so many digits behind the point: a half is rounded away from 0. None where it overflows.
+    /// Changes the scale, rounding ties away from zero. Returns `None` on overflow.
     pub fn rescaled(self, scale: u8) -> Option<Self> {
         match scale.cmp(&self.scale) {
             Ordering::Equal => Some(self),
@@ -137,7 +137,7 @@ impl Decimal {
         }
     }
 
-    /// Digits behind the point cut off.
+    /// Truncates toward zero to at most `scale` fractional digits.
     pub fn truncated(self, scale: u8) -> Self {
         if scale >= self.scale {
             return self;
@@ -146,7 +146,7 @@ impl Decimal {
         Self { unscaled, scale }
     }
 
-    /// The whole number next to it: a half is rounded away from 0.
+    /// Rounds to the nearest integer, with ties away from zero.
     pub fn rounded(self) -> i256 {
         self.rescaled(0).map_or(i256::ZERO, |whole| whole.unscaled)
     }
@@ -171,7 +171,7 @@ impl Decimal {
         self.unscaled == i256::ZERO
     }
 
-    /// The largest whole number that is not larger.
+    /// Rounds toward negative infinity.
     pub fn floor(self) -> Self {
         let whole = self.truncated(0);
         let cut = whole.unscaled.wrapping_mul(power(self.scale)) != self.unscaled;
@@ -179,7 +179,7 @@ impl Decimal {
         Self { unscaled: whole.unscaled.wrapping_sub(less), scale: 0 }
     }
 
-    /// The smallest whole number that is not smaller.
+    /// Rounds toward positive infinity.
     pub fn ceil(self) -> Self {
         self.negated().floor().negated()
     }
@@ -189,7 +189,7 @@ impl Decimal {
         Some((self.rescaled(scale)?.unscaled, other.rescaled(scale)?.unscaled, scale))
     }
 
-    /// The sum; none where it has too many digits.
+    /// Returns the sum, or `None` on overflow.
     pub fn add(self, other: Self) -> Option<Self> {
         let (a, b, scale) = self.aligned(other)?;
         Self { unscaled: a.checked_add(b)?, scale }.bounded()
@@ -206,7 +206,7 @@ impl Decimal {
         product.bounded()
     }
 
-    /// The quotient with so many digits behind the point, the rest cut off; none of 0, or where it overflows.
+    /// Divides, truncating to `scale` fractional digits. Returns `None` on division by zero or overflow.
     pub fn div(self, other: Self, scale: u8) -> Option<Self> {
         // (a / 10^x) / (b / 10^y) with z digits is a * 10^(y + z - x) / b.
         let shift = i32::from(other.scale) + i32::from(scale) - i32::from(self.scale);
@@ -218,27 +218,27 @@ impl Decimal {
         (under != i256::ZERO).then(|| Self { unscaled: over.wrapping_div(under), scale })?.bounded()
     }
 
-    /// The quotient without its fraction; none of 0.
+    /// Integer division. Returns `None` on division by zero.
     pub fn div_whole(self, other: Self) -> Option<i256> {
         let (a, b, _) = self.aligned(other)?;
         (b != i256::ZERO).then(|| a.wrapping_div(b))
     }
 
-    /// What a division leaves, with the sign of what is divided; none of 0.
+    /// The remainder, with the sign of the dividend. Returns `None` on division by zero.
     pub fn rem(self, other: Self) -> Option<Self> {
         let (a, b, scale) = self.aligned(other)?;
         (b != i256::ZERO).then(|| Self { unscaled: a.wrapping_rem(b), scale })
     }
 }
 
-/// Digits behind the point that a quotient of two decimals with so many each is calculated with.
+/// The internal scale of a quotient, given the scales of the dividend (`over`) and divisor (`under`).
 pub(crate) fn quotient_digits(over: u8, under: u8) -> u8 {
     let words = |digits: u8| digits.div_ceil(WORD_DIGITS) * WORD_DIGITS;
     let spare = words(over) - over + words(under) - under;
     words(words(over) + words(under) + DIVISION_DIGITS.saturating_sub(spare))
 }
 
-/// A quotient: a half is rounded away from 0.
+/// Divides, rounding ties away from zero.
 fn divided(over: i256, under: i256) -> i256 {
     let (quotient, rest) = (over.wrapping_div(under), over.wrapping_rem(under));
     // |rest| < |under| <= 2^255 / 2 for every decimal of 65 digits.
@@ -282,7 +282,7 @@ impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
         match self.aligned(*other) {
             Some((a, b, _)) => a.cmp(&b),
-            // One is so long that the other cannot have its digits.
+            // Aligning the scales overflowed, so compare as doubles.
             None => self.to_f64().total_cmp(&other.to_f64()),
         }
     }

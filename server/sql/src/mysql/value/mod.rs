@@ -22,12 +22,12 @@ pub(crate) use unum_common::text::{date_text, datetime_text, double_text};
 
 use super::warnings;
 
-/// One value.
+/// A SQL value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value<'a> {
     /// NULL.
     Null,
-    /// BIGINT. What is true is 1.
+    /// BIGINT. Booleans are 1 and 0.
     Int(i64),
     /// BIGINT UNSIGNED.
     UInt(u64),
@@ -43,13 +43,13 @@ pub enum Value<'a> {
     Json(Cow<'a, str>),
     /// DATE.
     Date(NaiveDate),
-    /// DATETIME, in the session's zone, with so many digits of a second.
+    /// DATETIME in the session time zone, with its fractional-second precision.
     DateTime(NaiveDateTime, u8),
-    /// TIME, with so many digits of a second.
+    /// TIME, with its fractional-second precision.
     Time(Clock, u8),
 }
 
-/// The number that a text begins with; it is told if there is more in it.
+/// Parses a leading number, and warns if it is not the whole string.
 fn number_of(text: &str) -> Number {
     let (number, is_all) = leading_number(text);
     if !is_all {
@@ -58,7 +58,7 @@ fn number_of(text: &str) -> Number {
     number
 }
 
-/// The whole number that a text begins with; it is told if there is more in it.
+/// Parses a leading integer, and warns if it is not the whole string.
 fn whole_of(text: &str) -> i128 {
     let (number, is_all) = leading_number(text);
     let whole = leading_whole(text);
@@ -70,12 +70,12 @@ fn whole_of(text: &str) -> i128 {
 }
 
 impl<'a> Value<'a> {
-    /// A text of its own.
+    /// Creates a TEXT value.
     pub fn text(text: impl Into<Cow<'a, str>>) -> Self {
         Self::Text(text.into())
     }
 
-    /// What is true, as a number.
+    /// Creates a BIGINT of 1 or 0.
     pub fn bool(truth: bool) -> Self {
         Self::Int(i64::from(truth))
     }
@@ -90,7 +90,7 @@ impl<'a> Value<'a> {
         matches!(self, Self::Text(_) | Self::Bytes(_) | Self::Json(_))
     }
 
-    /// As text; none of NULL.
+    /// Converts to text. Returns `None` for NULL.
     pub fn to_text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
             Self::Null => return None,
@@ -106,7 +106,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// As bytes; none of NULL.
+    /// Converts to bytes. Returns `None` for NULL.
     pub fn to_bytes(&self) -> Option<Cow<'_, [u8]>> {
         match self {
             Self::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
@@ -117,7 +117,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// As a number: text is the number that it begins with, or else 0; a time is its digits. None of NULL.
+    /// Converts to a number. A string gives its numeric prefix or 0, and a temporal value its concatenated digits.
+    /// Returns `None` for NULL.
     pub fn to_number(&self) -> Option<Number> {
         Some(match self {
             Self::Null => return None,
@@ -133,7 +134,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// As a double; none of NULL.
+    /// Converts to a double. Returns `None` for NULL.
     pub fn to_f64(&self) -> Option<f64> {
         match self {
             Self::Int(value) => Some(*value as f64),
@@ -149,7 +150,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// As a decimal; none of NULL, and of a double that is too large for one.
+    /// Converts to a decimal. Returns `None` for NULL or on overflow.
     pub fn to_decimal(&self) -> Option<Decimal> {
         match self.to_number()? {
             Number::Exact(decimal) => Some(decimal),
@@ -157,8 +158,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// As a whole number between those of BIGINT and of BIGINT UNSIGNED: fractions are rounded, those of text are cut, and
-    /// what is past the ends is the end. None of NULL.
+    /// Converts to an integer, clamped to the combined range of BIGINT and BIGINT UNSIGNED. Numbers are rounded, and
+    /// strings are truncated. Returns `None` for NULL.
     pub fn to_whole(&self) -> Option<i128> {
         const LEAST: i128 = i64::MIN as i128;
         const MOST: i128 = u64::MAX as i128;
@@ -187,7 +188,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// As a BIGINT, or the nearest one; none of NULL. What is UNSIGNED and too large is the largest.
+    /// Converts to a BIGINT, saturating on overflow. Returns `None` for NULL.
     pub fn to_i64(&self) -> Option<i64> {
         match self {
             Self::Int(value) => Some(*value),
@@ -197,10 +198,10 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// As 64 bits: what is negative is its two's complement; none of NULL.
+    /// Converts to a 64-bit two's complement pattern. Returns `None` for NULL.
     pub fn to_bits(&self) -> Option<u64> {
         if let Self::Decimal(_) = self {
-            // A decimal is a BIGINT before it is bits.
+            // Decimals saturate to the signed range first.
             return self.to_i64().map(i64::cast_unsigned);
         }
         self.to_whole().map(|whole| match u64::try_from(whole) {
@@ -210,12 +211,12 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// As a condition: anything but 0; none of NULL.
+    /// Converts to a boolean: nonzero is true. Returns `None` for NULL.
     pub fn to_bool(&self) -> Option<bool> {
         self.to_number().map(|number| !number.is_zero())
     }
 
-    /// As a date and time, with its digits of a second; none of NULL and of what is no time.
+    /// Converts to a DATETIME and its fractional-second precision. Returns `None` for NULL or invalid input.
     pub fn to_datetime(&self) -> Option<(NaiveDateTime, u8)> {
         match self {
             Self::Null => None,
@@ -223,18 +224,18 @@ impl<'a> Value<'a> {
             Self::DateTime(time, digits) => Some((*time, *digits)),
             Self::Text(text) | Self::Json(text) => parse_datetime(text),
             Self::Bytes(bytes) => parse_datetime(std::str::from_utf8(bytes).ok()?),
-            // A time of day is one of no day that is known here.
+            // A TIME has no date, and the current date is not available here.
             Self::Time(..) => None,
             Self::Int(_) | Self::UInt(_) | Self::Decimal(_) | Self::Double(_) => datetime_of_number(self.to_decimal()?),
         }
     }
 
-    /// As a date; none of NULL and of what is no time.
+    /// Converts to a DATE. Returns `None` for NULL or invalid input.
     pub fn to_date(&self) -> Option<NaiveDate> {
         self.to_datetime().map(|(time, _)| time.date())
     }
 
-    /// As a time of day, or a span of time, with its digits of a second; none of NULL and of what is none.
+    /// Converts to a TIME and its fractional-second precision. Returns `None` for NULL or invalid input.
     pub fn to_time(&self) -> Option<(Clock, u8)> {
         match self {
             Self::Null => None,
@@ -247,7 +248,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The same, owned.
+    /// Copies any borrowed data.
     pub fn into_owned(self) -> Value<'static> {
         match self {
             Self::Null => Value::Null,

@@ -4,12 +4,11 @@ use std::cmp::Ordering;
 
 use super::decimal::Decimal;
 
-/// A number, exact where it can be.
+/// An exact or floating-point number.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Number {
-    /// A whole number or a decimal.
+    /// An integer or a decimal.
     Exact(Decimal),
-    /// A double.
     Double(f64),
 }
 
@@ -22,7 +21,7 @@ impl Number {
         }
     }
 
-    /// How it compares with another one: exactly if both are exact.
+    /// Compares exactly if both numbers are exact, and otherwise as doubles.
     pub fn compare(self, other: Self) -> Ordering {
         match (self, other) {
             (Self::Exact(a), Self::Exact(b)) => a.cmp(&b),

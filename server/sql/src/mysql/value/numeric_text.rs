@@ -3,7 +3,7 @@
 use super::decimal::Decimal;
 use super::number::Number;
 
-/// The number that a text begins with, 0 if it begins with none; and whether there was nothing else in it.
+/// Returns the numeric prefix of `text` (0 if there is none), and whether it is the whole string.
 pub(crate) fn leading_number(text: &str) -> (Number, bool) {
     let trimmed = text.trim_start_matches([' ', '\t', '\n', '\r', '\u{b}', '\u{c}']);
     let length = number_length(trimmed.as_bytes());
@@ -12,7 +12,7 @@ pub(crate) fn leading_number(text: &str) -> (Number, bool) {
     if length == 0 {
         return (Number::Exact(Decimal::ZERO), false);
     }
-    // What has an exponent is a double, as a literal with one is.
+    // As with literals, an exponent makes the number a double.
     let exact = (!number.contains(['e', 'E'])).then(|| Decimal::parse(number)).flatten();
     let number = match exact {
         Some(decimal) => Number::Exact(decimal),
@@ -21,7 +21,7 @@ pub(crate) fn leading_number(text: &str) -> (Number, bool) {
     (number, complete)
 }
 
-/// The whole number that a text begins with, 0 if it begins with none. A fraction and an exponent do not count: `1e3` is 1.
+/// Returns the integer prefix of `text`, or 0. Stops at a fraction or exponent, so `1e3` gives 1.
 pub(crate) fn leading_whole(text: &str) -> i128 {
     let text = text.trim_start_matches([' ', '\t', '\n', '\r', '\u{b}', '\u{c}']);
     let (sign, digits) = match text.strip_prefix('-') {
@@ -32,7 +32,7 @@ pub(crate) fn leading_whole(text: &str) -> i128 {
     sign * digits.fold(0_i128, |number, digit| number.saturating_mul(10).saturating_add(i128::from(digit - b'0')))
 }
 
-/// Bytes of the number that a text begins with.
+/// The length of the numeric prefix, in bytes.
 fn number_length(bytes: &[u8]) -> usize {
     let digits = |from: usize| bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
     let sign = usize::from(matches!(bytes.first(), Some(b'+' | b'-')));

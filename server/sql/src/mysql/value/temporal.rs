@@ -5,22 +5,22 @@ use chrono::{Datelike, Duration, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 
 use super::Decimal;
 
-/// Digits of a second that a time has at most.
+/// Maximum fractional-second precision.
 const DIGITS_MAX: u8 = 6;
 const SECOND: i64 = 1_000_000;
 
 /// The longest TIME: 838:59:59.
 pub(crate) const TIME_MICROS_MAX: i64 = (838 * 3_600 + 59 * 60 + 59) * SECOND;
 
-/// A time of day, or a span of time, of either sign: microseconds.
+/// A TIME value (a time of day or a signed duration) in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Clock(i64);
 
 impl Clock {
-    /// No time.
+    /// Midnight, or a zero duration.
     pub const ZERO: Self = Self(0);
 
-    /// So many microseconds; what is longer than the longest TIME is that.
+    /// Creates a value from microseconds, clamped to the range of TIME.
     pub fn clamped(micros: i64) -> Self {
         Self(micros.clamp(-TIME_MICROS_MAX, TIME_MICROS_MAX))
     }
@@ -59,7 +59,7 @@ fn with_fraction(sign: i128, whole: i128, micros: i64, digits: u8) -> Decimal {
     Decimal::new(i256::from_i128(unscaled), DIGITS_MAX).truncated(digits)
 }
 
-/// The digits of a date, or of a date and time with so many digits of a second, as a number.
+/// Converts to the number `YYYYMMDD`, or to `YYYYMMDDhhmmss` with a fraction if `digits` is given.
 pub(crate) fn date_number(time: NaiveDateTime, digits: Option<u8>) -> Decimal {
     let date = i128::from(time.year()) * 10_000 + i128::from(time.month()) * 100 + i128::from(time.day());
     match digits {
@@ -81,7 +81,7 @@ fn micros_of(time: NaiveDateTime) -> i64 {
     i64::from(time.nanosecond() / 1_000) % SECOND
 }
 
-/// A TIME as text, with so many digits of a second.
+/// Formats a TIME with `digits` fractional digits.
 pub(crate) fn time_text(clock: Clock, digits: u8) -> String {
     let (hours, minutes, seconds, micros) = clock.parts();
     let sign = if clock.0 < 0 { "-" } else { "" };
@@ -97,18 +97,18 @@ fn push_fraction(text: &mut String, micros: i64, digits: u8) {
     }
 }
 
-/// What is left of a text that is being read.
+/// The remaining input.
 struct Reader<'a>(&'a str);
 
 impl<'a> Reader<'a> {
-    /// The digits that it goes on with.
+    /// Consumes the leading digits.
     fn digits(&mut self) -> &'a str {
         let (digits, rest) = self.0.split_at(self.0.bytes().take_while(u8::is_ascii_digit).count());
         self.0 = rest;
         digits
     }
 
-    /// A number of one or two digits behind any sign that separates.
+    /// Consumes a punctuation character followed by a one- or two-digit number.
     fn part(&mut self) -> Option<u32> {
         let mut inner = Reader(self.0.strip_prefix(|c: char| c.is_ascii_punctuation())?);
         let digits = inner.digits();
@@ -117,7 +117,7 @@ impl<'a> Reader<'a> {
         Some(number)
     }
 
-    /// `.5`: microseconds, and how many digits there are. A seventh digit rounds.
+    /// Consumes a fraction such as `.5`. Returns it rounded to microseconds, and its precision.
     fn fraction(&mut self) -> (i64, u8) {
         let Some(inner) = self.0.strip_prefix('.') else { return (0, 0) };
         let mut inner = Reader(inner);
@@ -132,9 +132,8 @@ fn later(time: NaiveDateTime, micros: i64) -> Option<NaiveDateTime> {
     time.checked_add_signed(Duration::microseconds(micros)).filter(|time| (0..=9999).contains(&time.year()))
 }
 
-/// Text as a date and time, and how many digits of a second it has; none if it does not begin with one.
-///
-/// `2024-3-1`, `2024/03/01 12:00`, `2024-03-01T12:00:00.5`, `20240301120000`, `240301`: any sign separates.
+/// Parses a leading DATETIME, and returns it with its fractional-second precision. Any punctuation can separate the
+/// fields: `2024-3-1`, `2024/03/01 12:00`, `2024-03-01T12:00:00.5`, `20240301120000` and `240301` are all valid.
 pub(crate) fn parse_datetime(text: &str) -> Option<(NaiveDateTime, u8)> {
     let mut reader = Reader(text.trim_start());
     let first = reader.digits();
@@ -148,17 +147,17 @@ pub(crate) fn parse_datetime(text: &str) -> Option<(NaiveDateTime, u8)> {
 fn year(digits: &str) -> Option<i32> {
     let year: i32 = digits.parse().ok()?;
     Some(match digits.len() {
-        // Two digits are between 1970 and 2069.
+        // Two-digit years map to 1970 through 2069.
         2 if year < 70 => 2000 + year,
         2 => 1900 + year,
         _ => year,
     })
 }
 
-/// All digits in one run, or with a `T` behind the date. Digits past the seconds are left out; nothing else may follow but
-/// letters and spaces.
+/// Parses a DATETIME without separators, except for an optional `T` after the date. Ignores digits after the seconds.
+/// Any trailing text must be letters or spaces.
 fn packed(run: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8)> {
-    /// Digits of a year, two of all else.
+    /// Total digits with a four-digit year (`LONG`) and a two-digit year (`SHORT`).
     const LONG: usize = 14;
     const SHORT: usize = 12;
     let mut run = run.to_owned();
@@ -194,7 +193,7 @@ fn separated(year_text: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8
     if hour.is_empty() {
         return Some((date.and_hms_opt(0, 0, 0)?, 0));
     }
-    // A point separates as any sign does; behind the seconds alone is a fraction of them.
+    // A period starts a fraction only after the seconds. Elsewhere it is an ordinary separator.
     let (minute, second) = (clock.part(), clock.part());
     let time = date.and_hms_opt(hour.parse().ok()?, minute.unwrap_or(0), second.unwrap_or(0))?;
     let (micros, digits) = if second.is_some() { clock.fraction() } else { (0, 0) };
@@ -220,21 +219,21 @@ pub(crate) fn parse_number(number: Decimal) -> Option<(NaiveDateTime, u8)> {
     Some((later(time, micros)?, fraction_digits))
 }
 
-/// Microseconds behind the point of a number, and how many digits they have.
+/// Returns the fractional part of `number` in microseconds, and its precision.
 fn fraction_of(number: Decimal) -> Option<(i64, u8)> {
     let fraction = number.abs().sub(number.abs().truncated(0))?;
     let micros = fraction.rescaled(DIGITS_MAX)?.unscaled().to_i128()?;
     Some((i64::try_from(micros).ok()?, number.scale().min(DIGITS_MAX)))
 }
 
-/// Whether a text is written as a date with a time of day, whatever that is.
+/// Whether `text` looks like a date followed by a time. Does not validate the fields.
 pub(crate) fn has_clock(text: &str) -> bool {
     const DATE_DIGITS: usize = 8;
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     match digits {
         0 => false,
-        // All in one run.
+        // The form without separators.
         5.. => digits > DATE_DIGITS,
         _ => {
             let behind = text.split_once([' ', 'T', 't']).map(|(_, behind)| behind.trim_start());
@@ -243,17 +242,17 @@ pub(crate) fn has_clock(text: &str) -> bool {
     }
 }
 
-/// Whether a text that could be a span of time is a date with a time of day: only what is long enough is.
+/// Whether to parse an ambiguous string as a DATETIME instead of a TIME. This requires at least 12 characters.
 pub(crate) fn is_timestamp(text: &str) -> bool {
     const LENGTH: usize = 12;
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    // `1 10:11:12.5` has days in front of its hours, no date.
+    // `1 10:11:12.5` is a duration with a day count, not a date.
     let separated = text.get(digits..).is_some_and(|rest| !rest.starts_with([' ', ':']));
     text.len() >= LENGTH && has_clock(text) && separated
 }
 
-/// Text as a time of day or a span of time: `-1 02:03:04.5`, `02:03`, `20304`, or that of a date and time.
+/// Parses a TIME: `-1 02:03:04.5`, `02:03`, `20304`, or the time part of a DATETIME.
 pub(crate) fn parse_time(text: &str) -> Option<(Clock, u8)> {
     let text = text.trim_start();
     let (negative, unsigned) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
@@ -276,7 +275,7 @@ pub(crate) fn parse_time(text: &str) -> Option<(Clock, u8)> {
     let colon = reader.0.strip_prefix(':').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     let (mut hours, mut minutes, mut seconds) = (hours.parse::<i64>().ok()?, 0, 0);
     if colon {
-        // A colon with no number behind it ends the time.
+        // A trailing colon ends the time.
         minutes = i64::from(reader.part().unwrap_or(0));
         seconds = if reader.0.starts_with(':') { i64::from(reader.part().unwrap_or(0)) } else { 0 };
     } else if days == 0 {

@@ -16,7 +16,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
 use super::property_mask::{Forgets, PropertyMask};
 
-/// The rule. It has to come before all that knows of orders.
+/// Hides the uniqueness constraints of aggregates. Must run before any rule that uses orderings.
 #[derive(Debug)]
 pub(crate) struct MaskAggregateConstraints;
 
@@ -26,7 +26,7 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        // One order is there, and another one is asked for: with less, no sort can be left out.
+        // A sort can be wrongly removed only if one operator provides an ordering and another requires one.
         const ORDERS_MIN: usize = 2;
         let mut orders = 0;
         plan.apply(|plan| {

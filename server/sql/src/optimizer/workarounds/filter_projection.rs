@@ -14,11 +14,11 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 
-/// The rule.
+/// Moves a filter's embedded projection into a separate operator.
 #[derive(Debug)]
 pub(crate) struct SplitFilterProjection;
 
-/// The rule of DataFusion's that it has to run before.
+/// The DataFusion rule that this rule must precede.
 pub(crate) const BEFORE: &str = "ProjectionPushdown";
 
 impl PhysicalOptimizerRule for SplitFilterProjection {
@@ -39,7 +39,7 @@ impl PhysicalOptimizerRule for SplitFilterProjection {
     }
 }
 
-/// A filter of all columns, and a projection of those that this one leaves; none if it leaves all.
+/// Splits `filter` into a plain filter and a projection. Returns `None` if it has no embedded projection.
 fn parted(filter: &FilterExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     let Some(kept) = filter.projection() else { return Ok(None) };
     let input = filter.input();

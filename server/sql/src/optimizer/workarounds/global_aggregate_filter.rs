@@ -9,12 +9,12 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Limit, LogicalPlan, lit};
 
-/// The plan with its aggregates so.
+/// Adds `LIMIT 1` above each global aggregate under a filter or join, to block filter pushdown.
 pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     below(plan, false)
 }
 
-/// `is_conditional` if there is a condition above.
+/// `is_conditional` is set if an ancestor of `plan` is a filter or join.
 fn below(plan: LogicalPlan, is_conditional: bool) -> Result<LogicalPlan> {
     let is_one_row = matches!(&plan, LogicalPlan::Aggregate(aggregate) if aggregate.group_expr.is_empty());
     let adds_condition = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_));

@@ -29,10 +29,11 @@ use sqlparser::ast::{
 
 use crate::mysql::expr::call;
 
-/// The name of the function that is the mark.
+/// The name of the marker function.
 const MARK: &str = "#keys_end";
 
-/// Puts a mark behind the keys of each GROUP BY to which something may be added: that of a table alone has no groups below.
+/// Appends a marker to each GROUP BY that DataFusion might extend. A query on a single base table needs none, because
+/// its input has no aggregates.
 pub(crate) fn mark(statement: &mut Ast) {
     #[derive(Default)]
     struct Marks {
@@ -59,7 +60,7 @@ pub(crate) fn mark(statement: &mut Ast) {
             if let GroupByExpr::Expressions(keys, _) = &mut select.group_by
                 && !keys.is_empty()
                 && !matches!(&select.from[..], [from] if is_table(from))
-                // To those of a ROLLUP nothing is added.
+                // DataFusion does not add keys to a ROLLUP.
                 && !keys.iter().any(|key| matches!(key, AstExpr::Rollup(_)))
             {
                 keys.push(call(MARK, Vec::new()));
@@ -71,12 +72,11 @@ pub(crate) fn mark(statement: &mut Ast) {
     let _: ControlFlow<()> = statement.visit(&mut Marks::default());
 }
 
-/// The function that is the mark.
 pub(crate) fn marker() -> ScalarUDF {
     ScalarUDF::from(Mark(Signature::nullary(Volatility::Volatile)))
 }
 
-/// The plan without marks. What DataFusion added behind one goes, too, where what it knew may be wrong.
+/// Removes the markers, and any keys that DataFusion appended based on unreliable functional dependencies.
 pub(crate) fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_mark = |expr: &Expr| matches!(expr, Expr::ScalarFunction(call) if call.func.name() == MARK);
     let mut has_less = false;
@@ -101,13 +101,13 @@ pub(crate) fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan)
 }
 
-/// Says which column is no key any more, and is asked for all the same.
+/// Fails if the plan references a column that was removed from the group keys.
 fn asks_for_what_is_there(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|plan| {
         let [input] = plan.inputs()[..] else { return Ok(TreeNodeRecursion::Continue) };
         for column in plan.expressions().iter().flat_map(Expr::column_refs) {
             if !input.schema().has_column(column) {
-                // In DataFusion's words, which become ours.
+                // Use DataFusion's wording, so that the error is translated like its own.
                 return plan_err!("column \"{column}\" must appear in the GROUP BY clause");
             }
         }
@@ -116,7 +116,7 @@ fn asks_for_what_is_there(plan: &LogicalPlan) -> Result<()> {
     Ok(())
 }
 
-/// Whether rows come of groups whose columns DataFusion may be mistaken of.
+/// Whether the plan has a GROUP BY or DISTINCT whose functional dependencies DataFusion may infer incorrectly.
 fn has_mistaken_groups(plan: &LogicalPlan) -> bool {
     let is_mistaken = |plan: &LogicalPlan| match plan {
         LogicalPlan::Aggregate(aggregate) => joins_groups(&aggregate.input),
@@ -126,7 +126,7 @@ fn has_mistaken_groups(plan: &LogicalPlan) -> bool {
     plan.exists(|plan| Ok(is_mistaken(plan))).unwrap_or(true)
 }
 
-/// The plan with keys of which nothing is known where rows come of a join of groups.
+/// Hides the functional dependencies of group keys that come from a join with a grouped input.
 pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let kept = plan.transform_up_with_subqueries(|plan| {
         let (input, keys): (_, HashSet<Column>) = match &plan {
@@ -146,8 +146,8 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     kept.map(|kept| kept.data)
 }
 
-/// Whether rows come of a join of which a side has groups: only those have columns that determine others. What is known of
-/// columns while the plan is made says less than what the optimizer finds, so it is not asked.
+/// Whether the rows come from a join with a grouped input, the only source of functional dependencies. Inspects the
+/// plan's structure, because the optimizer finds dependencies that the schema does not list yet.
 fn joins_groups(plan: &LogicalPlan) -> bool {
     let has_groups = |plan: &LogicalPlan| {
         plan.exists(|plan| Ok(matches!(plan, LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_)))).unwrap_or(true)
@@ -159,7 +159,7 @@ fn joins_groups(plan: &LogicalPlan) -> bool {
     }
 }
 
-/// The rows of a plan with these columns as they are, and nothing known of them.
+/// Wraps `keys` in an identity function, which hides their properties from the optimizer.
 pub(crate) fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> Result<LogicalPlan> {
     let as_it_is = Arc::new(ScalarUDF::from(AsItIs(Signature::any(1, Volatility::Immutable))));
     let column = |column: Column| {
@@ -174,7 +174,7 @@ pub(crate) fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> R
     Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::clone(input))?))
 }
 
-/// A function that gives back what it gets.
+/// An identity function that is opaque to the optimizer.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct AsItIs(Signature);
 
@@ -196,7 +196,7 @@ impl ScalarUDFImpl for AsItIs {
     }
 }
 
-/// A function that stands behind the keys of a GROUP BY, and is gone before anything runs.
+/// Marks the end of the user's GROUP BY keys. It is removed before execution.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Mark(Signature);
 

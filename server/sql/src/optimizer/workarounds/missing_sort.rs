@@ -14,7 +14,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
-/// The rule. It has to come before DataFusion's last check.
+/// Adds required sorts that are missing. Must run before DataFusion's final plan check.
 #[derive(Debug)]
 pub(crate) struct AddMissingSort;
 

@@ -15,7 +15,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
 use super::property_mask::{Forgets, PropertyMask};
 
-/// The rule. It has to come before all that knows of orders.
+/// Hides constants on the null-padded side of outer joins. Must run before any rule that uses orderings.
 #[derive(Debug)]
 pub(crate) struct MaskOuterJoinConstants;
 
@@ -54,7 +54,7 @@ fn join_type(plan: &Arc<dyn ExecutionPlan>) -> Option<JoinType> {
     hash.or_else(|| plan.downcast_ref::<NestedLoopJoinExec>().map(|join| *join.join_type()))
 }
 
-/// Which of its two inputs a join fills with NULL where they have no row.
+/// Whether the join pads its left and right inputs with NULLs for unmatched rows.
 fn fills(join: Option<JoinType>) -> [bool; 2] {
     match join {
         Some(JoinType::Left) => [false, true],

@@ -10,16 +10,16 @@ use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
 
-/// What is not known any more.
+/// The plan properties to hide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Forgets {
-    /// Anything.
+    /// All equivalence properties.
     All,
-    /// Which columns have each value once.
+    /// Only uniqueness constraints.
     Constraints,
 }
 
-/// The rows of its input.
+/// Passes rows through unchanged, but hides properties of its input from the optimizer.
 #[derive(Debug)]
 pub(crate) struct PropertyMask {
     input: Arc<dyn ExecutionPlan>,
@@ -28,7 +28,7 @@ pub(crate) struct PropertyMask {
 }
 
 impl PropertyMask {
-    /// The rows of that input, with less known of them.
+    /// Wraps `input`, hiding the properties that `forgets` selects.
     pub(crate) fn new(input: Arc<dyn ExecutionPlan>, forgets: Forgets) -> Self {
         let known = match forgets {
             Forgets::All => EquivalenceProperties::new(input.schema()),

@@ -11,7 +11,7 @@ use datafusion::common::{Column, Result};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, Window};
 
-/// The plan with columns in place of conditions that something is sorted by.
+/// Replaces sort keys that contain predicates with precomputed columns.
 pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut made = 0;
     let named = plan.transform_up_with_subqueries(|plan| match plan {
@@ -41,10 +41,10 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     named.map(|named| named.data)
 }
 
-/// The conditions of one operator, and their columns.
+/// The sort keys extracted from one operator, with their generated column names.
 struct Keys<'a> {
     named: Vec<(Expr, String)>,
-    /// How many columns were made for the whole plan: each has a name of its own.
+    /// A plan-wide counter that keeps generated names unique.
     made: &'a mut usize,
 }
 
@@ -62,11 +62,11 @@ impl Keys<'_> {
         };
         let replaced = expr.transform_up(replaced)?.data;
         let is_named = replaced.schema_name().to_string() == was;
-        // What is above asks for it by the name that it had.
+        // Parent operators refer to the expression by its original name.
         Ok(if is_named { replaced } else { replaced.alias(was) })
     }
 
-    /// The column in place of a key, if it has a condition in it.
+    /// Replaces `key` with a generated column if it contains a predicate.
     fn named(&mut self, key: Expr) -> Result<Expr> {
         if !key.exists(|part| Ok(matches!(part, Expr::BinaryExpr(_) | Expr::Not(_) | Expr::Between(_))))? {
             return Ok(key);
@@ -80,7 +80,7 @@ impl Keys<'_> {
         Ok(Expr::Column(Column::from_name(name)))
     }
 
-    /// The rows with these columns beside theirs.
+    /// Appends the generated columns to `input`.
     fn beside(self, input: Arc<LogicalPlan>) -> Result<Arc<LogicalPlan>> {
         if self.named.is_empty() {
             return Ok(input);

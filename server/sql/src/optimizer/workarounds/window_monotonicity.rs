@@ -11,11 +11,11 @@ use datafusion::logical_expr::{Expr, LogicalPlan, WindowFunctionDefinition};
 
 use super::group_keys::as_they_are;
 
-/// The plan without such claims.
+/// Hides the inferred ordering of window aggregate results from the optimizer.
 pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let forgotten = plan.transform_up_with_subqueries(|plan| match plan {
         LogicalPlan::Window(window) if window.window_expr.iter().any(is_aggregate) => {
-            // Behind the columns that it passes on, its own.
+            // The window's results follow its input columns.
             let own = window.schema.columns().into_iter().skip(window.input.schema().fields().len()).collect();
             as_they_are(&own, &Arc::new(LogicalPlan::Window(window))).map(Transformed::yes)
         }

@@ -21,25 +21,25 @@ use futures::{StreamExt, TryStreamExt};
 use super::node::Kind;
 use super::slots::Slots;
 
-/// Answers that are remembered of one subquery; past it they are forgotten, and asked for again.
+/// Maximum number of cached results per subquery. Beyond this, results are evicted and recomputed.
 const ANSWERS_MAX: usize = 10_000;
 
-/// One subquery.
+/// A subquery that is evaluated for each outer row.
 #[derive(Debug, Clone)]
 pub(super) struct Asked {
-    /// The subquery, with slots for what it asks of the row.
+    /// The subquery's plan, with slots in place of outer references.
     pub plan: Arc<dyn ExecutionPlan>,
-    /// What is asked.
+    /// How the subquery is used: as a scalar, in EXISTS or in IN.
     pub kind: Kind,
-    /// The value that is looked for in it.
+    /// The left operand of IN.
     pub value: Option<Arc<dyn PhysicalExpr>>,
-    /// Which columns of the row it asks for.
+    /// Indexes of the outer columns that the subquery references.
     pub columns: Vec<usize>,
-    /// Where it has their values from.
+    /// The slots that pass outer column values to the subquery.
     pub slots: Arc<Slots>,
 }
 
-/// The operator.
+/// Physical operator that evaluates subqueries for each input row and appends their results.
 #[derive(Debug)]
 pub(super) struct ApplyExec {
     input: Arc<dyn ExecutionPlan>,
@@ -49,7 +49,6 @@ pub(super) struct ApplyExec {
 }
 
 impl ApplyExec {
-    /// An operator over these rows.
     pub(super) fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<Asked>, schema: SchemaRef) -> Self {
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&schema)),
@@ -134,15 +133,15 @@ impl ExecutionPlan for ApplyExec {
     }
 }
 
-/// What a subquery answered for a combination of values.
+/// A subquery's result for one combination of outer values.
 #[derive(Debug)]
 enum Answer {
     Value(ScalarValue),
-    /// Its values, and whether NULL is among them.
+    /// The result set for IN, and whether it contains NULL.
     Set(HashSet<ScalarValue>, bool),
 }
 
-/// Answers that are known, by the values of the row that asks.
+/// Cached subquery results, keyed by outer values.
 type Known = HashMap<Vec<ScalarValue>, Answer>;
 
 struct Asking {
@@ -153,7 +152,7 @@ struct Asking {
 }
 
 impl Asking {
-    /// The rows with their answers.
+    /// Appends one result column per subquery to `batch`.
     async fn answer(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
         for at in 0..self.subqueries.len() {
@@ -213,7 +212,7 @@ impl Asking {
     }
 }
 
-/// About how many bytes an answer takes.
+/// The approximate size of a cached result, in bytes.
 fn size_of_answer(answer: &Answer) -> usize {
     match answer {
         Answer::Value(value) => value.size(),

@@ -14,7 +14,7 @@ use super::node::{Apply, Asked, Kind};
 use super::outer::Replace;
 use super::slots::Slots;
 
-/// Whether a plan asks subqueries for each row.
+/// Whether the plan contains an `Apply` node.
 pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
     let is_apply = |plan: &LogicalPlan| match plan {
         LogicalPlan::Extension(extension) => extension.node.as_any().downcast_ref::<Apply>().is_some(),
@@ -23,14 +23,14 @@ pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
     plan.exists(|plan| Ok(is_apply(plan))).unwrap_or(true)
 }
 
-/// The plan with no subquery in an expression but for those that are plain conditions.
+/// Moves subqueries into `Apply` nodes, except for predicates that DataFusion can turn into joins.
 pub(crate) fn extract(plan: LogicalPlan) -> Result<LogicalPlan> {
     Extraction::default().plan(plan)
 }
 
 #[derive(Default)]
 struct Extraction {
-    /// For names of columns.
+    /// Counter for generated column names.
     count: usize,
 }
 
@@ -47,7 +47,7 @@ impl Extraction {
         }
     }
 
-    /// Conditions that DataFusion joins stay; the others are asked for.
+    /// Keeps the predicates that DataFusion can turn into joins, and extracts subqueries from the others.
     fn filter(&mut self, filter: Filter) -> Result<LogicalPlan> {
         let columns = Arc::clone(filter.input.schema());
         let (mut kept, mut rest) = (Vec::new(), Vec::new());
@@ -69,7 +69,7 @@ impl Extraction {
         without_answers(filtered, &columns)
     }
 
-    /// Whether a condition is one that DataFusion makes a join of, with the subqueries inside it extracted.
+    /// Returns the predicate and whether DataFusion can turn it into a join. If so, extracts its nested subqueries.
     fn plain(&mut self, condition: Expr) -> Result<(Expr, bool)> {
         Ok(match condition {
             Expr::Exists(mut exists) if is_joinable(&exists.subquery) => {
@@ -102,7 +102,7 @@ impl Extraction {
         Ok(Subquery { subquery: Arc::new(plan), ..subquery })
     }
 
-    /// The condition of an inner join is one of all pairs.
+    /// Treats an inner join's condition as a filter on the joined rows.
     fn join(&mut self, join: Join) -> Result<LogicalPlan> {
         if join.join_type != JoinType::Inner {
             return not_impl_err!(
@@ -118,7 +118,7 @@ impl Extraction {
         }
     }
 
-    /// Any operator of one input.
+    /// Extracts subqueries from any single-input operator.
     fn any(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let inputs = plan.inputs();
         let [input] = inputs.as_slice() else {
@@ -151,7 +151,7 @@ impl Extraction {
         if keeps_columns { without_answers(made, &shape) } else { Ok(made) }
     }
 
-    /// An expression with columns in the place of its subqueries.
+    /// Replaces the subqueries in `expr` with references to their result columns.
     fn expr(&mut self, expr: Expr, columns: &DFSchemaRef, subqueries: &mut Vec<Asked>) -> Result<Expr> {
         let replaced = expr.transform_down(|expr| {
             let (subquery, kind) = match expr {
@@ -190,7 +190,7 @@ impl Extraction {
     }
 }
 
-/// The rows with the answers of subqueries. One that looks for the answer of another one is above it.
+/// Stacks one `Apply` per subquery on `input`, so that later subqueries can use earlier results.
 fn over(input: Arc<LogicalPlan>, subqueries: Vec<Asked>) -> Result<LogicalPlan> {
     let mut plan = Arc::unwrap_or_clone(input);
     for asked in subqueries {
@@ -199,7 +199,7 @@ fn over(input: Arc<LogicalPlan>, subqueries: Vec<Asked>) -> Result<LogicalPlan> 
     Ok(plan)
 }
 
-/// A projection with those columns below it, too, that subqueries of an ORDER BY ask for.
+/// Extends a projection with the columns that ORDER BY subqueries reference.
 fn with_asked_columns(input: LogicalPlan, exprs: &[Expr]) -> Result<LogicalPlan> {
     let LogicalPlan::Projection(projection) = &input else { return Ok(input) };
     let mut wanted: Vec<Column> = Vec::new();
@@ -230,7 +230,7 @@ fn with_asked_columns(input: LogicalPlan, exprs: &[Expr]) -> Result<LogicalPlan>
     Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::clone(&projection.input))?))
 }
 
-/// Only the columns that were there before.
+/// Projects the original `columns`, dropping the subquery results.
 fn without_answers(plan: LogicalPlan, columns: &DFSchema) -> Result<LogicalPlan> {
     let exprs: Vec<Expr> =
         columns.iter().map(|(qualifier, field)| Expr::Column(Column::from((qualifier, field)))).collect();
@@ -253,7 +253,7 @@ fn has_subquery_in(expr: &Expr) -> Result<bool> {
     expr.exists(|expr| Ok(matches!(expr, Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_))))
 }
 
-/// Whether a subquery asks for the row around it only in equalities of its outermost WHERE: DataFusion joins it then.
+/// Whether DataFusion can decorrelate the subquery: all outer references must be in equalities in its top-level WHERE.
 fn is_joinable(subquery: &Subquery) -> bool {
     let mut plan = subquery.subquery.as_ref();
     loop {

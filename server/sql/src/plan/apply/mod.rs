@@ -28,7 +28,7 @@ pub(super) use extract::{extract, has_any};
 use self::exec::{ApplyExec, Asked};
 use self::node::{Apply, Kind};
 
-/// Plans what DataFusion plans, and subqueries that are asked for each row.
+/// Extends DataFusion's physical planner with support for `Apply` nodes.
 #[derive(Debug)]
 pub(super) struct Planning;
 

@@ -11,37 +11,37 @@ use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalN
 
 use super::slots::Slots;
 
-/// What is asked of a subquery.
+/// How the subquery is used: as a scalar, in EXISTS or in IN.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub(super) enum Kind {
-    /// Its one value, or NULL of no row.
+    /// The single result value, or NULL if there are no rows.
     Scalar,
-    /// Whether it has a row.
+    /// Whether the subquery returns any row.
     Exists,
-    /// Whether this value is among its values.
+    /// Whether the subquery's result contains `value`.
     In {
-        /// The value.
+        /// The left operand of IN.
         value: Expr,
-        /// Whether it is not to be.
+        /// Set for NOT IN.
         negated: bool,
     },
 }
 
-/// One subquery.
+/// A subquery that is evaluated for each outer row.
 #[derive(Debug, Clone)]
 pub(super) struct Asked {
-    /// The subquery, with slots for what it asks of the row.
+    /// The subquery's plan, with slots in place of outer references.
     pub plan: LogicalPlan,
-    /// What is asked.
+    /// How the subquery is used: as a scalar, in EXISTS or in IN.
     pub kind: Kind,
-    /// The name of the column of answers.
+    /// The name of the result column.
     pub name: String,
-    /// What it asks of the row.
+    /// The slots that pass outer column values to the subquery.
     pub slots: Arc<Slots>,
 }
 
 impl Asked {
-    /// The column of answers.
+    /// The field of the result column.
     fn field(&self) -> Field {
         let data_type = match self.kind {
             Kind::Scalar => self.plan.schema().field(0).data_type().clone(),
@@ -51,19 +51,18 @@ impl Asked {
     }
 }
 
-/// The operator.
+/// Logical operator that evaluates subqueries for each input row.
 #[derive(Debug, Clone)]
 pub(super) struct Apply {
-    /// The rows that ask.
+    /// The outer rows.
     pub input: LogicalPlan,
-    /// What they ask.
+    /// The subqueries to evaluate for each row.
     pub subqueries: Vec<Asked>,
-    /// The columns of the input, and then the answers.
+    /// The input columns, followed by one result column per subquery.
     pub schema: DFSchemaRef,
 }
 
 impl Apply {
-    /// An operator over these rows.
     pub(super) fn new(input: LogicalPlan, subqueries: Vec<Asked>) -> Result<Self> {
         let own = input.schema();
         let mut fields: Vec<_> = own.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
@@ -72,7 +71,6 @@ impl Apply {
         Ok(Self { input, subqueries, schema })
     }
 
-    /// As a plan.
     pub(super) fn into_plan(self) -> LogicalPlan {
         LogicalPlan::Extension(Extension { node: Arc::new(self) })
     }
@@ -96,7 +94,7 @@ impl UserDefinedLogicalNodeCore for Apply {
             Kind::In { value, .. } => Some(value.clone()),
             Kind::Scalar | Kind::Exists => None,
         };
-        // What a subquery asks of the row is needed of it, too.
+        // Include the outer references, so that the input keeps those columns.
         let asked = self.subqueries.iter().flat_map(|asked| asked.slots.columns()).map(Expr::Column);
         self.subqueries.iter().filter_map(value).chain(asked).collect()
     }

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
 use super::node::Apply;
 use super::slots::Slots;
 
-/// The value in a slot. It is volatile, so that nothing takes it for a constant.
+/// Reads an outer value from its slot. It is volatile to prevent constant folding.
 #[derive(Debug)]
 struct OuterValue {
     slots: Arc<Slots>,
@@ -60,18 +60,18 @@ impl Hash for OuterValue {
     }
 }
 
-/// Puts slots for the columns of the rows around a subquery.
+/// Replaces a subquery's outer references with slots.
 pub(super) struct Replace<'a> {
-    /// The rows around.
+    /// The schema of the outer row.
     pub schema: &'a DFSchemaRef,
-    /// Their slots.
+    /// The slots that pass outer column values to the subquery.
     pub slots: &'a Arc<Slots>,
-    /// The rows between: a column of theirs is not one of those around.
+    /// Schemas of intermediate scopes, whose columns shadow those of the outer row.
     pub between: Vec<DFSchemaRef>,
 }
 
 impl Replace<'_> {
-    /// In a whole plan, with the subqueries in it.
+    /// Rewrites a plan, including its nested subqueries.
     pub(super) fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
         let plan = match plan {

@@ -3,7 +3,7 @@
 use datafusion::common::{Column, ScalarValue};
 use parking_lot::Mutex;
 
-/// Which columns of the row a subquery asks for, and their values for the row that asks it now.
+/// The outer columns that a subquery references, and their values in the current outer row.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     columns: Mutex<Vec<Column>>,
@@ -16,7 +16,7 @@ impl Slots {
         self.columns.lock().clone()
     }
 
-    /// The slot of a column.
+    /// Returns the slot for `column`, allocating one if necessary.
     pub(super) fn slot(&self, column: &Column) -> usize {
         let mut columns = self.columns.lock();
         match columns.iter().position(|known| known == column) {
@@ -28,12 +28,12 @@ impl Slots {
         }
     }
 
-    /// The values of the row that asks now.
+    /// Binds the values of the current outer row.
     pub(super) fn set(&self, values: Vec<ScalarValue>) {
         *self.values.lock() = values;
     }
 
-    /// The value in a slot; none if no row asks.
+    /// Returns the value in a slot, or `None` if no row is bound.
     pub(super) fn get(&self, slot: usize) -> Option<ScalarValue> {
         self.values.lock().get(slot).cloned()
     }
