@@ -14,43 +14,43 @@ use crate::syntax::{Digest, Tokens};
 /// A prepared statement.
 #[derive(Debug)]
 pub struct Prepared {
-    /// What it asks for.
+    /// The operation to execute.
     pub action: Action,
-    /// What it has in common with others.
+    /// The normalized statement and its hash.
     pub digest: Arc<Digest>,
-    /// What is shown of it.
+    /// The text shown in the process list and logs.
     pub text: StatementText,
 }
 
-/// What a prepared statement asks for.
+/// The operation to execute.
 #[derive(Debug)]
 pub enum Action {
-    /// Rows.
+    /// A query that returns rows.
     Read(Read),
-    /// Something else than rows.
+    /// Any statement other than a read.
     Command(Command),
 }
 
 /// A read, with a plan or to be planned.
 #[derive(Debug)]
 pub enum Read {
-    /// It has no plan yet.
+    /// A read that still needs planning.
     New(Box<Select>),
-    /// It has a plan.
+    /// A read with a cached plan.
     Kept(KeptRead),
 }
 
-/// A read whose plan was kept from an earlier statement.
+/// A read with a cached plan.
 #[derive(Debug)]
 pub struct KeptRead {
     pub(super) plan: Arc<Plan>,
     pub(super) values: Vec<ScalarValue>,
-    /// For when the plan is out of date.
+    /// Used to plan the statement again if the cached plan is stale.
     pub(super) tokens: Tokens,
 }
 
 impl Prepared {
-    /// Whether it reads, and may take as much as a query may.
+    /// Whether the statement reads tables, and can therefore be as expensive as any query.
     pub fn is_query(&self) -> bool {
         match &self.action {
             Action::Read(read) => read.is_query(),
@@ -59,7 +59,7 @@ impl Prepared {
         }
     }
 
-    /// Whether it changes more than its own session.
+    /// Whether the statement changes state outside its session.
     pub fn changes(&self) -> bool {
         match &self.action {
             Action::Command(Command::Configure(configure)) => !configure.options.dry_run,
@@ -111,7 +111,7 @@ impl Prepared {
     }
 }
 
-/// A read that the server makes itself.
+/// Wraps a query that the server generates internally.
 impl From<Select> for Read {
     fn from(select: Select) -> Self {
         Self::New(Box::new(select))
@@ -119,7 +119,7 @@ impl From<Select> for Read {
 }
 
 impl Read {
-    /// Whether it may take as much as a query may: it does more than show the replica.
+    /// Whether this is a potentially expensive query, as opposed to a status read of the local replica.
     pub fn is_query(&self) -> bool {
         !matches!(self, Self::New(select) if select.is_status)
     }

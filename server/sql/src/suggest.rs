@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::error::Named;
 
-/// A name so different is no typing mistake.
+/// Minimum Jaro-Winkler similarity for a name to count as a typo.
 const SIMILARITY_MIN: f64 = 0.8;
 
 /// The most similar candidate, if one is similar.
@@ -13,7 +13,7 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     (similarity >= SIMILARITY_MIN).then_some(candidate)
 }
 
-/// The error for a name that is not known: the nearest one, or else what lists them.
+/// Builds an unknown-name error that suggests `near`, or otherwise refers to `list`.
 pub(crate) fn unknown(what: Named, name: &str, near: Option<&str>, list: &str) -> Error {
     let remedy = near.map_or_else(|| format!("see {list}"), |near| format!("did you mean {near}?"));
     Error::Unknown(what, format!("unknown {what} {name}; {remedy}"))

@@ -11,35 +11,35 @@ use super::plan::Plan;
 use crate::statement::KeptUnder;
 use crate::syntax::{Digest, Fingerprint};
 
-/// Fingerprints of statements that are remembered. The one that was not used for longest is forgotten.
+/// Capacity of the LRU cache, in fingerprints.
 const FINGERPRINTS_MAX: usize = 512;
 
-/// Plans of one fingerprint: statements that differ in values that no parameter can stand for, as in LIMIT.
+/// Maximum plans per fingerprint. Literals that cannot be parameterized, as in LIMIT, need a plan for each value.
 const PLANS_PER_FINGERPRINT_MAX: usize = 8;
 
-/// The plans of a replica.
+/// A replica's cached plans, keyed by statement fingerprint.
 #[derive(Debug)]
 pub(crate) struct PlanCache(Mutex<LruCache<Arc<str>, Entry>>);
 
-/// What is known of statements of one fingerprint.
+/// The cached plans for one fingerprint.
 #[derive(Debug)]
 struct Entry {
-    /// By literal: whether a parameter stands for it.
+    /// Whether each literal is parameterized.
     open: Vec<bool>,
-    /// By the values of the other literals.
+    /// Plans, keyed by the values of the literals that are not parameterized.
     plans: Vec<(Vec<String>, Arc<Plan>)>,
-    /// That of all of them.
+    /// The digest that all statements with this fingerprint share.
     digest: Arc<Digest>,
 }
 
-/// What is there already for a statement.
+/// A cache hit.
 #[derive(Debug)]
 pub(crate) struct Found {
-    /// Its plan.
+    /// The cached plan.
     pub plan: Arc<Plan>,
-    /// The values that the plan waits for.
+    /// The values to bind to the plan's parameters.
     pub values: Vec<ScalarValue>,
-    /// What the statement has in common with others.
+    /// The normalized statement and its hash.
     pub digest: Arc<Digest>,
 }
 
@@ -55,7 +55,7 @@ impl PlanCache {
         self.0.lock()
     }
 
-    /// The plan of a statement.
+    /// Looks up a cached plan and extracts its parameter values from `fingerprint`.
     pub(crate) fn get(&self, fingerprint: &Fingerprint) -> Option<Found> {
         let (plan, digest) = {
             let mut known = self.lock();
@@ -68,7 +68,7 @@ impl PlanCache {
         Some(Found { plan, values, digest })
     }
 
-    /// Keeps the plan of a statement.
+    /// Caches a statement's plan.
     pub(crate) fn put(&self, kept_under: &KeptUnder, plan: Arc<Plan>) {
         let KeptUnder { fingerprint, digest } = kept_under;
         let mut open = vec![false; fingerprint.literals.len()];

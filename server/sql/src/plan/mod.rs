@@ -16,7 +16,7 @@ mod history;
 pub(crate) mod local_times;
 pub(crate) mod origins;
 pub(crate) mod parameterize;
-// The one that the others are about.
+// Defines `Plan`, the central type of this module.
 #[allow(clippy::module_inception)]
 pub(crate) mod plan;
 pub(crate) mod planner;

@@ -21,7 +21,7 @@ use crate::syntax::fingerprint::{Fingerprint, Literal};
 use crate::tables::parameter::{Open, Parameter, is_open, values_of};
 use crate::tables::scan::TableScan;
 
-/// Puts a placeholder for each literal that a column is compared with.
+/// Replaces each literal that is compared with a column by a placeholder.
 pub(crate) fn open(statement: &mut Ast, fingerprint: &Fingerprint) {
     if let Ast::Query(query) = statement {
         open_in(&mut query.body, fingerprint);
@@ -65,7 +65,7 @@ fn open_condition(condition: &mut AstExpr, fingerprint: &Fingerprint) {
     }
 }
 
-/// Whether the operator of a chain is one comparison.
+/// Whether an operator chain consists of a single comparison.
 fn is_comparison(op: &AstExpr) -> bool {
     match op {
         AstExpr::Value(ValueWithSpan { value: Value::SingleQuotedString(op), .. }) => {
@@ -82,25 +82,26 @@ fn is_column(expr: &AstExpr) -> bool {
 fn open_literal(expr: &mut AstExpr, fingerprint: &Fingerprint) {
     let AstExpr::Value(ValueWithSpan { value, span }) = expr else { return };
     let literal = fingerprint.literals.iter().position(|literal| literal.at == span.start);
-    // What cannot be put back in its place stays there.
+    // Keep literals that cannot be bound as scalar values later.
     let literal = literal.filter(|literal| fingerprint.literals[*literal].scalar().is_some());
     if let Some(literal) = literal {
         *value = Value::Placeholder(format!("${}", literal + 1));
     }
 }
 
-/// The values of all literals that may be open, by the ids of their placeholders.
+/// The values of all parameterizable literals, keyed by placeholder ID.
 pub(crate) fn literals(fingerprint: &Fingerprint) -> HashMap<String, ScalarValue> {
     let literal = |(position, literal): (usize, &Literal)| Some((format!("${}", position + 1), literal.scalar()?));
     fingerprint.literals.iter().enumerate().filter_map(literal).collect()
 }
 
-/// The literal that a placeholder stands for.
+/// Converts a placeholder ID such as `$1` to a zero-based literal index.
 fn literal_of(id: &str) -> Option<usize> {
     id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)
 }
 
-/// What a plan waits for, by literal; none if one of its placeholders is of no type, or of one that the literal is not.
+/// The plan's parameters, in literal order. Returns `None` if a placeholder's type is unknown or does not match its
+/// literal.
 pub(crate) fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Option<Vec<Parameter>> {
     let types: HashMap<String, Option<DataType>> = plan.get_parameter_types().ok()?;
     let mut parameters = types
@@ -111,7 +112,7 @@ pub(crate) fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Optio
     values_of(&parameters, fingerprint).map(|_| parameters)
 }
 
-/// The plan with a call for each placeholder, once nothing of it is optimized any more.
+/// Replaces each placeholder with a parameter call. Run this after logical optimization.
 pub(crate) fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<LogicalPlan> {
     let called = plan.transform_up_with_subqueries(|node| {
         node.map_expressions(|expr| {
@@ -130,7 +131,7 @@ pub(crate) fn called(plan: LogicalPlan, parameters: &[Parameter]) -> Result<Logi
     called.map(|called| called.data)
 }
 
-/// Whether the values are waited for by scans only: nothing else is bound.
+/// Whether parameters occur only in scans, the only operators that bind them.
 pub(crate) fn are_in_scans(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let mut elsewhere = false;
     plan.apply(|node| {

@@ -9,10 +9,10 @@ use unum_proto::model::Value;
 
 use crate::syntax::{Fingerprint, Template};
 
-/// Texts that are remembered. The one that was not used for longest is forgotten.
+/// Capacity of the LRU cache, in statements.
 const TEXTS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
 
-/// The texts that a replica knows.
+/// Caches fingerprint templates by SQL text.
 #[derive(Debug)]
 pub(crate) struct TextCache(Mutex<LruCache<String, Arc<Template>>>);
 
@@ -22,8 +22,8 @@ impl Default for TextCache {
     }
 }
 
-/// Under what a text is known: its place, and what kinds of values are bound; none if it has no parameters, or others than texts and
-/// whole numbers.
+/// Builds the cache key from the session context `place`, the parameter types and the SQL. Returns `None` if there are
+/// no parameters, or if any is not a string or a non-negative integer.
 pub(crate) fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String> {
     let mut key = String::with_capacity(place.len() + parameters.len() + sql.len() + 2);
     key.push_str(place);
@@ -37,13 +37,12 @@ pub(crate) fn key(sql: &str, place: &str, parameters: &[Value]) -> Option<String
 }
 
 impl TextCache {
-    /// The fingerprint of a text with these values, if it is known.
+    /// Binds `parameters` to the cached template, if there is one.
     pub(crate) fn get(&self, key: &str, parameters: &[Value]) -> Option<Fingerprint> {
         let template = Arc::clone(self.lock().get(key)?);
         template.fingerprint(parameters)
     }
 
-    /// Remembers a text.
     pub(crate) fn put(&self, key: String, template: Template) {
         self.lock().put(key, Arc::new(template));
     }

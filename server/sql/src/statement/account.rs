@@ -86,18 +86,18 @@ pub(super) fn revoke(statement: &mut Cursor<'_>, context: &Context<'_>) -> Resul
     }
 }
 
-/// The session with other roles.
+/// Parses SET ROLE and returns the updated session.
 pub(super) fn set_role(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<SqlSession, Error> {
     let roles = ["ALL", "DEFAULT", "NONE"].into_iter().find(|word| statement.take(word));
     let roles = match roles {
-        // All that somebody has are those that he begins with.
+        // All granted roles are active by default.
         Some("DEFAULT") => "ALL".to_owned(),
         Some(word) => word.to_owned(),
         None => names(statement)?.iter().map(UserName::as_str).collect::<Vec<_>>().join(","),
     };
     let mut session = context.session().clone();
     session.variables.insert(variables::ACTIVE_ROLES.to_owned(), roles);
-    // What is too much for the next request is refused by this one.
+    // Reject an oversized session now, instead of failing the next request.
     SqlSession::new(session.schema, session.variables, session.warnings).map_err(invalid)
 }
 
@@ -111,11 +111,11 @@ fn if_exists(statement: &mut Cursor<'_>, rest: &[&str]) -> Result<bool, Error> {
     }
 }
 
-/// A user or a role; `CURRENT_USER` and `USER()` are whoever asks.
+/// Parses a user or role name. `CURRENT_USER` and `USER()` refer to the requesting user.
 pub(super) fn account(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<UserName, Error> {
     let typed = name(statement)?;
     let is = |word: &str| typed.as_str().eq_ignore_ascii_case(word);
-    // A user may be called `user`.
+    // Without parentheses, `user` is an ordinary user name.
     let is_call = (is("CURRENT_USER") || is("USER")) && statement.take_token(&Token::LParen);
     if is_call && !statement.take_token(&Token::RParen) {
         return statement.expected(")");
@@ -138,7 +138,7 @@ fn name(statement: &mut Cursor<'_>) -> Result<UserName, Error> {
         _ => return statement.expected("the name of a user or role"),
     };
     statement.skip(1);
-    // MySQL's tools name a host, too.
+    // MySQL tools use the form `user@host`.
     let (name, host) = match typed.split_once('@') {
         Some((name, host)) => (name, Some(host.to_owned())),
         None if statement.take_token(&Token::AtSign) => (typed.as_str(), Some(statement.text("a host in quotes")?)),
@@ -174,7 +174,7 @@ fn password(statement: &mut Cursor<'_>) -> Result<Option<Verifier>, Error> {
     verifier.map(Some).map_err(invalid)
 }
 
-/// What a statement gives or takes away, up to TO or FROM. What stands behind ON is that of all before it that have none.
+/// Parses the privileges and roles before TO or FROM. An ON clause applies to all preceding privileges that lack one.
 fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted, Error> {
     let (mut granted, mut kinds, mut columns) = (Granted::default(), BTreeSet::new(), Vec::new());
     loop {
@@ -209,7 +209,7 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
     }
 }
 
-/// Columns up to a closing parenthesis.
+/// Parses column names up to and including the closing parenthesis.
 fn column_names(statement: &mut Cursor<'_>) -> Result<Vec<ColumnName>, Error> {
     let mut names = Vec::new();
     loop {
@@ -236,7 +236,7 @@ fn of_columns(columns: Vec<ColumnName>, on: Option<&Object>) -> Result<Vec<Privi
     }
 }
 
-/// What something is granted on.
+/// The object of a privilege.
 enum Object {
     /// `*`.
     Everything,
@@ -250,7 +250,7 @@ fn privileges(statement: &Cursor<'_>, kind: &str, on: Option<&Object>) -> Result
         ("ALL", None | Some(Object::Everything)) => Privilege::all().to_vec(),
         ("SELECT", None) => return statement.expected("ON * or ON a table"),
         ("CONFIG", None) => return statement.expected("ON and a node scope, such as TYPE tikv"),
-        // All that there is of a table is to read it.
+        // SELECT is the only table privilege.
         ("SELECT" | "ALL", Some(Object::Table(table))) => vec![Privilege::Select(Tables::Named(table.clone()))],
         ("CONFIG", Some(Object::Nodes(scope))) => vec![Privilege::Config(scope.clone())],
         (_, None | Some(Object::Everything)) => of_all(),
@@ -296,7 +296,7 @@ fn word(statement: &mut Cursor<'_>, what: &str) -> Result<String, Error> {
     Ok(word.value.to_lowercase())
 }
 
-/// A table by the name that all privileges on it have. What nodes push is one, whether one's own rows are read or all.
+/// Resolves a table to its canonical name for privileges. A pushed table's `t` and `cluster_t` forms share privileges.
 fn table(schema: &str, name: &str) -> Result<Object, Error> {
     if schema != DEFAULT_SCHEMA {
         return Err(Error::Invalid(format!(
@@ -362,7 +362,7 @@ mod tests {
         }
     }
 
-    /// What SHOW GRANTS shows can be typed.
+    /// The output of SHOW GRANTS is valid input for GRANT.
     #[test]
     fn every_privilege_is_read_as_it_is_shown() {
         let scopes = ["ALL", "TYPE tikv", "NODE 'tikv/tikv_1'"];

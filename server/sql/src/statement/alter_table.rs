@@ -9,7 +9,7 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::names::last_part;
 use crate::variables::Context;
 
-/// What it asks for, from behind its head.
+/// Parses the rest of ALTER TABLE.
 pub(super) fn parse(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<CatalogChange, Error> {
     let table = pushed_table(statement, context, "altered")?;
     if statement.take("DROP") {

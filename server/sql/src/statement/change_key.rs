@@ -6,7 +6,7 @@ use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 
-/// The key, from behind the word CHANGE.
+/// Parses `KEY 'text'` after the CHANGE keyword.
 pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<String, Error> {
     if !statement.take("KEY") {
         return statement.expected("KEY and a string");

@@ -15,30 +15,31 @@ use crate::mysql::expr;
 use crate::syntax::complexity::COLUMNS_MAX;
 use crate::syntax::dialect::INTERVAL;
 
-/// Characters of a name that nobody gave: as many as MySQL shows of an expression.
+/// Maximum length of a column name generated from an expression, as in MySQL.
 const TYPED_CHARS_MAX: usize = 256;
 
-/// Names by position, from the front and from the back: how many columns a `*` between them is, is known later.
+/// Result column names, indexed from both ends because the width of a `*` between them is not known yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ColumnNames {
     front: Vec<String>,
-    /// From the last column on.
+    /// In reverse order, starting at the last column.
     back: Vec<String>,
 }
 
-/// The columns of a query, one after the other. None stands for the columns of a table, however many they are.
+/// A query's column names in order. `None` represents an unexpanded wildcard.
 type Known = Vec<Option<String>>;
 
-/// Those of common table expressions, by their names in lower case.
+/// The column names of common table expressions, keyed by lowercase name.
 type Common = HashMap<String, Rc<Known>>;
 
 impl ColumnNames {
-    /// These names, for all columns.
+    /// Specifies the name of every column.
     pub fn all(names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { front: names.into_iter().map(Into::into).collect(), back: Vec::new() }
     }
 
-    /// The names that a statement gives its columns, whose items were typed as `texts`: none of them if that is not known.
+    /// Derives the column names of a statement. `texts` is the source text of its select items, or empty if
+    /// unavailable.
     pub fn of(statement: &Statement, texts: &[&str]) -> Self {
         let Statement::Query(query) = statement else { return Self::default() };
         let known = of_query(query, &Common::new(), texts);
@@ -46,7 +47,7 @@ impl ColumnNames {
         Self { front: known.into_iter().map_while(|name| name).collect(), back }
     }
 
-    /// The name of column `position` of `count`, if the statement says one.
+    /// The name of column `position` in a result of `count` columns, if the statement determines it.
     pub fn get(&self, position: usize, count: usize) -> Option<&str> {
         let from_back = || self.back.get(count - 1 - position);
         self.front.get(position).or_else(from_back).map(String::as_str)
@@ -63,9 +64,9 @@ fn of_query(query: &Query, around: &Common, texts: &[&str]) -> Known {
     loop {
         match body {
             SetExpr::Select(select) => return of_select(select, &common, texts),
-            // A union has the names of its first part.
+            // A set operation takes its column names from its first operand.
             SetExpr::SetOperation { left, .. } => body = left,
-            // The texts are of a SELECT that is in no parentheses.
+            // `texts` applies only to an unparenthesized SELECT.
             SetExpr::Query(query) => return of_query(query, &common, &[]),
             _ => return vec![None],
         }
@@ -75,7 +76,7 @@ fn of_query(query: &Query, around: &Common, texts: &[&str]) -> Known {
 fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
     let mut texts = texts.iter().copied().map(Some).filter(|_| texts.len() == select.projection.len());
     let is_all = |item: &SelectItem| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..));
-    // Once for all items: what is read in FROM may read others as often.
+    // Resolve FROM once for all items. Doing it per item would multiply the work at each nesting level.
     let tables = if select.projection.iter().any(is_all) { of_tables(select, common) } else { Vec::new() };
     let mut known = Known::new();
     for item in &select.projection {
@@ -93,7 +94,7 @@ fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
             }
             _ => known.push(None),
         }
-        // What reads itself again and again has more than there may be.
+        // Nested wildcards can multiply the column count, so stop at the limit.
         if known.len() > COLUMNS_MAX {
             return vec![None];
         }
@@ -101,10 +102,10 @@ fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
     known
 }
 
-/// What each table that is read is called, in lower case, and its columns.
+/// The lowercase name or alias, and the columns, of each table in FROM.
 fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, Known)> {
     let joins = || select.from.iter().flat_map(|table| &table.joins);
-    // What USING joins comes once, and first.
+    // USING and NATURAL joins merge their join columns and move them to the front.
     if joins().any(|join| {
         let mut operator = join.join_operator.clone();
         matches!(expr::constraint(&mut operator), Some(JoinConstraint::Using(_) | JoinConstraint::Natural))
@@ -133,7 +134,7 @@ fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, Known)> {
     select.from.iter().flat_map(factors).collect()
 }
 
-/// The columns of what is called so: `AS t (a, b)`.
+/// Applies the column list of an alias such as `AS t (a, b)`.
 fn renamed(columns: Known, alias: Option<&TableAlias>) -> Known {
     match alias {
         Some(alias) if !alias.columns.is_empty() => {
@@ -143,7 +144,7 @@ fn renamed(columns: Known, alias: Option<&TableAlias>) -> Known {
     }
 }
 
-/// What an item without a name of its own is called: a column as it is, a text by what is in it, all else as it was typed.
+/// The name of an unaliased select item: a column's name, a string literal's content, or otherwise the source text.
 fn heading(expr: &Expr, text: Option<&str>) -> String {
     let typed = || text.map_or_else(|| as_typed(&expr.to_string()), str::to_owned);
     let name = match expr {
@@ -163,7 +164,7 @@ fn heading(expr: &Expr, text: Option<&str>) -> String {
     }
 }
 
-/// The text of an expression with its intervals as they are typed: in a tree they are calls.
+/// Restores INTERVAL syntax in a printed expression. The syntax tree represents intervals as calls.
 pub(super) fn as_typed(text: &str) -> String {
     let start = format!("{INTERVAL}(");
     let mut left = text;

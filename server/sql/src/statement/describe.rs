@@ -9,7 +9,7 @@ use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// What stands before a statement that is to be explained.
+/// Keywords that indicate a statement to explain, as opposed to a table name.
 const EXPLAINED: [Keyword; 10] = [
     Keyword::ANALYZE,
     Keyword::DELETE,
@@ -23,7 +23,7 @@ const EXPLAINED: [Keyword; 10] = [
     Keyword::WITH,
 ];
 
-/// The SELECT that it stands for, from behind its head of so many words; none if a statement is to be explained.
+/// Rewrites `DESCRIBE table` as a SELECT, skipping `words` keywords. Returns `None` if the target is a statement.
 pub(super) fn parse(tokens: Vec<TokenWithSpan>, words: usize, context: &Context<'_>) -> Result<Option<Select>, Error> {
     let mut statement = Cursor::new(tokens);
     statement.skip(words);

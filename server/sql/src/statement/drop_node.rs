@@ -8,7 +8,7 @@ use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// A node, from behind its head.
+/// Parses the rest of DROP NODE.
 pub(super) fn node(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
     let if_exists = statement.take("IF");
     if if_exists && !statement.take("EXISTS") {
@@ -17,7 +17,7 @@ pub(super) fn node(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catalo
     Ok(CatalogChange::DropNode { node: named(statement)?, if_exists })
 }
 
-/// A node as it is named elsewhere: its id, or its type and id.
+/// Parses a node reference: `id` or `type/id`.
 pub(super) fn named(statement: &mut Cursor<'_>) -> Result<String, Error> {
     let word = match &statement.peek().token {
         Token::Word(word) => word.value.clone(),
@@ -27,7 +27,7 @@ pub(super) fn named(statement: &mut Cursor<'_>) -> Result<String, Error> {
     Ok(word)
 }
 
-/// A replica, from behind its head.
+/// Parses the ID of the replica to remove.
 pub(super) fn replica(statement: &mut Cursor<'_>) -> Result<Change, Error> {
     let id = statement.number("a replica ID (see SELECT * FROM replicas)")?;
     Ok(Change::RemoveMember { id: id.into(), force: false })

@@ -14,37 +14,37 @@ use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// How a statement begins, and what it is then.
+/// A kind of statement, identified by its leading keywords.
 #[derive(Debug)]
 pub struct Head {
-    /// Its first words; other spellings follow the usual one.
+    /// The leading keywords: the canonical spelling, then its aliases.
     pub words: &'static [&'static str],
-    /// How it is written. A head without is a variant of the one before.
+    /// The documented syntax. Empty for a variant of the previous entry.
     pub usage: &'static str,
-    /// What is to be said of it.
+    /// The description in the statement reference.
     pub about: &'static str,
-    /// Whose grammar the rest is.
+    /// Selects the parser for the rest of the statement.
     pub(super) grammar: Grammar,
 }
 
-/// Whose grammar a statement is of.
+/// Selects the parser for the rest of the statement.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Grammar {
-    /// SQL's: sqlparser knows it.
+    /// Standard SQL, parsed by sqlparser.
     Sql,
-    /// A table, or a SELECT, which sqlparser knows.
+    /// A table to describe, or a query to explain.
     Describe,
     /// `SHOW words [FROM x] [LIKE | WHERE]`.
     Show(&'static Show),
     /// `ADMIN SHOW SLOW`.
     ShowSlow,
-    /// What changes the configuration of nodes.
+    /// A node configuration change.
     Configure(Verb),
-    /// What changes something else that is replicated: the grammar behind the head.
+    /// Another change to replicated state, with its parser.
     Change(ChangeGrammar),
-    /// What changes users and roles.
+    /// A change to users or roles.
     Account(AccountGrammar),
-    /// The variables of the session.
+    /// A change to session variables.
     Set,
     /// Expressions whose results are discarded.
     Do,
@@ -64,9 +64,9 @@ pub(super) enum Grammar {
     Rule(rule::Grammar),
     /// `WATCH`, which has its own interfaces.
     Watch,
-    /// Which roles the session makes use of.
+    /// A change to the session's active roles.
     Role,
-    /// What changes the group.
+    /// A cluster administration statement.
     Administer(AdministerGrammar),
 }
 
@@ -104,7 +104,7 @@ const fn access(
     Head { words, usage, about, grammar: Grammar::Account(parse) }
 }
 
-/// All of them.
+/// All supported statements.
 #[rustfmt::skip]
 pub static HEADS: &[Head] = &[
     sql(&["SELECT", "WITH"], "SELECT …", "Runs a query. Supports joins, subqueries, CTEs (including recursive ones), window functions, `UNION`, `GROUP BY … WITH ROLLUP`, aliases in `HAVING`, `LIMIT a, b` and `FROM dual`."),
@@ -184,7 +184,7 @@ pub static HEADS: &[Head] = &[
     Head { words: &["KILL CONNECTION"], usage: "KILL [QUERY \\| CONNECTION] id ON NODE 'type/id' [CHANGE KEY 'text']", about: "Kills a session of a monitored database. See [Killing database sessions](KILL.md).", grammar: Grammar::Kill },
 ];
 
-/// Words of SQL that stand inside of statements, without functions.
+/// Keywords that occur inside statements, excluding function names.
 #[rustfmt::skip]
 const CLAUSES: &[&str] = &[
     "ALL", "ANALYZE", "AND", "AS", "ASC", "BETWEEN", "BY", "CANARY", "CASE", "CAST", "CROSS", "CURRENT_TIMESTAMP", "DISTINCT", "DIV",
@@ -193,7 +193,7 @@ const CLAUSES: &[&str] = &[
     "REGEXP", "REVISION", "RIGHT", "ROLLUP", "RUN", "THEN", "TRUE", "UNION", "USING", "VALUES", "WAIT", "WHEN", "WHERE", "XOR",
 ];
 
-/// Every word that may be typed, besides names and functions, in order.
+/// All keywords, sorted and deduplicated.
 pub fn keywords() -> Vec<&'static str> {
     let heads = HEADS.iter().flat_map(|head| head.words).flat_map(|words| words.split(' '));
     let mut all: Vec<&str> = heads.chain(CLAUSES.iter().copied()).collect();
@@ -202,7 +202,7 @@ pub fn keywords() -> Vec<&'static str> {
     all
 }
 
-/// The longest head that a statement begins with, and of how many words it is.
+/// Finds the longest match for the statement's leading keywords, and returns it with its keyword count.
 pub(super) fn find(tokens: &[TokenWithSpan]) -> Option<(&'static Head, usize)> {
     const WORDS_MAX: usize = 4;
     let first: Vec<String> = tokens
@@ -220,7 +220,7 @@ pub(super) fn find(tokens: &[TokenWithSpan]) -> Option<(&'static Head, usize)> {
     spelled.map(|(head, spelling)| (head, spelling.split(' ').count())).max_by_key(|(_, words)| *words)
 }
 
-/// What SHOW takes, for who typed something else.
+/// Lists the supported SHOW forms for an error message.
 pub(super) fn shows() -> String {
     let is_show = |head: &&Head| matches!(head.grammar, Grammar::Show(_)) && !head.usage.is_empty();
     let usages = HEADS.iter().filter(is_show).flat_map(|head| head.usage.split(", "));
@@ -231,7 +231,7 @@ pub(super) fn shows() -> String {
     }
 }
 
-/// The table of statements of docs/SQL.md.
+/// Generates the statement table in docs/SQL.md.
 pub fn documentation() -> String {
     let mut table = "| Statement | Description |\n|---|---|\n".to_owned();
     for head in HEADS.iter().filter(|head| !head.usage.is_empty()) {

@@ -24,7 +24,7 @@ const SIZES: &[(&str, u64)] = &[("KIB", 1 << 10), ("MIB", 1 << 20), ("GIB", 1 <<
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct HistoryStatement {
-    /// What it does.
+    /// The operation to perform.
     pub action: HistoryAction,
     /// The explicit idempotency key.
     pub change_key: Option<String>,
@@ -52,7 +52,7 @@ pub enum HistoryAction {
     DropBaseline {
         /// In lowercase.
         name: String,
-        /// Whether it may be unknown.
+        /// Whether IF EXISTS was specified.
         if_exists: bool,
     },
 }

@@ -7,7 +7,7 @@ use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// What it asks for, from behind its head.
+/// Parses the rest of RESET CONFIG.
 pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
     let nodes = match statement.peek().token.clone() {
         Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Nodes::Named(name),
@@ -19,7 +19,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
     let mut key = String::new();
     loop {
         match &statement.peek().token {
-            // What tells a repetition stands behind.
+            // Only a CHANGE KEY clause may follow the key.
             Token::Word(word) if !key.is_empty() && !key.ends_with(['.', '-', '/']) => {
                 return match word.value.eq_ignore_ascii_case("change") {
                     true => Ok(CatalogChange::ForgetSetting { nodes, key }),

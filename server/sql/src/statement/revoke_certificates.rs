@@ -6,7 +6,7 @@ use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// What it asks for, from behind its head.
+/// Parses the rest of REVOKE CERTIFICATES.
 pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
     if !statement.take("OF") {
         return statement.expected("OF and an identity, such as 'node/tikv/tikv_1'");
@@ -16,7 +16,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
     Ok(CatalogChange::RevokeCertificates { of })
 }
 
-/// No token is good any more by which agents get certificates.
+/// Revokes all agent enrollment tokens.
 #[expect(clippy::unnecessary_wraps, reason = "as all grammars behind a head")]
 pub(super) fn tokens(_: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {
     Ok(CatalogChange::RevokeTokens)

@@ -24,15 +24,15 @@ use crate::values::Column;
 use crate::variables::{Context, READ_ONLY, Setting};
 use crate::{Error, values, variables};
 
-/// Characters that all text is in, as far as it is text.
+/// Accepted character set names. Text is always UTF-8.
 const CHARACTERS: [&str; 6] = ["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "default"];
 
-/// What a session becomes.
+/// The session update that a statement requests.
 #[derive(Debug)]
 pub struct NewSession {
-    /// As far as it is known.
+    /// The session with all literal assignments applied.
     pub session: SqlSession,
-    /// Variables whose values are to be evaluated first.
+    /// Assignments whose expressions still need evaluation.
     pub evaluated: Option<Evaluated>,
 }
 
@@ -41,11 +41,11 @@ pub struct NewSession {
 pub struct Evaluated {
     names: Vec<String>,
     select: Select,
-    /// Somebody wrote a subquery.
+    /// Whether any expression contains a subquery.
     pub reads_tables: bool,
 }
 
-/// What a SET says.
+/// The assignments of a SET statement parsed so far.
 struct Assignments<'a, 'b> {
     context: &'a Context<'b>,
     session: SqlSession,
@@ -135,7 +135,7 @@ impl Assignments<'_, '_> {
         Ok(())
     }
 
-    /// All text is UTF-8: what is asked for is shown again, if it is that.
+    /// Records a UTF-8-compatible character set in the variables `of`. The actual encoding is always UTF-8.
     fn characters(&mut self, statement: &mut Cursor<'_>, of: &[&str]) -> Result<(), Error> {
         let characters = word(statement, "a character set")?.to_lowercase();
         if !CHARACTERS.contains(&characters.as_str()) {
@@ -152,7 +152,8 @@ impl Assignments<'_, '_> {
         Ok(())
     }
 
-    /// There are no transactions. What is asked for of all is shown again; what is asked for of the next one is over with it.
+    /// Records session-level transaction characteristics so that clients can read them back. Those for the next
+    /// transaction only are discarded.
     fn transaction(&mut self, statement: &mut Cursor<'_>, is_session: bool) -> Result<(), Error> {
         let (names, value) = if statement.take("ISOLATION") && statement.take("LEVEL") {
             let first = word(statement, "an isolation level")?.to_uppercase();
@@ -200,7 +201,7 @@ impl Assignments<'_, '_> {
     }
 }
 
-/// The session with the values that were evaluated.
+/// Assigns the evaluated values in `rows` to the variables `names`.
 pub fn with_values(mut session: SqlSession, names: &[String], rows: &[RecordBatch]) -> Result<SqlSession, Error> {
     let Some(row) = rows.iter().find(|batch| batch.num_rows() > 0) else {
         return Err(Error::Internal("evaluating the SET expressions returned no row".into()));
@@ -225,13 +226,13 @@ pub fn with_values(mut session: SqlSession, names: &[String], rows: &[RecordBatc
 }
 
 impl Evaluated {
-    /// The variables, in the order of the columns.
+    /// Returns the variable names in column order, and the query that evaluates them.
     pub fn into_parts(self) -> (Vec<String>, Select) {
         (self.names, self.select)
     }
 }
 
-/// What is too much for the next request is refused by this one.
+/// Rejects an oversized session now, instead of failing the next request.
 fn checked(session: SqlSession) -> Result<SqlSession, Error> {
     SqlSession::new(session.schema, session.variables, session.warnings).map_err(|e| Error::Invalid(e.to_string()))
 }
@@ -245,7 +246,7 @@ fn refused_scope(scope: &str) -> Error {
 
 /// `name`, `@@session.name`, `@name`, `` @`name` ``.
 fn name(statement: &mut Cursor<'_>) -> Result<String, Error> {
-    // A variable of the user in quotes.
+    // A quoted user variable.
     if statement.take_token(&Token::AtSign) {
         return variable_name(&format!("@{}", statement.name()?));
     }
@@ -268,7 +269,7 @@ fn word(statement: &mut Cursor<'_>, what: &str) -> Result<String, Error> {
     }
 }
 
-/// A literal, a bare word, or another variable; none if the value is to be evaluated.
+/// Resolves a literal, bare word or variable. Returns `None` for an expression that needs evaluation.
 fn literal(value: &Expr, context: &Context<'_>) -> Result<Option<Setting>, Error> {
     Ok(Some(match value {
         Expr::Value(value) => match &value.value {

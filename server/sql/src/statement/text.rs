@@ -6,26 +6,24 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 use crate::syntax::Digest;
 use crate::syntax::dialect::Dialected;
 
-/// The text of a statement, as process list, slow log and summaries show it.
-///
-/// It begins as [`StatementText::Unclassified`], of which nothing is shown: only who has parsed a statement knows whether
-/// there is a secret in it.
+/// Statement text for the process list, slow log and summaries. It starts as [`StatementText::Unclassified`], which is
+/// hidden, because secrets can be detected only after parsing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum StatementText {
-    /// Nobody has parsed it yet, or it does not parse.
+    /// The statement has not been parsed, or parsing failed.
     #[default]
     Unclassified,
-    /// As it was typed.
+    /// The original text.
     Text(String),
-    /// With its values masked: one of them may be a secret.
+    /// The text with its values masked, because they may contain a secret.
     Masked(String),
 }
 
 impl StatementText {
-    /// What stands for a text that is not shown.
+    /// The placeholder for hidden text.
     pub const HIDDEN: &str = "(not shown: it was not parsed)";
 
-    /// What is shown.
+    /// The text to display, or a placeholder if the statement is unclassified.
     pub fn shown(&self) -> &str {
         match self {
             Self::Unclassified => Self::HIDDEN,
@@ -33,19 +31,18 @@ impl StatementText {
         }
     }
 
-    /// Whether what is said of the statement, an error, may repeat a part of it.
+    /// Whether error messages may quote parts of the statement.
     pub fn may_be_quoted(&self) -> bool {
         matches!(self, Self::Text(text) if !has_secret(text))
     }
 
-    /// What is shown if it may have a secret in it: its digest has no values.
+    /// Returns the digest text, which has no literals, if the statement may contain a secret.
     pub fn masked(&self, digest: &Digest) -> Option<String> {
         matches!(self, Self::Text(text) if has_secret(text)).then(|| digest.text.clone())
     }
 }
 
-/// Whether there is a secret in a statement, as far as that can be seen: a literal or a comment that looks like one, or any literal
-/// beside a name that secrets have.
+/// Detects likely secrets: a literal or comment that looks like one, or any literal together with a sensitive name.
 fn has_secret(sql: &str) -> bool {
     let Ok(tokens) = Tokenizer::new(&Dialected, sql).tokenize() else { return true };
     let (mut names, mut texts) = (false, false);

@@ -5,7 +5,7 @@ use sqlparser::ast::{
     ObjectNamePart,
 };
 
-/// A call of a function by its name.
+/// Builds the expression `name(args)`.
 pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
     let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
     let list = FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() };
@@ -21,7 +21,7 @@ pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
     })
 }
 
-/// A name of one part.
+/// Builds an unqualified name.
 pub(crate) fn object_name(name: &str) -> ObjectName {
     ObjectName(vec![ObjectNamePart::Identifier(Ident::new(name))])
 }

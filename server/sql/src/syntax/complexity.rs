@@ -12,26 +12,26 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::Error;
 
-/// Operators, joins and set operations of one statement. The threads of queries have the stack for it, and the time that
-/// planning a chain takes grows with the square of its length.
+/// Maximum operators, joins and set operations per statement. Query threads have enough stack for this many, and
+/// planning time is quadratic in the length of a chain.
 pub(crate) const OPERATORS_MAX: usize = 1_000;
 
-/// Words and signs of one statement: each of them is planned, as the items of a list are.
+/// Maximum tokens per statement. Even flat input, such as a long list, adds planning work.
 const TOKENS_MAX: usize = 20_000;
 
 /// How deep expressions and subqueries may nest: planning recurses.
 pub(crate) const NESTING_MAX: usize = 64;
 
-/// Tables that one statement reads, each as often as it is read, through common table expressions too.
+/// Maximum table references per statement, after expanding common table expressions.
 const TABLES_READ_MAX: usize = 1_000;
 
-/// Columns of one SELECT, as many as MySQL has: they are planned, named and sent each by itself.
+/// Maximum columns per SELECT, as in MySQL. Each column adds planning and encoding work.
 pub(crate) const COLUMNS_MAX: usize = 4_096;
 
-/// A `*` counts as so many of them.
+/// The number of columns that a `*` counts as.
 const COLUMNS_OF_ALL: usize = 64;
 
-/// Counts before anything is parsed.
+/// Enforces the token and operator limits before parsing.
 pub(crate) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
     let operators = tokens.iter().filter(|token| is_operator(&token.token)).count();
     if operators > OPERATORS_MAX {
@@ -59,7 +59,7 @@ const OPERATORS: &[Keyword] = {
     ]
 };
 
-/// Whatever nests in what stands to its left.
+/// Whether the token takes a left operand, and therefore deepens the syntax tree.
 fn is_operator(token: &Token) -> bool {
     match token {
         Token::Word(word) if word.quote_style.is_none() => {
@@ -80,7 +80,7 @@ fn is_operator(token: &Token) -> bool {
     }
 }
 
-/// Counts the tables that are read, and the columns of each SELECT.
+/// Enforces the limits on table references and columns.
 pub(crate) fn check_reads(statement: &Ast) -> Result<(), Error> {
     count_reads(statement, HashMap::new()).map(drop)
 }
@@ -101,13 +101,13 @@ pub(crate) fn count_reads(statement: &Ast, views: HashMap<String, usize>) -> Res
     }
 }
 
-/// What a statement has too many of.
+/// The limit that a statement exceeded.
 enum TooMany {
     Tables,
     Columns,
 }
 
-/// Columns of the largest SELECT of a query, without those that it nests.
+/// The column count of the widest SELECT in `body`, excluding subqueries.
 fn columns(body: &SetExpr) -> usize {
     let of = |item: &SelectItem| match item {
         SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => COLUMNS_OF_ALL,
@@ -116,18 +116,18 @@ fn columns(body: &SetExpr) -> usize {
     match body {
         SetExpr::Select(select) => select.projection.iter().map(of).sum(),
         SetExpr::SetOperation { left, right, .. } => columns(left).max(columns(right)),
-        // Others are visited by themselves, or have none.
+        // Other bodies are visited separately or have no select list.
         _ => 0,
     }
 }
 
-/// The tables that each query reads, from the inner ones out; a common table expression comes before what reads it. Two
-/// of one name count as the larger of them, wherever they are: that may be too much, and is never too little.
+/// Counts table references bottom-up, visiting each common table expression (CTE) before its uses. CTEs with the same
+/// name use the larger count regardless of scope, so the total is an upper bound.
 #[derive(Default)]
 struct Reads {
-    /// Of the queries around, the outermost first.
+    /// The counts of the enclosing queries, outermost first.
     counts: Vec<usize>,
-    /// Names of the common table expressions that are about to come, by where their queries are.
+    /// Names of the CTEs still to be visited, keyed by the address of their query.
     names: HashMap<*const Query, String>,
     known: HashMap<String, usize>,
 }

@@ -9,23 +9,22 @@ use super::dialect::Dialected;
 use super::spelling;
 use crate::Error;
 
-/// Where a statement is read. Comments and white space are passed over.
+/// A cursor over a statement's tokens that skips comments and whitespace.
 pub(crate) struct Cursor<'a>(Parser<'a>);
 
 impl Cursor<'_> {
-    /// At the first token.
     pub(crate) fn new(tokens: Vec<TokenWithSpan>) -> Self {
         let tokens = spelling::known(tokens);
         Self(Parser::new(&Dialected).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens))
     }
 
-    /// At the first token of a text.
+    /// Tokenizes `sql` and starts at its first token.
     pub(crate) fn of(sql: &str) -> Result<Self, Error> {
         let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().map_err(ParserError::from)?;
         Ok(Self::new(tokens))
     }
 
-    /// Passes over so many tokens.
+    /// Skips `count` tokens.
     pub(crate) fn skip(&mut self, count: usize) {
         (0..count).for_each(|_| self.0.advance_token());
     }
@@ -45,32 +44,32 @@ impl Cursor<'_> {
         self.0.peek_token_ref()
     }
 
-    /// The last token that was passed.
+    /// The most recently consumed token.
     pub(crate) fn last(&self) -> &TokenWithSpan {
         self.0.get_current_token()
     }
 
-    /// Takes a token if it is the next one.
+    /// Consumes `token` if it is next.
     pub(crate) fn take_token(&mut self, token: &Token) -> bool {
         self.0.consume_token(token)
     }
 
-    /// A name, of several parts perhaps.
+    /// Parses a possibly qualified name.
     pub(crate) fn name(&mut self) -> Result<ObjectName, Error> {
         Ok(self.0.parse_object_name(false)?)
     }
 
-    /// A condition.
+    /// Parses an expression.
     pub(crate) fn condition(&mut self) -> Result<Expr, Error> {
         Ok(self.0.parse_expr()?)
     }
 
-    /// A statement that sqlparser knows.
+    /// Parses a statement with sqlparser.
     pub(crate) fn statement(&mut self) -> Result<Ast, Error> {
         Ok(self.0.parse_statement()?)
     }
 
-    /// A text in quotes.
+    /// Parses a quoted string. `what` describes it in the error.
     pub(crate) fn text(&mut self, what: &str) -> Result<String, Error> {
         match self.peek().token.clone() {
             Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => {
@@ -81,7 +80,7 @@ impl Cursor<'_> {
         }
     }
 
-    /// Nothing more, but for a semicolon.
+    /// Expects the end of the input, after an optional semicolon.
     pub(crate) fn end(&mut self, what: &str) -> Result<(), Error> {
         let _ = self.take_token(&Token::SemiColon);
         match self.peek().token {
@@ -90,7 +89,7 @@ impl Cursor<'_> {
         }
     }
 
-    /// The error for a token that stands where something else is expected.
+    /// Returns a syntax error saying that `what` was expected at the next token.
     pub(crate) fn expected<T>(&self, what: &str) -> Result<T, Error> {
         let found = self.peek();
         let at = match found.span.start.line {
@@ -100,7 +99,7 @@ impl Cursor<'_> {
         Err(Error::from(ParserError::ParserError(format!("Expected: {what}, found: {found}{at}"))))
     }
 
-    /// Takes a bare word if it is the next one.
+    /// Consumes `word` if it is next and unquoted, ignoring case.
     pub(crate) fn take(&mut self, word: &str) -> bool {
         let is_next = matches!(
             &self.peek().token,
@@ -112,7 +111,7 @@ impl Cursor<'_> {
         is_next
     }
 
-    /// A whole number.
+    /// Parses an unsigned integer. `what` describes it in the error.
     pub(crate) fn number(&mut self, what: &str) -> Result<u64, Error> {
         match &self.peek().token {
             Token::Number(number, _) => match number.parse() {

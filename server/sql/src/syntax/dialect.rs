@@ -10,16 +10,16 @@ use sqlparser::tokenizer::{Token, Word};
 
 use super::call::call;
 
-/// The dialect of everything that a user types.
+/// The MySQL-based dialect used for all user input.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Dialected;
 
 const MYSQL: MySqlDialect = MySqlDialect {};
 
-/// What an INTERVAL is called in a tree: a call with the count and the unit.
+/// The internal function that represents INTERVAL in the syntax tree. It takes the count and the unit.
 pub(crate) const INTERVAL: &str = "#interval";
 
-/// Words of other dialects: in MySQL columns and tables are called so without AS.
+/// Keywords of other dialects that MySQL allows as aliases without AS.
 const FREE: [Keyword; 29] = [
     Keyword::ANTI,
     Keyword::ARRAY,
@@ -52,7 +52,7 @@ const FREE: [Keyword; 29] = [
     Keyword::VIEW,
 ];
 
-/// Answers as sqlparser's MySQL does.
+/// Delegates methods to sqlparser's MySQL dialect.
 macro_rules! as_mysql {
     ($($name:ident),* $(,)?) => {
         $(fn $name(&self) -> bool {
@@ -62,7 +62,7 @@ macro_rules! as_mysql {
 }
 
 impl Dialect for Dialected {
-    // Where the parser asks whether it reads MySQL, it does.
+    // Identify as MySQL to enable the parser's MySQL-specific branches.
     fn dialect(&self) -> TypeId {
         MYSQL.dialect()
     }
@@ -116,7 +116,7 @@ impl Dialect for Dialected {
     }
 
     fn is_table_factor_alias(&self, explicit: bool, keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
-        // MySQL has no FULL JOIN and would take this for a name; here there is one.
+        // MySQL would parse FULL as an alias, but Unum supports FULL JOIN.
         let is_join =
             *keyword == Keyword::FULL && (parser.peek_keyword(Keyword::JOIN) || parser.peek_keyword(Keyword::OUTER));
         (FREE.contains(keyword) && !is_join) || MYSQL.is_table_factor_alias(explicit, keyword, parser)
@@ -141,7 +141,7 @@ impl Dialect for Dialected {
         true
     }
 
-    /// DIV and MOD bind as `*` does. sqlparser's DIV takes all that follows for its right side.
+    /// Gives DIV and MOD the precedence of `*`. sqlparser would use the entire remaining expression as the divisor.
     fn parse_infix(&self, parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
         let op = match &parser.peek_token_ref().token {
             Token::Word(word) if is_sounds(word) => return Some(sounds_like(parser, left, precedence)),
@@ -156,7 +156,7 @@ impl Dialect for Dialected {
         Some(right.map(|right| Expr::BinaryOp { left: Box::new(left.clone()), op, right: Box::new(right) }))
     }
 
-    /// MySQL's order, where sqlparser's is PostgreSQL's.
+    /// Uses MySQL's operator precedence where sqlparser follows PostgreSQL.
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
         let precedence = match &parser.peek_token_ref().token {
             Token::Word(word) if word_operator(word).is_some() => self.prec_value(Precedence::MulDivModOp),
@@ -167,14 +167,14 @@ impl Dialect for Dialected {
             Token::Overlap => self.prec_value(Precedence::And),
             Token::ShiftLeft | Token::ShiftRight => self.prec_value(Precedence::Ampersand) + 1,
             Token::Caret => self.prec_value(Precedence::MulDivModOp) + 1,
-            // The part of a column that a JSON path names binds closer than what is done with it.
+            // JSON extraction binds tighter than other operators.
             Token::Arrow | Token::LongArrow => self.prec_value(Precedence::Period),
             _ => return None,
         };
         Some(Ok(precedence))
     }
 
-    /// `!`, `-` and `~` bind closer than any operator of two sides. INTERVAL has units that sqlparser does not know.
+    /// Binds `!`, `-` and `~` tighter than any binary operator, and parses INTERVAL units that sqlparser lacks.
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         let op = match &parser.peek_token_ref().token {
             Token::ExclamationMark => UnaryOperator::BangNot,
@@ -205,7 +205,7 @@ impl Dialect for Dialected {
 fn interval_or_call(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.expect_keyword(Keyword::INTERVAL)?;
     let count = match parser.peek_token_ref().token {
-        // It is read once whatever it is: to try both ways would double the work with every level.
+        // Parse once for both forms. Backtracking would double the work at each nesting level.
         Token::LParen => {
             parser.advance_token();
             let mut values = parser.parse_comma_separated(Parser::parse_expr)?;
@@ -227,7 +227,7 @@ fn interval_or_call(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     }
 }
 
-/// The expression that begins with this one.
+/// Parses the rest of an expression that starts with `left`.
 fn continued(parser: &mut Parser<'_>, mut left: Expr) -> Result<Expr, ParserError> {
     loop {
         let precedence = parser.get_next_precedence()?;
@@ -268,14 +268,14 @@ fn cast(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })
 }
 
-/// `BINARY a`: an operator of one side, which binds closer than any of two.
+/// Parses the unary operator `BINARY a`, which binds tighter than any binary operator.
 fn binary(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
     let expr = Box::new(parser.parse_subexpr(MYSQL.prec_value(Precedence::DoubleColon))?);
     Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type: DataType::Binary(None), array: false, format: None })
 }
 
-/// `a [NOT] REGEXP b`. sqlparser takes a NULL that follows for a part of the operator.
+/// Parses `a [NOT] REGEXP b`. sqlparser would consume a following NULL as part of the operator.
 fn regexp(parser: &mut Parser<'_>, left: &Expr) -> Result<Option<Expr>, ParserError> {
     let is_regexp =
         |token: &Token| matches!(token, Token::Word(word) if matches!(word.keyword, Keyword::REGEXP | Keyword::RLIKE));
@@ -341,7 +341,7 @@ mod tests {
         }
     }
 
-    /// The only expression, with its operators in parentheses.
+    /// Prints the statement's single expression with explicit parentheses.
     fn grouped(statement: &Statement) -> String {
         fn show(expr: &Expr, nested: bool) -> String {
             let text = match expr {

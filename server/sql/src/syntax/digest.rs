@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::dialect::Dialected;
 
-/// Bytes of a normalised text; the rest is cut off.
+/// Normalized text is truncated to this length.
 const TEXT_BYTES_MAX: usize = 1024;
 
 /// A normalised statement.
@@ -18,7 +18,7 @@ pub struct Digest {
 }
 
 impl Digest {
-    /// The digest of a statement in tokens.
+    /// Computes the digest of a tokenized statement.
     pub(super) fn new<'a>(tokens: impl Iterator<Item = &'a Token>) -> Self {
         let mut words: Vec<String> = Vec::new();
         for token in tokens {
@@ -42,7 +42,7 @@ impl Digest {
         Self { id, text }
     }
 
-    /// The digest of any text; that of all that are not understood for one that cannot be split into tokens.
+    /// Computes the digest of `sql`. All input that cannot be tokenized shares one digest.
     pub fn of(sql: &str) -> Self {
         match Tokenizer::new(&Dialected, sql).tokenize() {
             Ok(tokens) => Self::new(tokens.iter()),
@@ -50,14 +50,14 @@ impl Digest {
         }
     }
 
-    /// The one digest of all statements that do not parse: what such a text holds is not known, so nothing of it is shown.
+    /// The digest shared by all unparsable statements. It omits their text, which might contain secrets.
     pub fn not_understood() -> Self {
         let text = "(does not parse)".to_owned();
         Self { id: format!("{:032x}", xxh3_128(text.as_bytes())), text }
     }
 }
 
-/// `? , ?` is `...`, and so is `... , ?`: a list of two values and one of two hundred are the same.
+/// Collapses a trailing `? , ?` or `... , ?` to `...`, so that the length of a list does not affect the digest.
 fn collapse_list(words: &mut Vec<String>) {
     let length = words.len();
     if length >= 3

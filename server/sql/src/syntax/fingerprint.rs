@@ -10,22 +10,22 @@ use unum_proto::model::Value;
 
 use crate::mysql::value::Decimal;
 
-/// Bytes of a statement whose plan is kept: a longer one is made by a program, and seldom twice.
+/// Maximum size of a cacheable statement. Longer statements are usually generated and rarely repeat.
 const KEY_BYTES_MAX: usize = 16 * 1024;
 
-/// A statement without its values, and its values.
+/// A statement split into its structure and its literals.
 #[derive(Debug, Clone)]
 pub struct Fingerprint {
-    /// The words of the statement, and what kind of value is between them. Statements of one key have the same tree.
+    /// The tokens, with each literal replaced by its kind. Statements with equal keys have the same tree structure.
     pub key: Arc<str>,
     /// The values, in order.
     pub literals: Vec<Literal>,
 }
 
-/// A number or a text in a statement.
+/// A numeric or string literal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Literal {
-    /// Where it stands.
+    /// The position in the source text.
     pub at: Location,
     kind: Kind,
     text: String,
@@ -39,14 +39,14 @@ enum Kind {
 }
 
 impl Fingerprint {
-    /// The fingerprint of a statement in a schema, apart from those with other `marks`; none if it is too long to be kept.
+    /// Computes the fingerprint, including `schema` and `marks` in its key. Returns `None` if it is too long to cache.
     pub fn new(tokens: &[TokenWithSpan], schema: &str, marks: &str) -> Option<Self> {
         let mut key = String::with_capacity(8 * tokens.len());
         key.push_str(schema);
         key.push_str(marks);
         let mut literals = Vec::new();
         for token in tokens {
-            // What no statement has stands between two words.
+            // Separate tokens with a control character that SQL syntax does not use.
             key.push('\u{1}');
             let (kind, text) = match &token.token {
                 Token::Whitespace(_) => {
@@ -74,14 +74,14 @@ impl Fingerprint {
         (key.len() <= KEY_BYTES_MAX).then(|| Self { key: key.into(), literals })
     }
 
-    /// The values that no parameter stands for.
+    /// The literals that are not parameterized.
     pub fn fixed(&self, open: &[bool]) -> Vec<&str> {
         let fixed = self.literals.iter().zip(open).filter(|(_, open)| !**open);
         fixed.map(|(literal, _)| literal.text.as_str()).collect()
     }
 }
 
-/// The fingerprint of a statement with parameters, whatever is bound to them.
+/// A fingerprint with unbound parameters.
 #[derive(Debug)]
 pub struct Template {
     key: Arc<str>,
@@ -90,14 +90,14 @@ pub struct Template {
 
 #[derive(Debug)]
 enum Slot {
-    /// It stands in the text.
+    /// A literal from the SQL text.
     Literal(Literal),
-    /// It is bound to that parameter.
+    /// The index of a bound parameter.
     Parameter(usize),
 }
 
 impl Template {
-    /// What such a fingerprint has in common with others of its text, whose parameters stand there.
+    /// Creates a template by replacing the literals at the `parameters` locations with slots.
     pub fn new(fingerprint: &Fingerprint, parameters: &[Location]) -> Self {
         let slot = |literal: &Literal| match parameters.iter().position(|at| *at == literal.at) {
             Some(parameter) => Slot::Parameter(parameter),
@@ -106,7 +106,7 @@ impl Template {
         Self { key: Arc::clone(&fingerprint.key), literals: fingerprint.literals.iter().map(slot).collect() }
     }
 
-    /// The letter of a value whose literal is one token of the same kind for all that have that letter.
+    /// Returns a type code for `value`. Values with the same code always bind as a single token of the same kind.
     pub fn letter(value: &Value) -> Option<char> {
         match value {
             Value::Text(_) => Some('t'),
@@ -115,7 +115,7 @@ impl Template {
         }
     }
 
-    /// The fingerprint with these values, which have the letters of those that it was made with.
+    /// Binds `values`, which must have the same type codes as those that the template was created with.
     pub fn fingerprint(&self, values: &[Value]) -> Option<Fingerprint> {
         let literal = |slot: &Slot| match slot {
             Slot::Literal(literal) => Some(literal.clone()),
@@ -127,7 +127,7 @@ impl Template {
 }
 
 impl Literal {
-    /// A text or a whole number as the statement would have it.
+    /// Converts a string or non-negative integer to a literal.
     fn of(value: &Value, at: Location) -> Option<Self> {
         let (kind, text) = match value {
             Value::Text(text) => (Kind::Text, text.clone()),
@@ -138,7 +138,7 @@ impl Literal {
         Some(Self { at, kind, text })
     }
 
-    /// As it stands in the statement; none of a number that is too long to be one.
+    /// The literal's value in its own type, or `None` if a number is too large.
     pub fn scalar(&self) -> Option<ScalarValue> {
         match self.kind {
             Kind::Text => Some(ScalarValue::Utf8(Some(self.text.clone()))),
@@ -155,7 +155,7 @@ impl Literal {
         }
     }
 
-    /// As a value of a column's type, if comparing with it is the same as comparing with the literal.
+    /// Converts the literal to a column's type, if that does not change the result of comparisons.
     pub fn value(&self, data_type: &DataType) -> Option<ScalarValue> {
         match (self.kind, data_type) {
             (Kind::Text, DataType::Utf8) => Some(ScalarValue::Utf8(Some(self.text.clone()))),

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 use super::offsets::Places;
 
-/// What may stand between SELECT and the first item.
+/// Keywords allowed between SELECT and the select list.
 const MODIFIERS: [&str; 11] = [
     "ALL",
     "DISTINCT",
@@ -20,7 +20,7 @@ const MODIFIERS: [&str; 11] = [
     "STRAIGHT_JOIN",
 ];
 
-/// What ends the items.
+/// Keywords that end the select list.
 const ENDS: [Keyword; 13] = [
     Keyword::EXCEPT,
     Keyword::FOR,
@@ -37,7 +37,7 @@ const ENDS: [Keyword; 13] = [
     Keyword::WINDOW,
 ];
 
-/// The texts of the items of a statement's first SELECT that is in no parentheses, in order; empty if there is none such.
+/// Returns the source text of each item of the first unparenthesized SELECT, or an empty list if there is none.
 pub(super) fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> {
     let mut depth = 0_usize;
     let mut tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).filter(|token| {
@@ -47,7 +47,7 @@ pub(super) fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> 
             Token::RParen => depth = depth.saturating_sub(1),
             _ => {}
         }
-        // A parenthesis is of what is around it.
+        // A parenthesis belongs to the enclosing level.
         before == 0 || depth == 0
     });
     if !tokens.by_ref().any(|token| keyword(token) == Some(Keyword::SELECT)) {
@@ -75,7 +75,7 @@ pub(super) fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> 
     }
     let Some(places) = items.into_iter().collect::<Option<Vec<_>>>() else { return Vec::new() };
     let mut found = Places::new(sql);
-    // In an executable comment places are counted from where that begins: there may be nothing such.
+    // Positions in an executable comment are relative to its start, so the range may be invalid.
     let items = places.into_iter().map(|(start, end)| sql.get(found.find(start)..found.find(end)));
     items.collect::<Option<_>>().unwrap_or_default()
 }

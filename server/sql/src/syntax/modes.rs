@@ -16,13 +16,12 @@ use unum_proto::model::SqlSession;
 use super::dialect::Dialected;
 use crate::Error;
 
-/// The variable.
 pub(crate) const SQL_MODE: &str = "sql_mode";
 
 const ANSI_QUOTES: &str = "ANSI_QUOTES";
 const NO_BACKSLASH_ESCAPES: &str = "NO_BACKSLASH_ESCAPES";
 
-/// Modes that stand for several.
+/// Combination modes and their expansions.
 const COMBINED: [(&str, &[&str]); 2] = [
     ("ANSI", &["REAL_AS_FLOAT", "PIPES_AS_CONCAT", ANSI_QUOTES, "IGNORE_SPACE", "ONLY_FULL_GROUP_BY", "ANSI"]),
     (
@@ -39,7 +38,7 @@ const COMBINED: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// The others that a session may have. What would change answers and does not here is not among them.
+/// The accepted individual modes. Unimplemented modes that would affect results are excluded.
 #[rustfmt::skip]
 const SINGLE: [&str; 20] = [
     ANSI_QUOTES, NO_BACKSLASH_ESCAPES, "ERROR_FOR_DIVISION_BY_ZERO", "IGNORE_SPACE", "NO_AUTO_CREATE_USER", "NO_AUTO_VALUE_ON_ZERO",
@@ -48,10 +47,10 @@ const SINGLE: [&str; 20] = [
     "STRICT_ALL_TABLES", "STRICT_TRANS_TABLES",
 ];
 
-/// Modes as a session keeps them: each once, and all that a combined one stands for.
+/// Normalizes a `sql_mode` value by expanding combination modes and removing duplicates.
 ///
 /// # Errors
-/// Says what may be SET when one is not among it.
+/// If a mode is unsupported. The message lists the accepted modes.
 pub(crate) fn kept(value: &str) -> Result<String, String> {
     let mut modes: Vec<&str> = Vec::new();
     for word in value.split(',').map(str::trim).filter(|word| !word.is_empty() && *word != "0") {
@@ -74,15 +73,15 @@ fn is_set(session: &SqlSession, mode: &str) -> bool {
     session.variables.get(SQL_MODE).is_some_and(|modes| modes.split(',').any(|set| set == mode))
 }
 
-/// Whether a session wants its backslashes to be what they are.
+/// Whether the session has `NO_BACKSLASH_ESCAPES` set.
 pub fn has_no_escapes(session: &SqlSession) -> bool {
     is_set(session, NO_BACKSLASH_ESCAPES)
 }
 
-/// What a session sends, as it is read behind this: one statement or several.
+/// Rewrites one or more statements from the session's quoting and escaping modes to the default syntax.
 ///
 /// # Errors
-/// When it does not split as the session means it: nobody may read it otherwise.
+/// If tokenizing fails. Falling back to the default modes could change the meaning.
 pub fn plain<'a>(text: &'a str, session: &SqlSession) -> Result<Cow<'a, str>, Error> {
     let meant = Meant { ansi: is_set(session, ANSI_QUOTES), no_escapes: has_no_escapes(session) };
     if !meant.ansi && !meant.no_escapes {
@@ -102,7 +101,7 @@ pub fn plain<'a>(text: &'a str, session: &SqlSession) -> Result<Cow<'a, str>, Er
             Token::NationalStringLiteral(text) if meant.no_escapes => Token::NationalStringLiteral(doubled(&text)),
             other => other,
         };
-        // Two names, and words at the edge of an executable comment, stay two.
+        // Keep adjacent words separate, including at the boundary of an executable comment.
         if matches!((&before, &token), (Some(Token::Word(_) | Token::Number(..)), Token::Word(_) | Token::Number(..))) {
             written.push(' ');
         }
@@ -116,16 +115,16 @@ fn doubled(text: &str) -> String {
     text.replace('\\', "\\\\")
 }
 
-/// The grammar that a session means. It is only split by this.
+/// The dialect for a session's SQL modes, used only for tokenizing.
 #[derive(Debug)]
 struct Meant {
-    /// `"a"` is a name.
+    /// `"a"` is an identifier.
     ansi: bool,
-    /// `\` is one character as any other.
+    /// `\` is an ordinary character.
     no_escapes: bool,
 }
 
-/// Answers as the dialect of all others does.
+/// Delegates methods to the default dialect.
 macro_rules! as_everywhere {
     ($($name:ident),* $(,)?) => {
         $(fn $name(&self) -> bool {
@@ -139,7 +138,7 @@ impl Dialect for Meant {
         Dialected.dialect()
     }
 
-    // All that sqlparser's tokenizer asks.
+    // The options that sqlparser's tokenizer consults.
     as_everywhere!(
         ignores_wildcard_escapes,
         requires_single_line_comment_whitespace,

@@ -8,80 +8,80 @@ use unum_proto::model::ChangeId;
 /// A statement that changes configuration.
 #[derive(Debug, Clone)]
 pub struct Configure {
-    /// What it does.
+    /// The configuration operation.
     pub what: What,
-    /// How.
+    /// Options that control how the change is applied.
     pub options: Options,
-    /// As it was typed; masked if the name of a key says that it is a secret.
+    /// The statement text, masked if a key name indicates a secret.
     pub shown: String,
-    /// The same with its values masked.
+    /// The statement text with all values masked.
     pub masked: String,
 }
 
-/// What such a statement does.
+/// The configuration operation.
 #[derive(Debug, Clone)]
 pub enum What {
-    /// It sets keys of nodes.
+    /// SET CONFIG: assigns settings on the selected nodes.
     Set {
-        /// Of which.
+        /// The target nodes.
         chosen: Chosen,
-        /// Key and value.
+        /// Key-value pairs.
         assignments: Vec<(String, String)>,
     },
-    /// It sets the value of all settings that a condition is true of.
+    /// UPDATE: assigns one value to all settings that match a condition.
     Update {
         /// The condition over `cluster_config`.
         condition: Option<Box<Expr>>,
-        /// The value.
+        /// The new value.
         value: String,
     },
-    /// It goes on behind the canaries of a change.
+    /// Continues a change after its canary stage.
     Resume(ChangeId),
-    /// It ends a change.
+    /// Cancels a change.
     Cancel(ChangeId),
-    /// It sets what was before a change.
+    /// Restores the values from before a change.
     Rollback(ChangeId),
 }
 
-/// Which nodes a SET CONFIG means.
+/// The target nodes of SET CONFIG.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Chosen {
-    /// All that have the key.
+    /// All nodes that have the key.
     All,
-    /// Those of a type.
+    /// All nodes of one type.
     Type(String),
-    /// One, by its id, its type and id, or its label `instance`.
+    /// One node, identified by ID, by type and ID, or by its `instance` label.
     Node(String),
 }
 
-/// How a change is made.
+/// Options that control how the change is applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Nothing is changed; the rows say what would be.
+    /// Reports the changes without applying them.
     pub dry_run: bool,
-    /// Some nodes go first.
+    /// Applies the change to a subset of nodes first.
     pub canary: Option<Canary>,
-    /// Only if nothing that it sets was changed after this revision.
+    /// Applies the change only if none of its settings changed after this revision.
     pub if_revision: Option<u64>,
-    /// A value that somebody changes underneath is set again.
+    /// Reapplies the value if it drifts on a node.
     pub enforce: bool,
     /// How long to wait for the nodes.
     pub wait: Option<Duration>,
-    /// What tells a retry from another change.
+    /// The idempotency key, which distinguishes a retry from a new change.
     pub change_key: Option<String>,
 }
 
-/// How many nodes go first.
+/// The size of the canary stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Canary {
-    /// So many.
+    /// A fixed number of nodes.
     Nodes(u32),
-    /// So many of a hundred, and one at least.
+    /// A percentage of the nodes, rounded up.
     Percent(u32),
 }
 
 impl Canary {
-    /// How many of so many.
+    /// The number of canaries for a change that targets `nodes` nodes.
     pub fn of(self, nodes: usize) -> u32 {
         match self {
             Self::Nodes(count) => count,

@@ -19,16 +19,16 @@ use crate::variables::Context;
 /// The longest that a statement waits for nodes.
 const WAIT_MAX: Duration = Duration::from_millis(WAIT_MS_MAX);
 
-/// The tokens of a statement, from left to right.
+/// A parser for configuration statements.
 pub(super) struct ConfigureParser<'a> {
     cursor: Cursor<'a>,
     tokens: &'a [TokenWithSpan],
-    /// Where values stand.
+    /// The tokens parsed as values, recorded for masking.
     values: Vec<Token>,
 }
 
 impl<'a> ConfigureParser<'a> {
-    /// Behind the first `words` tokens that are none of white space.
+    /// Starts after the first `words` non-whitespace tokens.
     pub(super) fn new(tokens: &'a [TokenWithSpan], words: usize) -> Self {
         let mut cursor = Cursor::new(tokens.to_vec());
         cursor.skip(words);
@@ -65,7 +65,7 @@ impl<'a> ConfigureParser<'a> {
         }
     }
 
-    /// Everything up to `=`: `log.level`, `raftstore.sync-log`, or in quotes.
+    /// Parses a key and the following `=`. The key may be quoted or bare, as in `raftstore.sync-log`.
     fn key(&mut self) -> Result<String, Error> {
         let mut key = String::new();
         loop {
@@ -89,7 +89,7 @@ impl<'a> ConfigureParser<'a> {
 
     /// A literal or a bare word.
     fn value(&mut self) -> Result<String, Error> {
-        // A negative number that was bound is in parentheses.
+        // Parameter binding puts negative numbers in parentheses.
         let nested = self.cursor.take_token(&Token::LParen);
         let mut sign = "";
         if self.cursor.take_token(&Token::Minus) {
@@ -124,7 +124,7 @@ impl<'a> ConfigureParser<'a> {
         Ok(value)
     }
 
-    /// The word that stands right behind a number, without a space.
+    /// Consumes a unit that follows a number without whitespace.
     fn unit_behind(&mut self) -> String {
         let end = self.cursor.last().span.end;
         let next = self.cursor.peek();
@@ -138,7 +138,7 @@ impl<'a> ConfigureParser<'a> {
         }
     }
 
-    /// None if it updates another table.
+    /// Parses an UPDATE. Returns `None` unless the table is `cluster_config`.
     pub(super) fn update(&mut self, context: &Context<'_>) -> Result<Option<What>, Error> {
         let Ast::Update(update) = self.cursor.statement()? else { return Ok(None) };
         let TableFactor::Table { name, .. } = &update.table.relation else { return Ok(None) };
@@ -229,7 +229,7 @@ impl<'a> ConfigureParser<'a> {
                 self.cursor.skip(1);
                 text
             }
-            // 10s is a word in MySQL.
+            // MySQL tokenizes `10s` as an identifier.
             Token::Word(word) if word.quote_style.is_none() => {
                 self.cursor.skip(1);
                 word.value
@@ -252,10 +252,10 @@ impl<'a> ConfigureParser<'a> {
         }
     }
 
-    /// The statement as it was typed, without comments; or with its values masked.
+    /// The statement text without comments, and with its values masked if `masked` is set.
     pub(super) fn text(&self, masked: bool) -> String {
         let text = |token: &TokenWithSpan| match &token.token {
-            // What is said beside a statement that sets a secret may be that secret.
+            // A comment might repeat the secret that the statement sets.
             Token::Whitespace(Whitespace::SingleLineComment { .. } | Whitespace::MultiLineComment(_)) => " ".to_owned(),
             token if masked && self.values.contains(token) => format!("'{MASK}'"),
             token => token.to_string(),
@@ -265,7 +265,7 @@ impl<'a> ConfigureParser<'a> {
     }
 }
 
-/// A value that is not sealed: that is done here, after it was looked at.
+/// Rejects values that are already sealed. The server seals them itself, after validation.
 fn bare(value: String) -> Result<String, Error> {
     match Sealed::of_text(&value) {
         None => Ok(value),
@@ -277,7 +277,7 @@ fn bare(value: String) -> Result<String, Error> {
     }
 }
 
-/// A literal, and the sign before it if it is a number; a negative one that was bound is in parentheses.
+/// Extracts a literal and its sign. Parameter binding puts negative numbers in parentheses.
 fn literal(expr: &Expr) -> Option<(&'static str, &ValueWithSpan)> {
     match expr {
         Expr::Value(value) => Some(("", value)),
@@ -289,7 +289,7 @@ fn literal(expr: &Expr) -> Option<(&'static str, &ValueWithSpan)> {
         _ => None,
     }
 }
-/// A number as settings are written: one that was bound may have an exponent.
+/// Expands exponent notation, which bound parameters may use, to the plain form that settings use.
 fn plain(number: &str) -> String {
     match number.parse::<f64>() {
         Ok(value) if number.contains('e') => value.to_string(),

@@ -28,7 +28,7 @@ use crate::syntax::complexity;
 use crate::syntax::dialect::Dialected;
 use crate::variables::Context;
 
-/// Which of these statements it is.
+/// The kind of configuration statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     /// SET CONFIG.
@@ -43,14 +43,14 @@ pub enum Verb {
     Rollback,
 }
 
-/// The statement, from behind its head of so many words; none if it updates another table.
+/// Parses the statement after its first `words` keywords. Returns `None` for an UPDATE of another table.
 pub(super) fn parse(
     verb: Verb,
     tokens: &[TokenWithSpan],
     words: usize,
     context: &Context<'_>,
 ) -> Result<Option<Configure>, Error> {
-    // An UPDATE is SQL's: sqlparser reads it from its first word on.
+    // UPDATE is standard SQL, so sqlparser parses it from the first token.
     let mut statement = ConfigureParser::new(tokens, if verb == Verb::Update { 0 } else { words });
     let what = match verb {
         Verb::Set => statement.set()?,
@@ -95,7 +95,7 @@ fn check_options(what: &What, options: &Options) -> Result<(), Error> {
     }
 }
 
-/// The read of the settings that an UPDATE means: node type, node id and key.
+/// Builds the query for the node type, node ID and key of each setting that an UPDATE matches.
 pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
     let mut statement = parsed("SELECT node_type, node_id, `key` FROM cluster_config WHERE true")?;
     if let Ast::Query(query) = &mut statement
@@ -107,7 +107,7 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
     Ok(Select::metadata(statement))
 }
 
-/// The read of what came of a change so far.
+/// Builds the query that reports a change's progress.
 pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
     let columns = match dry_run {
         true => "node_type, node_id, `key`, old, desired",

@@ -2,35 +2,35 @@
 
 use crate::statement::select::ResultKind;
 
-/// What a SHOW shows.
+/// Describes the query that implements a SHOW statement.
 #[derive(Debug)]
 pub(crate) struct Show {
-    /// The headings, and where each comes from. `{named}` stands for the schema or the user.
+    /// Column headings and their source expressions. `{named}` is replaced with the schema or user.
     pub(super) columns: &'static [(&'static str, &'static str)],
     pub(super) from: &'static str,
-    /// What the rows are ordered by.
+    /// The ORDER BY expression.
     pub(super) order: &'static str,
-    /// The heading of the column that LIKE goes by.
+    /// The heading of the column that LIKE filters.
     pub(super) like: &'static str,
     pub(super) takes: Takes,
     pub(super) kind: ResultKind,
-    /// It shows the replica that answers.
+    /// Whether this reports the status of the local replica.
     pub(super) is_status: bool,
 }
 
-/// What stands behind the words of a SHOW, before LIKE or WHERE.
+/// The argument that a SHOW statement accepts before LIKE or WHERE.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Takes {
     Nothing,
-    /// FROM and a schema, or the session's one.
+    /// `[FROM schema]`, defaulting to the session's schema.
     Schema,
     /// A schema.
     Database,
-    /// FROM and a table, and perhaps FROM and its schema.
+    /// `FROM table [FROM schema]`.
     FromTable,
     /// A table.
     Table,
-    /// FOR and a user or role, or whoever asks.
+    /// `[FOR user_or_role]`, defaulting to the current user.
     Account,
 }
 
@@ -269,7 +269,7 @@ pub(crate) static PLUGINS: Show = Show {
     ..METADATA
 };
 
-/// There is no replication that a MySQL would know: nothing is in it.
+/// An always-empty result, because Unum has no MySQL replication.
 const OF_REPLICATION: Show = Show {
     from: "information_schema.triggers",
     order: "trigger_name",
@@ -435,7 +435,7 @@ pub(crate) static CREATE_DATABASE: Show = Show {
     ..METADATA
 };
 
-/// In TiDB's shape. LIKE goes by the name of the setting.
+/// Uses TiDB's column layout. LIKE filters on the setting name.
 pub(crate) static CONFIG: Show = Show {
     columns: &[("Type", "type"), ("Instance", "instance"), ("Name", "`key`"), ("Value", "value")],
     from: "information_schema.cluster_config",

@@ -26,21 +26,21 @@ use crate::syntax::names::{
 };
 use crate::variables::Context;
 
-/// What a SHOW is about, and which of its rows are shown.
+/// The parsed arguments and filter of a SHOW statement.
 #[derive(Debug, Default)]
 struct Choice {
     schema: Option<String>,
     table: Option<ObjectName>,
     account: Option<String>,
-    /// True of the rows that LIKE or WHERE leave.
+    /// The predicate from LIKE or WHERE.
     filter: Option<Expr>,
-    /// What stands behind LIKE.
+    /// The LIKE pattern.
     pattern: Option<String>,
-    /// Whether it came by WHERE, which may ask for anything.
+    /// Whether the filter came from WHERE, and can therefore be an arbitrary expression.
     is_condition: bool,
 }
 
-/// The SELECT that a SHOW stands for, from behind its head of so many words.
+/// Rewrites a SHOW statement as a SELECT, skipping its first `words` keywords.
 pub(super) fn parse(
     show: &Show,
     tokens: Vec<TokenWithSpan>,
@@ -63,7 +63,7 @@ pub(super) fn parse(
             if cursor.take("IF") && !(cursor.take("NOT") && cursor.take("EXISTS")) {
                 return cursor.expected("NOT EXISTS");
             }
-            // Whoever dumps a schema begins with this.
+            // Dump tools issue this statement first.
             choice.schema = Some(listed_schema(last_part(&cursor.name()?)?)?);
         }
         Takes::Account => {
@@ -117,7 +117,7 @@ fn from(cursor: &mut Cursor<'_>) -> Result<Option<ObjectName>, Error> {
 }
 
 impl Choice {
-    /// What headings name.
+    /// The replacement for `{named}` in column headings.
     fn named(&self) -> &str {
         self.schema.as_deref().or(self.account.as_deref()).unwrap_or_default()
     }
@@ -129,7 +129,7 @@ fn heading(name: &str, named: &str) -> String {
 
 fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, Error> {
     let headings: Vec<String> = show.columns.iter().map(|(name, _)| heading(name, choice.named())).collect();
-    // As MySQL has it: the tables of a schema that are called so.
+    // As in MySQL, SHOW TABLES includes the LIKE pattern in its heading.
     let pattern = choice.pattern.as_deref().filter(|_| show.like == TABLES_LIKE.like);
     let of_pattern = pattern.map_or_else(String::new, |pattern| format!(" ({pattern})"));
     let names: Vec<String> = show
@@ -161,8 +161,8 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
     Ok(Select { kind: show.kind, is_status, ..Select::uncached(statement, ColumnNames::all(names)) })
 }
 
-/// What is true of the rows about one table. A table that does not exist is found out by selecting nothing from it in the
-/// same statement.
+/// Builds a predicate for the rows that describe `table`. It includes an empty SELECT from the table, so that the
+/// statement fails if the table does not exist.
 fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
     let name = last_part(table)?;
     let schema = schema_of(table, context.session());
@@ -195,7 +195,7 @@ fn is(column: &str, value: &str) -> Expr {
     Expr::BinaryOp { left: Box::new(column), op: BinaryOperator::Eq, right: Box::new(expr::text(value)) }
 }
 
-/// Into the inner SELECT and the outer one.
+/// Sets the WHERE clauses of the inner and outer SELECT.
 fn put_conditions(statement: &mut Ast, inner: Option<Expr>, outer: Option<Expr>) -> Result<(), Error> {
     let no_select = || Error::Internal("the rewritten SHOW statement has an unexpected structure".into());
     let Ast::Query(query) = statement else { return Err(no_select()) };
