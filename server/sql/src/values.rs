@@ -8,28 +8,28 @@ pub use crate::mysql::columns::{Column, canonical};
 pub use crate::mysql::types::Type;
 pub use crate::mysql::value::Value;
 
-/// A batch in the form that values are read from, row by row.
+/// A record batch converted for row-by-row access.
 #[derive(Debug)]
 pub struct BatchValues(Vec<ArrayRef>);
 
 impl BatchValues {
-    /// Those of a batch.
+    /// Converts the columns of `batch` to their canonical types.
     ///
     /// # Errors
-    /// When a column is of a type that no result has.
+    /// If a column has an unsupported type.
     pub fn of(batch: &RecordBatch) -> Result<Self, Error> {
         Ok(Self(batch.columns().iter().map(columns::canonical).collect::<Result<_, _>>()?))
     }
 
-    /// Its columns, each with a value for each row.
+    /// Returns a row-by-row accessor for each column.
     ///
     /// # Errors
-    /// As of [`BatchValues::of`].
+    /// See [`BatchValues::of`].
     pub fn columns(&self) -> Result<Vec<Column<'_>>, Error> {
         Ok(self.0.iter().map(|array| Column::new(array, false)).collect::<Result<_, _>>()?)
     }
 
-    /// Their types.
+    /// The SQL type of each column.
     pub fn types(&self) -> impl Iterator<Item = Type> {
         self.0.iter().map(|array| array.data_type().into())
     }

@@ -13,44 +13,44 @@ use crate::mysql::functions::zone::Zone;
 use crate::syntax::modes;
 use crate::{Error, Limits, Mistake, Named, suggest};
 
-/// A variable that the server knows.
+/// A system variable.
 struct Variable {
     name: &'static str,
-    /// What it is before it is SET.
+    /// The variable's default value.
     first: First,
     takes: Takes,
 }
 
-/// What a variable is before it is SET.
+/// The variable's default value.
 enum First {
-    /// It has no value.
+    /// NULL.
     Null,
     Text(&'static str),
     Number(u64),
-    /// What the session and the replica say.
+    /// Computed from the session and the replica.
     Of(fn(&Context<'_>) -> String),
 }
 
-/// What a variable may be SET to.
+/// The values that SET accepts for a variable.
 #[derive(Clone, Copy)]
 enum Takes {
-    /// It is read only.
+    /// The variable is read-only.
     Nothing,
-    /// Clients set these and do not care: they are kept and shown, and change nothing.
+    /// Any value. It is stored and shown for client compatibility, but has no effect.
     Anything,
     /// 0 or 1. It is shown as OFF or ON.
     Flag,
-    /// A whole number.
+    /// An integer.
     Number,
-    /// Modes that there are, each of them once.
+    /// A list of supported SQL modes, stored without duplicates.
     Modes,
-    /// What passes, or else it says what does.
+    /// Values that pass a check, whose error describes the valid values.
     Checked(Check),
 }
 
 type Check = fn(&str) -> Result<(), String>;
 
-/// What a statement may ask for besides what is written in it; and whether it did.
+/// Session and replica state available to a statement. Records whether the statement accessed it.
 #[derive(Debug, Clone)]
 pub struct Context<'a> {
     session: &'a SqlSession,
@@ -62,13 +62,12 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// A session on a replica. `own` is the replica as a node, `user` the session's user, and `query_id` the
-    /// statement in `processlist`.
+    /// Creates a context. `own` is the replica's node name, and `query_id` is the statement's ID in `processlist`.
     pub fn new(session: &'a SqlSession, limits: &'a Limits, own: &'a str, user: &'a str, query_id: QueryId) -> Self {
         Self { session, limits, own, user, query_id, asked: Cell::new(false) }
     }
 
-    /// Whether anything was asked for: the same text may then mean something else the next time.
+    /// Whether the statement accessed this context, in which case the same text may mean something else next time.
     pub fn was_asked(&self) -> bool {
         self.asked.get()
     }
@@ -83,17 +82,17 @@ impl<'a> Context<'a> {
         self.asks(self.session)
     }
 
-    /// The zone of the session. To know it is not to have asked for something: plans are kept by it.
+    /// The session time zone. It is part of the plan cache key, so this access is not recorded.
     pub fn time_zone(&self) -> &'a str {
         time_zone(self.session)
     }
 
-    /// What LIKE escapes by, where nothing else is said. Plans are kept by it, too.
+    /// The default escape character of LIKE. It is part of the plan cache key.
     pub fn escape(&self) -> &'static str {
         if modes::has_no_escapes(self.session) { "" } else { "\\" }
     }
 
-    /// Rows that a SELECT without LIMIT has at most. Plans are kept by it, too.
+    /// The row limit for a SELECT without LIMIT. It is part of the plan cache key.
     pub fn select_limit(&self) -> Option<u64> {
         select_limit(self.session)
     }
@@ -103,7 +102,7 @@ impl<'a> Context<'a> {
         self.asks(self.limits)
     }
 
-    /// The replica as a node.
+    /// The replica's node name.
     pub fn own(&self) -> &'a str {
         self.asks(self.own)
     }
@@ -113,35 +112,35 @@ impl<'a> Context<'a> {
         self.asks(self.user)
     }
 
-    /// The statement in `processlist`.
+    /// The statement's ID in `processlist`.
     pub fn query_id(&self) -> QueryId {
         self.asks(self.query_id)
     }
 }
 
-/// 0 where a client means to COMMIT. There is nothing to be committed.
+/// Set to 0 by clients that commit explicitly. There are never pending writes to commit.
 pub const AUTOCOMMIT: &str = "autocommit";
-/// 1 where nothing is to be changed.
+/// 1 if the session is read-only.
 pub const READ_ONLY: &str = "transaction_read_only";
-/// Whether a client has begun a transaction, as it thinks.
+/// Whether a transaction is open from the client's point of view.
 pub const IN_TRANSACTION: &str = "in_transaction";
 /// The revision that the session's snapshot transaction reads, or 0.
 pub const SNAPSHOT_REVISION: &str = "snapshot_revision";
-/// Rows that a SELECT of the session has at most.
+/// The row limit for a SELECT without LIMIT.
 pub(crate) const SQL_SELECT_LIMIT: &str = "sql_select_limit";
-/// How long its connection may be silent, in seconds.
+/// The connection's idle timeout, in seconds.
 pub const WAIT_TIMEOUT: &str = "wait_timeout";
-/// Which of his roles the user makes use of.
+/// The roles that are active in the session.
 pub(crate) const ACTIVE_ROLES: &str = "active_roles";
-/// How fresh the answers of the session have to be.
+/// The session's read consistency level.
 pub const CONSISTENCY: &str = "consistency";
-/// The deadline of a statement in milliseconds; 0 for the client's own.
+/// The statement timeout in milliseconds. 0 uses the client's deadline.
 pub const MAX_EXECUTION_TIME: &str = "max_execution_time";
-/// The limits of a statement: lower than the replica's or equal to them.
+/// A per-statement limit, which cannot exceed the replica's.
 pub(crate) const QUERY_MEMORY_BYTES_MAX: &str = "query_memory_bytes_max";
 /// See [`QUERY_MEMORY_BYTES_MAX`].
 pub(crate) const RESULT_ROWS_MAX: &str = "result_rows_max";
-/// The zone that times are shown, read and cut in.
+/// The time zone used to display, parse and truncate times.
 pub(crate) const TIME_ZONE: &str = "time_zone";
 /// See [`QUERY_MEMORY_BYTES_MAX`].
 pub(crate) const RESULT_BYTES_MAX: &str = "result_bytes_max";
@@ -169,27 +168,27 @@ fn active_roles_of(value: &str) -> Option<ActiveRoles> {
     }
 }
 
-/// Which of his roles the user of a session makes use of. What is no legal value makes use of none.
+/// The session's active roles. An invalid value activates none.
 pub fn active_roles(session: &SqlSession) -> ActiveRoles {
     let set = session.variables.get(ACTIVE_ROLES);
     set.map_or(ActiveRoles::All, |set| active_roles_of(set).unwrap_or(ActiveRoles::Only(BTreeSet::new())))
 }
 
-/// All text is in it.
+/// The character set of all text.
 const CHARACTERS: &str = "utf8mb4";
 const COLLATION: &str = "utf8mb4_bin";
 
-/// How long a connection may be silent, in seconds, before another time is SET.
+/// The default idle timeout, in seconds.
 pub const WAIT_S: u64 = 28_800;
 
-/// What months and days are called in.
+/// The locale for month and weekday names.
 const LANGUAGE: &str = "en_US";
 
 fn language(value: &str) -> Result<(), String> {
     if value == LANGUAGE { Ok(()) } else { Err(format!("only {LANGUAGE} is supported")) }
 }
 
-/// The number of the replica, which is at the end of its name as a node.
+/// The replica ID, taken from the suffix of its node name.
 fn server_id(context: &Context<'_>) -> String {
     context.own().rsplit('_').next().unwrap_or_default().to_owned()
 }
@@ -283,7 +282,7 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "warning_count", first: First::Of(|c| c.session().warnings.len().to_string()), takes: Takes::Nothing },
 ];
 
-/// What `VERSION()` says. Clients of MySQL go by how it begins.
+/// The result of `VERSION()`. MySQL clients detect features from its prefix.
 pub fn version() -> String {
     concat!("8.4.2-unum-", env!("CARGO_PKG_VERSION")).into()
 }
@@ -298,19 +297,19 @@ fn find(name: &str) -> Result<&'static Variable, Error> {
 /// The value of a variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Setting {
-    /// Of a user's variable that was not SET, or SET to it.
+    /// NULL, which is also the value of an unset user variable.
     Null,
-    /// As it was typed.
+    /// A number in its original spelling.
     Number(String),
     /// Anything else.
     Text(String),
 }
 
-/// What stands before a text in the session, where a user's variable keeps its type.
+/// Prefixes string values of user variables in the session, to distinguish them from numbers.
 const TEXT_MARK: char = '\'';
 
 impl Setting {
-    /// Without its type: as a system variable is checked and kept.
+    /// Converts to the untyped string in which system variables are validated and stored.
     pub(crate) fn into_plain(self) -> String {
         match self {
             Self::Null => String::new(),
@@ -318,7 +317,7 @@ impl Setting {
         }
     }
 
-    /// As the session keeps it under a name.
+    /// Encodes the value for storage in the session as variable `name`.
     pub(crate) fn into_kept(self, name: &str) -> String {
         match self {
             Self::Text(value) if name.starts_with('@') => format!("{TEXT_MARK}{value}"),
@@ -351,7 +350,7 @@ pub(crate) fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
     }
 }
 
-/// What a variable of the server is before it is SET.
+/// Returns the default value of a system variable.
 pub(crate) fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
     Ok(match find(name)?.first {
         First::Null => Setting::Null,
@@ -361,7 +360,7 @@ pub(crate) fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error>
     })
 }
 
-/// All variables but the user's, by name, as SHOW VARIABLES has them.
+/// All system variables by name, formatted for SHOW VARIABLES.
 pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
     let value = |variable: &Variable| {
         let value = match context.session().variables.get(variable.name) {
@@ -377,7 +376,7 @@ pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
     VARIABLES.iter().map(|variable| (variable.name, value(variable))).collect()
 }
 
-/// A value as a session keeps it under the name of a variable, if that may be SET to it.
+/// Validates an assignment to `name`, and encodes the value for storage in the session.
 pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
     if name.starts_with('@') {
         return Ok(value.into_kept(name));
@@ -404,15 +403,15 @@ pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
     }
 }
 
-/// The zone that times are in before another one is SET.
+/// The default time zone.
 const UTC: &str = "UTC";
 
-/// The time zone of a session: one that there is, or UTC.
+/// The session time zone, which defaults to UTC.
 pub(crate) fn time_zone(session: &SqlSession) -> &str {
     session.variables.get(TIME_ZONE).map_or(UTC, String::as_str)
 }
 
-/// Rows that a SELECT without LIMIT has at most, if that was SET.
+/// The session's row limit for a SELECT without LIMIT, if set.
 pub(crate) fn select_limit(session: &SqlSession) -> Option<u64> {
     session.variables.get(SQL_SELECT_LIMIT)?.parse().ok().filter(|limit| *limit < u64::MAX)
 }

@@ -200,8 +200,8 @@ impl Operator {
     }
 }
 
-/// The result type of GREATEST and LEAST. As in MariaDB, numbers take precedence over strings; otherwise it is the
-/// common type of the arguments.
+/// The result type of GREATEST and LEAST. Dates take precedence, and numbers mixed with strings give DOUBLE, as in
+/// MariaDB. Otherwise it is the common type of the arguments.
 fn extreme(types: impl Iterator<Item = Type> + Clone) -> Type {
     let has_number = types.clone().any(|one| {
         matches!(one.number(), Type::Int | Type::UInt | Type::Decimal(..)) && !one.is_temporal() || one == Type::Double

@@ -5,19 +5,19 @@ use unum_proto::model::{CLUSTER_PREFIX, SqlSession};
 
 use crate::{Error, Named, suggest};
 
-/// The one catalog, named as MySQL names its own.
+/// The name of the only SQL catalog, as in MySQL.
 pub const CATALOG: &str = "def";
-/// The schema of names without one.
+/// The default schema for unqualified names.
 pub const DEFAULT_SCHEMA: &str = "unum";
-/// Where the tables about tables are.
+/// The schema of the metadata tables.
 pub const INFORMATION_SCHEMA: &str = "information_schema";
-/// The founding idea's name for `cluster_node_info`; both reach it, this one is listed.
+/// An alias of `cluster_node_info` from the original design. Both names resolve, but only this one is listed.
 pub const NODE_INFOS: &str = "cluster_node_infos";
 /// See [`NODE_INFOS`].
 pub const NODE_INFO: &str = "cluster_node_info";
-/// Where tools for MySQL look for users.
+/// The schema in which MySQL tools look up users.
 pub const MYSQL: &str = "mysql";
-/// Nothing is in it: tools for MySQL take a table that is not there for an older server, and a schema that is not there for a broken one.
+/// An empty schema. MySQL tools treat a missing table as an older server, but a missing schema as an error.
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
 /// The rows of all samples. It is not listed, so that a dump of all schemas does not include them.
 pub const HISTORY: &str = "history";
@@ -28,10 +28,11 @@ pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFO
 /// All schemas.
 pub(crate) const ALL_SCHEMAS: [&str; 6] =
     [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY, INSPECTION];
-/// Those that are listed. A dump of all that are must not replace another server's users.
+/// The schemas shown in listings. `mysql` is omitted so that restoring a full dump cannot overwrite another server's
+/// users.
 pub const LISTED_SCHEMAS: [&str; 2] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA];
 
-/// The schema of names without one.
+/// The session's schema for unqualified names.
 pub fn current_schema(session: &SqlSession) -> &str {
     match session.schema.as_str() {
         "" => DEFAULT_SCHEMA,
@@ -47,18 +48,18 @@ pub fn schema_of(name: &ObjectName, session: &SqlSession) -> String {
     }
 }
 
-/// The pushed table of which `name` shows all nodes' rows, if it is the name of such.
+/// Maps `cluster_t` to the pushed table name `t`. Returns `None` for names without the prefix.
 pub fn cluster_table(name: &str) -> Option<&str> {
     let name = if name == NODE_INFOS { NODE_INFO } else { name };
     name.strip_prefix(CLUSTER_PREFIX)
 }
 
-/// The name of a schema that there is.
+/// Returns `name`, or an error if no such schema exists.
 pub fn known_schema(name: String) -> Result<String, Error> {
     one_of(&ALL_SCHEMAS, name)
 }
 
-/// The same of one that is listed.
+/// Like `known_schema`, but accepts only listed schemas.
 pub fn listed_schema(name: String) -> Result<String, Error> {
     one_of(&LISTED_SCHEMAS, name)
 }
@@ -79,7 +80,7 @@ pub fn last_part(name: &ObjectName) -> Result<String, Error> {
     Ok(ident.ok_or_else(|| Error::Invalid(format!("{name} is not a valid identifier")))?.value.to_lowercase())
 }
 
-/// `@@session.Name` and `NAME` are `name`; `@Name` is a user's variable, `@name`.
+/// Normalizes a variable name: `@@session.Name` and `NAME` become `name`, and `@Name` becomes `@name`.
 pub fn variable_name(typed: &str) -> Result<String, Error> {
     let name = typed.to_lowercase().replace(['`', '"'], "");
     let Some(system) = name.strip_prefix("@@") else { return Ok(name) };

@@ -2,7 +2,7 @@
 
 use sqlparser::tokenizer::Location;
 
-/// Finds places of a text, one after the other.
+/// Converts line and column positions to byte offsets in a single forward pass.
 #[derive(Debug)]
 pub(super) struct Places<'a> {
     letters: std::iter::Peekable<std::str::CharIndices<'a>>,
@@ -11,12 +11,11 @@ pub(super) struct Places<'a> {
 }
 
 impl<'a> Places<'a> {
-    /// From its first letter on.
     pub(super) fn new(text: &'a str) -> Self {
         Self { letters: text.char_indices().peekable(), at: Location::new(1, 1), length: text.len() }
     }
 
-    /// The first byte there. It is behind the place before.
+    /// Returns the byte offset of `place`, which must not precede the previous call's position.
     pub(super) fn find(&mut self, place: Location) -> usize {
         while (self.at.line, self.at.column) < (place.line, place.column) {
             match self.letters.next() {

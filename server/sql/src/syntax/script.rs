@@ -9,7 +9,8 @@ use super::offsets::Places;
 use super::tokens::is_open;
 use crate::Error;
 
-/// The statements of a text, without what is empty between them. One that does not split is one: who prepares it says what is wrong.
+/// Splits a script into its non-empty statements. Text that cannot be tokenized is returned whole, so that preparing it
+/// reports the error.
 pub fn statements(text: &str) -> Vec<&str> {
     if !text.contains(';') {
         return vec![text];
@@ -21,7 +22,7 @@ pub fn statements(text: &str) -> Vec<&str> {
         match token {
             Token::SemiColon => {
                 let end = places.find(span.start);
-                // In an executable comment places are counted from where that begins: it stays whole.
+                // Positions in an executable comment are relative to its start, so do not split the text.
                 if !text[end..].starts_with(';') {
                     return vec![text];
                 }
@@ -40,22 +41,22 @@ pub fn statements(text: &str) -> Vec<&str> {
     statements
 }
 
-/// How many values a statement wants: one for each `?`.
+/// Counts the `?` placeholders in a statement.
 pub fn parameters(sql: &str) -> Result<usize, Error> {
     Ok(Tokens::parse(sql)?.all().iter().filter(|token| is_open(token)).count())
 }
 
-/// A value for a `?` of a statement.
+/// A value bound to a `?` placeholder.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Bound {
-    /// As a request has it.
+    /// A value that the request protocol can represent.
     Value(Value),
-    /// A literal of a type that no request has, with nothing in it but digits, signs and its type.
+    /// A SQL literal of a type that requests cannot carry. It contains only digits, punctuation and a type keyword.
     Literal(String),
 }
 
 impl Bound {
-    /// Bytes that it takes.
+    /// The size in bytes.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Value(value) => value.bytes(),
@@ -63,7 +64,7 @@ impl Bound {
         }
     }
 
-    /// The value where no statement is written: a literal as its text.
+    /// Converts to a request value. A literal becomes its SQL text.
     fn into_value(self) -> Value {
         match self {
             Self::Value(value) => value,
@@ -71,7 +72,7 @@ impl Bound {
         }
     }
 
-    /// An exact number; a text if it is none.
+    /// Creates a decimal literal, or a string value if `text` is not a valid number.
     pub fn decimal(text: String) -> Self {
         let digits = text.strip_prefix('-').unwrap_or(&text);
         let is_number = digits.starts_with(|c: char| c.is_ascii_digit())
@@ -79,16 +80,16 @@ impl Bound {
             && digits.matches('.').count() <= 1;
         match is_number {
             true if text.starts_with('-') => Self::Literal(format!("({text})")),
-            // A whole one is exact with its point, too.
+            // The literal is exact with or without a decimal point.
             true => Self::Literal(text),
             false => Self::Value(Value::Text(text)),
         }
     }
 
-    /// A `DATE`, `TIME` or `TIMESTAMP` that is written so; a text if there is no such.
+    /// Creates a `DATE`, `TIME` or `TIMESTAMP` literal. Zero dates and text with unexpected characters become strings.
     pub fn moment(kind: &str, text: String) -> Self {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b" -:.".contains(&byte));
-        // What MySQL calls a zero date is none.
+        // MySQL's zero dates are not valid literals.
         match is_plain && !text.contains("-00") {
             true => Self::Literal(format!("{kind} '{text}'")),
             false => Self::Value(Value::Text(text)),
@@ -96,10 +97,10 @@ impl Bound {
     }
 }
 
-/// A statement with its literals in the place of their `?`, and the values that are left.
+/// Substitutes the bound literals for their placeholders. Returns the SQL and the values still to be bound.
 ///
 /// # Errors
-/// When the text does not split, or a `?` is in an executable comment.
+/// If the text cannot be tokenized, or a `?` is in an executable comment.
 pub fn with_literals(sql: &str, bound: Vec<Bound>) -> Result<(String, Vec<Value>), Error> {
     if !bound.iter().any(|one| matches!(one, Bound::Literal(_))) {
         return Ok((sql.to_owned(), bound.into_iter().map(Bound::into_value).collect()));
@@ -117,17 +118,17 @@ pub fn with_literals(sql: &str, bound: Vec<Bound>) -> Result<(String, Vec<Value>
                     return Err(Error::Invalid(why.to_owned()));
                 }
                 written.push_str(&sql[from..at]);
-                // Nothing has to stand between it and a word.
+                // Add spaces, because a `?` may be adjacent to a word.
                 written.push_str(&format!(" {literal} "));
                 from = at + 1;
             }
             Some(Bound::Value(value)) => values.push(value),
-            // Whoever prepares it says that there are too few.
+            // Missing values are reported when the statement is prepared.
             None => break,
         }
     }
     written.push_str(&sql[from..]);
-    // Or too many.
+    // Keep surplus values, so that preparing the statement reports them.
     values.extend(bound.map(Bound::into_value));
     Ok((written, values))
 }

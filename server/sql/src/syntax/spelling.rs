@@ -3,10 +3,10 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
-/// The same tokens, of which each is known to the parser.
+/// Rewrites MySQL syntax that sqlparser lacks into equivalent tokens that it accepts.
 pub(super) fn known(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut known: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
-    // The words before that may belong together, without what is between them.
+    // The last three keywords, ignoring whitespace, for matching multi-word clauses.
     let mut words = [Keyword::NoKeyword; 3];
     for mut token in tokens {
         let keyword = match &token.token {
@@ -19,13 +19,13 @@ pub(super) fn known(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         };
         let is_word = |text: &str| matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(text));
         if words == [Keyword::LOCK, Keyword::IN, Keyword::SHARE] && is_word("mode") {
-            // What `FOR SHARE` is: nothing is locked, whatever it is called.
+            // Drop `LOCK IN SHARE MODE`. Like `FOR SHARE`, it has no effect.
             let lock = known.iter().rposition(|token| is_keyword(token, Keyword::LOCK)).unwrap_or(known.len());
             known.truncate(lock);
             words = [Keyword::NoKeyword; 3];
             continue;
         }
-        // A column may be called so, and nothing else stands there.
+        // MySQL has no SELECT TOP, so `top` is a column name here.
         let is_column = keyword == Keyword::TOP && matches!(words[2], Keyword::SELECT | Keyword::DISTINCT);
         token.token = match token.token {
             Token::SingleQuotedByteStringLiteral(digits) => {
@@ -50,7 +50,7 @@ fn is_keyword(token: &TokenWithSpan, keyword: Keyword) -> bool {
     matches!(&token.token, Token::Word(word) if word.keyword == keyword)
 }
 
-/// `b'1010'` is bytes, as `x'0a'` is; none if it has other digits.
+/// Converts a bit literal such as `b'1010'` to `x'0a'`. Returns `None` for non-binary digits.
 fn bits(digits: &str) -> Option<Token> {
     if digits.bytes().any(|digit| !matches!(digit, b'0' | b'1')) {
         return None;

@@ -16,7 +16,7 @@ use super::fingerprint::{Fingerprint, Template};
 use super::{items, spelling};
 use crate::Error;
 
-/// A statement in tokens.
+/// A tokenized statement.
 #[derive(Debug, Clone)]
 pub struct Tokens {
     sql: String,
@@ -24,26 +24,26 @@ pub struct Tokens {
     bound: Option<Bound>,
 }
 
-/// What is known of a statement with parameters besides its tokens.
+/// Extra state of a statement with bound parameters.
 #[derive(Debug, Clone)]
 struct Bound {
-    /// As it was typed: its digest is the same whatever is bound.
+    /// The tokens before binding, which make the digest independent of the bound values.
     typed: Vec<TokenWithSpan>,
-    /// Behind how many words there is a value that is no literal of one token. A statement that has the same words there has
-    /// another digest, so it is to have another fingerprint.
+    /// The positions of bound values that are not single-token literals. The same tokens written inline have a
+    /// different digest, so they must also get a different fingerprint.
     marks: String,
 }
 
 impl Tokens {
-    /// Splits a statement, of no more tokens and operators than are allowed.
+    /// Tokenizes a statement and enforces the token and operator limits.
     pub fn parse(sql: &str) -> Result<Self, Error> {
         let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().map_err(ParserError::from)?;
         complexity::check_tokens(&tokens)?;
         Ok(Self { sql: sql.to_owned(), tokens, bound: None })
     }
 
-    /// The same with a value in the place of each `?`. A value is one token (a negative number four): nothing of it is read as
-    /// SQL, and what is behind this knows of no parameters.
+    /// Replaces each `?` with a literal token (four tokens for a negative number). Values are never tokenized as SQL,
+    /// and later stages see no parameters.
     pub fn bind(mut self, values: &[Value]) -> Result<Self, Error> {
         let wanted = self.tokens.iter().filter(|token| is_open(token)).count();
         if wanted != values.len() {
@@ -75,7 +75,7 @@ impl Tokens {
         Ok(self)
     }
 
-    /// What the statement has in common with others that differ in their values, for people.
+    /// The human-readable normalized form, shared by statements that differ only in their values.
     pub fn digest(&self) -> Digest {
         let typed = self.bound.as_ref().map_or(&self.tokens, |bound| &bound.typed);
         Digest::new(typed.iter().map(|token| &token.token))
@@ -86,12 +86,12 @@ impl Tokens {
         Self { sql: self.sql.clone(), tokens, bound: None }
     }
 
-    /// All of them, white space and comments too.
+    /// All tokens, including whitespace and comments.
     pub fn all(&self) -> &[TokenWithSpan] {
         &self.tokens
     }
 
-    /// Whether there is nothing but what somebody had to say: as in MySQL that is a statement, which does nothing.
+    /// Whether the input consists only of comments. As in MySQL, that is a valid no-op statement.
     pub fn is_comment(&self) -> bool {
         let is_said = |token: &Token| {
             matches!(token, Token::Whitespace(Whitespace::SingleLineComment { .. } | Whitespace::MultiLineComment(_)))
@@ -100,15 +100,15 @@ impl Tokens {
             && self.tokens.iter().any(|token| is_said(&token.token))
     }
 
-    /// What the statement shares with others of the schema that differ in their values; none if it is too long to be kept.
+    /// The plan cache fingerprint in `schema`, or `None` if the statement is too long to cache.
     pub fn fingerprint(&self, schema: &str) -> Option<Fingerprint> {
-        // Columns are called as they were typed, and a plan has their names.
+        // Plans contain column names, which depend on the exact text of the select list.
         let mut marks = self.items().join("\u{4}");
         marks.push_str(self.bound.as_ref().map_or("", |bound| &bound.marks));
         Fingerprint::new(&self.tokens, schema, &marks)
     }
 
-    /// What its fingerprint has in common with others of the same text, if there are parameters in it and each value is one token.
+    /// Returns a reusable fingerprint template if the statement has parameters and each is bound to a single token.
     pub fn template(&self, fingerprint: &Fingerprint) -> Option<Template> {
         let bound = self.bound.as_ref().filter(|bound| bound.marks.is_empty())?;
         let parameters: Vec<_> =
@@ -116,22 +116,22 @@ impl Tokens {
         Some(Template::new(fingerprint, &parameters))
     }
 
-    /// The tree of the one statement, its names as they were typed.
+    /// Parses a single statement, preserving the case of identifiers.
     pub fn tree(&self) -> Result<Ast, Error> {
         self.parse_one(self.tokens.clone())
     }
 
-    /// The same with what backticks quote in lower case; none if there is nothing quoted, and so no difference.
+    /// Like `tree`, but lowercases backtick-quoted identifiers. Returns `None` if there are none.
     pub fn tree_in_lower_case(&self) -> Option<Result<Ast, Error>> {
         self.tokens.iter().any(is_quoted_name).then(|| self.parse_one(self.in_lower_case()))
     }
 
-    /// All of them, what backticks quote in lower case.
+    /// All tokens, with backtick-quoted identifiers in lowercase.
     pub fn in_lower_case(&self) -> Vec<TokenWithSpan> {
         self.tokens.iter().cloned().map(in_lower_case).collect()
     }
 
-    /// The items of its first SELECT, as they were typed.
+    /// The source text of each item of the first SELECT.
     pub fn items(&self) -> Vec<&str> {
         items::typed(&self.sql, &self.tokens)
     }
@@ -148,7 +148,7 @@ impl Tokens {
     }
 }
 
-/// Whether a value is to be bound there.
+/// Whether the token is a `?` placeholder.
 pub(crate) fn is_open(token: &TokenWithSpan) -> bool {
     matches!(&token.token, Token::Placeholder(sign) if sign == "?")
 }
@@ -164,7 +164,7 @@ fn literal(value: &Value) -> Result<Vec<Token>, Error> {
         Value::Bool(truth) => vec![Token::make_keyword(if *truth { "TRUE" } else { "FALSE" })],
         Value::Int64(value) => number(value.unsigned_abs().to_string(), *value < 0),
         Value::UInt64(value) => number(value.to_string(), false),
-        // Without an exponent it would be exact, and have few digits behind the point of a quotient.
+        // The exponent keeps the literal a DOUBLE. As a DECIMAL, it would give quotients with few fractional digits.
         Value::Float64(value) if value.is_finite() => number(format!("{:e}", value.abs()), value.is_sign_negative()),
         Value::Float64(value) => {
             return Err(Error::Invalid(format!(
@@ -198,7 +198,7 @@ fn in_lower_case(mut token: TokenWithSpan) -> TokenWithSpan {
     token
 }
 
-/// The parser names the place of a wrong word, but not of a missing one: that is the end.
+/// Adds the end-of-input position to errors about a missing token, for which the parser reports no position.
 fn with_position(error: ParserError, sql: &str) -> ParserError {
     match error {
         ParserError::ParserError(what) if !what.contains("at Line: ") => {

@@ -24,50 +24,50 @@ use super::parameter;
 use super::scan::{TableScan, equality};
 use super::view::{Source, View};
 
-/// Rows that a lookup reads at most, to find those it is after: those of a few chunks of one row a node.
+/// Maximum rows that a lookup scans: a few chunks of a table with one row per node.
 const ROWS_READ_MAX: usize = 1024;
 
-/// Chunks that a lookup looks at, which builds a column of each that has changed: those of 16,000 nodes.
+/// Maximum chunks that a lookup inspects, enough for 16,000 nodes. Inspecting a changed chunk rebuilds a column.
 const CHUNKS_MAX: usize = 256;
 
-/// A column by its position among those that are read, and the text that it has to equal.
+/// An equality predicate: an index into the scanned columns, and the string to match.
 type Condition<'a> = (usize, &'a str);
 
-/// Rows that stand next to each other.
+/// Consecutive result rows in columnar form.
 #[derive(Debug)]
 pub struct Columns {
-    /// Their values by column of the result.
+    /// One array per result column.
     pub columns: Vec<ArrayRef>,
-    /// How many there are.
+    /// The number of rows.
     pub rows: usize,
 }
 
-/// Rows in one buffer.
+/// A small result, encoded in a single buffer.
 #[derive(Debug)]
 pub struct SmallRows {
-    /// How many there are.
+    /// The number of rows.
     pub rows: usize,
     /// Their values, as [`CellsWriter`] writes them.
     pub cells: Bytes,
 }
 
-/// Rows of a chunk that stand next to each other.
+/// A range of consecutive rows in a chunk.
 struct Run<'a> {
     chunk: ChunkView<'a>,
     from: usize,
     rows: usize,
 }
 
-/// A plan that is a lookup.
+/// A scan with string equality filters that can run without DataFusion's executor.
 #[derive(Debug)]
 pub struct Lookup {
     scan: TableScan,
-    /// Which of the scan's columns the result has, in its order.
+    /// Indexes of the scan's columns, in result order.
     columns: Vec<usize>,
 }
 
 impl Lookup {
-    /// The lookup that a plan is, if it is one.
+    /// Returns the equivalent lookup if `plan` is simple enough.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(scan) = plan.downcast_ref::<TableScan>() {
             let columns = (0..scan.projected).collect();
@@ -84,7 +84,7 @@ impl Lookup {
         Some(Self { columns, ..lookup })
     }
 
-    /// The rows, with these values for what was left open in the plan; none if it would read much.
+    /// Runs the lookup with the given parameter values. Returns `None` if it would exceed the scan limits.
     pub fn rows(&self, view: &View, values: &[ScalarValue]) -> Option<Vec<Columns>> {
         let columns = |run: Run<'_>| {
             let column = |column: &usize| run.chunk.column(self.scan.read[*column]).slice(run.from, run.rows);
@@ -93,7 +93,7 @@ impl Lookup {
         Some(self.scan.look_up(view, values)?.into_iter().map(columns).collect())
     }
 
-    /// The same in one buffer; none of more than so many bytes, either.
+    /// Like `rows`, but encodes the result in one buffer. Also returns `None` if that exceeds `bytes_max`.
     pub fn cells(&self, view: &View, values: &[ScalarValue], bytes_max: usize) -> Option<SmallRows> {
         let (mut rows, mut cells) = (0, CellsWriter::default());
         for run in self.scan.look_up(view, values)? {
@@ -123,10 +123,10 @@ impl TableScan {
         self.predicate.as_ref().is_some_and(|predicate| split_conjunction(predicate).into_iter().all(compares_text))
     }
 
-    /// Where the rows are, in runs of those that stand next to each other; none if that would take long.
+    /// Finds the ranges of matching rows. Returns `None` if a regular scan is needed.
     fn look_up<'a>(&self, view: &'a View, values: &[ScalarValue]) -> Option<Vec<Run<'a>>> {
         let Some(Source::Cluster(table)) = view.source(self.name.schema, &self.name.table) else { return None };
-        // Of what somebody sees a part of nothing is kept.
+        // Tables filtered by the reader's privileges are not cached.
         if view.shows_a_part_of(&self.name.table) {
             return None;
         }
@@ -149,7 +149,7 @@ impl TableScan {
         Some(runs)
     }
 
-    /// Adds the runs of a chunk, and no more rows than are left.
+    /// Appends the matching ranges of `chunk`, up to the remaining row limit `left`.
     fn add_runs<'a>(&self, chunk: ChunkView<'a>, texts: &[Condition<'_>], left: &mut usize, runs: &mut Vec<Run<'a>>) {
         let columns: Vec<_> = texts.iter().map(|(column, _)| chunk.column(self.read[*column])).collect();
         let conditions = columns.iter().zip(texts).map(|(column, (_, text))| (column.as_string::<i32>(), *text));
@@ -168,7 +168,7 @@ impl TableScan {
     }
 }
 
-/// A value of a column, if it is of a type that tables have.
+/// Reads one value. Returns `None` for types that stored tables do not use.
 fn value(column: &dyn Array, row: usize) -> Option<ValueRef<'_>> {
     Some(match column.data_type() {
         _ if column.is_null(row) => ValueRef::Null,

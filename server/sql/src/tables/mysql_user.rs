@@ -22,7 +22,7 @@ typed_rows! {
     "account_locked": Text, "Y for a role; roles cannot log in" => is_role;
 }
 
-/// Empty for everybody who makes no users. `information_schema.accounts` has more.
+/// Empty except for user administrators. `information_schema.accounts` has more detail.
 pub static TABLE: SystemTable = SystemTable {
     schema: MYSQL,
     name: "user",

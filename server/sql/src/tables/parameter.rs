@@ -12,22 +12,22 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use crate::syntax::Fingerprint;
 
-/// A value that a plan waits for.
+/// A parameter of a cached plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
-    /// Which literal of the statement it stands for.
+    /// The index of the literal that it replaces.
     pub literal: usize,
     /// The type of the column that it is compared with.
     pub data_type: DataType,
 }
 
-/// What a statement has for these parameters; none if one does not fit its column's type.
+/// Extracts the parameter values from a fingerprint. Returns `None` if any does not fit its column's type.
 pub fn values_of(parameters: &[Parameter], fingerprint: &Fingerprint) -> Option<Vec<ScalarValue>> {
     let value = |parameter: &Parameter| fingerprint.literals.get(parameter.literal)?.value(&parameter.data_type);
     parameters.iter().map(value).collect()
 }
 
-/// A condition with the values in it that it waits for.
+/// Replaces the parameters in `condition` with `values`.
 pub fn fill(condition: &Arc<dyn PhysicalExpr>, values: &[ScalarValue]) -> Result<Arc<dyn PhysicalExpr>> {
     let filled = Arc::clone(condition).transform_up(|expr| {
         Ok(match position_of(&expr) {
@@ -38,19 +38,19 @@ pub fn fill(condition: &Arc<dyn PhysicalExpr>, values: &[ScalarValue]) -> Result
     filled.map(|filled| filled.data)
 }
 
-/// Whether it is a value that is not known yet.
+/// Whether `expr` is an unbound parameter.
 pub fn is_open(expr: &Arc<dyn PhysicalExpr>) -> bool {
     position_of(expr).is_some()
 }
 
-/// Which of the values it waits for, if it is one.
+/// Returns the parameter index if `expr` is an unbound parameter.
 pub fn position_of(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
     let function: &dyn Any = call.fun().inner().as_ref();
     function.downcast_ref::<Open>().map(|open| open.position)
 }
 
-/// A value that is not known yet. It is volatile, so that nothing takes it for a constant.
+/// An unbound parameter. It is volatile to prevent constant folding.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct Open {
     position: usize,
@@ -60,7 +60,7 @@ pub struct Open {
 }
 
 impl Open {
-    /// The value at this position among those that the plan waits for.
+    /// Creates the parameter with zero-based index `position`.
     pub fn new(position: usize, data_type: DataType) -> Self {
         let signature = Signature::nullary(Volatility::Volatile);
         Self { position, name: format!("${}", position + 1), data_type, signature }

@@ -8,11 +8,11 @@ use unum_proto::stored::TableReference;
 
 use crate::history::Past;
 
-/// Who reads.
+/// The privileges and read state of the user who runs a query.
 #[derive(Debug)]
 pub struct Reader {
     rights: Rights,
-    /// The settings of the nodes that he configures, where that is not all of them.
+    /// The cached settings of the nodes that the user may configure, if that privilege is scoped.
     configured: OnceLock<Table>,
     /// While a stored view is planned: its tables, with the columns that they had when it was created.
     pub(super) frozen: Vec<TableReference>,
@@ -23,7 +23,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Somebody with these rights.
+    /// Creates a reader with the given privileges.
     pub fn new(rights: Rights) -> Self {
         Self { rights, configured: OnceLock::new(), frozen: Vec::new(), past: Past::default(), now_us: None }
     }
@@ -32,7 +32,7 @@ impl Reader {
         &self.rights
     }
 
-    /// What of all settings is there for him.
+    /// Filters `settings` to the nodes that the user may configure.
     pub(super) fn configured(&self, settings: &Table) -> &Table {
         self.configured.get_or_init(|| settings.of_nodes(|node| self.rights.configures(node)))
     }

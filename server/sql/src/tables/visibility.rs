@@ -12,7 +12,8 @@ use super::view::{Reads, Source, SystemTable, View};
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
-    /// The name under which a privilege on it is granted. What tells of tables and sessions is there for everybody, and shows each his own.
+    /// The table name used for privilege checks. Returns `None` for metadata and session tables, which any user may
+    /// read and which filter their own rows.
     pub(crate) fn granted_as(&self) -> Option<&'static str> {
         match self.reads {
             _ if self.schema == DEFAULT_SCHEMA => Some(self.name.strip_prefix(CLUSTER_PREFIX).unwrap_or(self.name)),
@@ -23,29 +24,29 @@ impl SystemTable {
     }
 
     pub(super) fn is_seen_by(&self, reader: &Reader) -> bool {
-        // What is made of a table has more than some of its columns.
+        // Column-level grants do not suffice, because a derived table may expose other columns.
         self.granted_as().is_none_or(|name| matches!(reader.rights().seen(name), Seen::All | Seen::Configured))
     }
 }
 
 impl View {
-    /// What whoever reads may do.
+    /// The reader's privileges.
     pub(crate) fn rights(&self) -> &Rights {
         self.reader.rights()
     }
 
-    /// A pushed table, with as much of it as its reader sees; none if that is some columns only.
+    /// Returns a pushed table, filtered to the rows that the reader may see. Column-level grants do not suffice.
     pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
         let table = self.state.tables.get(name)?;
         match self.rights().seen(name.as_str()) {
             Seen::All => Some(table),
-            // The one table whose rows are told apart by node.
+            // Only the configuration table has per-node access control.
             Seen::Configured if name.as_str() == CONFIG_TABLE => Some(self.reader.configured(table)),
             Seen::Configured | Seen::Columns | Seen::Nothing => None,
         }
     }
 
-    /// The same also where its reader sees some columns only, which are those at [`View::positions`].
+    /// Like `table`, but also accepts column-level grants. The caller must restrict access to [`View::positions`].
     pub(super) fn table_or_columns(&self, name: &TableName) -> Option<&Table> {
         match self.rights().seen(name.as_str()) {
             Seen::Columns => self.state.tables.get(name).map(AsRef::as_ref),
@@ -53,7 +54,8 @@ impl View {
         }
     }
 
-    /// Where those of a table's columns are that its reader sees, if these are not all; the catalog's own are always there.
+    /// The indexes of the visible columns, or `None` if all are visible. Columns added by the catalog are always
+    /// visible.
     pub(super) fn positions(&self, source: &Source<'_>) -> Option<Vec<usize>> {
         let table = match source {
             Source::Local(table) | Source::Cluster(table) => table,
@@ -70,30 +72,30 @@ impl View {
         Some(seen.map(|(position, _)| position).collect())
     }
 
-    /// Whether its reader sees the rows of some nodes only, by the name of the view over all nodes.
+    /// Whether the reader may see only some nodes' rows of the `cluster_*` table `name`.
     pub(crate) fn shows_a_part_of(&self, name: &str) -> bool {
         cluster_table(name).is_some_and(|pushed| self.rights().seen(pushed) == Seen::Configured)
     }
 
-    /// All pushed tables that its reader sees.
+    /// All pushed tables that the reader may see.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (&TableName, &Table)> {
         self.state.tables.keys().filter_map(|name| Some((name, self.table(name)?)))
     }
 
-    /// Whether a system table about settings shows those of a node.
+    /// Whether the reader may see the settings of `node` in a configuration system table.
     pub(crate) fn shows_settings_of(&self, table: &SystemTable, node: &NodeKey) -> bool {
         self.rights().seen(table.name) == Seen::All || self.rights().configures(node)
     }
 
-    /// Whether the statements of others are shown.
+    /// Whether the reader may see other users' statements.
     pub(crate) fn shows_others(&self) -> bool {
         self.rights().has(&Privilege::Process)
     }
 
-    /// Whether a table may be read, if there is one of that name.
+    /// Checks that the reader may read the named table.
     ///
     /// # Errors
-    /// Says what it needs, whether there is such a table or not.
+    /// If a privilege is missing. The error names it, without revealing whether the table exists.
     pub(crate) fn may_read(&self, schema: &str, name: &str) -> Result<(), Denied> {
         let own = self.system_tables.iter().find(|table| table.schema == schema && table.name == name);
         let granted_as = match own {

@@ -54,7 +54,7 @@ impl Definition {
 /// Information about an argument that is available at planning time.
 #[derive(Debug, Clone)]
 pub(crate) struct Argument {
-    /// Its type.
+    /// The argument's SQL type.
     pub data_type: Type,
     /// The value, if the argument is constant.
     pub constant: Option<Value<'static>>,

@@ -111,7 +111,7 @@ fn timestampdiff(call: &Call<'_>) -> Outcome {
     Ok(Value::Int(some(interval::difference(unit, a, b))?))
 }
 
-/// Splits a temporal value into its day and time parts.
+/// Returns the day of the month and the time of day. A duration is returned whole, with day 0.
 fn day_and_clock(value: &Value<'_>) -> Option<(i64, Clock)> {
     match value {
         Value::Time(clock, _) => Some((0, *clock)),

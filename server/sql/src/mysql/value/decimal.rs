@@ -151,12 +151,12 @@ impl Decimal {
         self.rescaled(0).map_or(i256::ZERO, |whole| whole.unscaled)
     }
 
-    /// The same with the other sign.
+    /// Returns `-self`.
     pub fn negated(self) -> Self {
         Self { unscaled: self.unscaled.wrapping_neg(), scale: self.scale }
     }
 
-    /// Without its sign.
+    /// The absolute value.
     pub fn abs(self) -> Self {
         if self.is_negative() { self.negated() } else { self }
     }
@@ -195,12 +195,12 @@ impl Decimal {
         Self { unscaled: a.checked_add(b)?, scale }.bounded()
     }
 
-    /// The difference.
+    /// Returns the difference, or `None` on overflow.
     pub fn sub(self, other: Self) -> Option<Self> {
         self.add(other.negated())
     }
 
-    /// The product.
+    /// Returns the product, or `None` on overflow.
     pub fn mul(self, other: Self) -> Option<Self> {
         let product = Self { unscaled: self.unscaled.checked_mul(other.unscaled)?, scale: self.scale + other.scale };
         product.bounded()

@@ -30,7 +30,7 @@ impl Clock {
         Self(i64::from(time.num_seconds_from_midnight()) * SECOND + i64::from(time.nanosecond() / 1_000))
     }
 
-    /// In microseconds.
+    /// The signed duration in microseconds.
     pub fn micros(self) -> i64 {
         self.0
     }

@@ -15,7 +15,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 
-/// The rule.
+/// Restores sort keys that DataFusion dropped from a top-k sort below a merge.
 #[derive(Debug)]
 pub(crate) struct RestoreMergeOrder;
 

@@ -11,7 +11,7 @@ const fn absent(name: &'static str, comment: &'static str, columns: &'static [Co
 
 type Column = (&'static str, DataType, &'static str);
 
-/// What is to be said of each column.
+/// The description shared by all columns in this module.
 const AS_MYSQL: &str = "As in MySQL";
 
 /// There are none.

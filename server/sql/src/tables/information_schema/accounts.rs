@@ -21,7 +21,7 @@ typed_rows! {
     "COMMENT": Text, "Description of a built-in account" => about;
 }
 
-/// Whoever makes users sees all, everybody else himself and what everybody has.
+/// User administrators see all accounts. Other users see their own accounts and the built-in roles.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "accounts",

@@ -6,7 +6,7 @@ use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Columns, Reads, SystemTable};
 
-/// TiDB's columns of what is told device by device.
+/// TiDB's columns for per-device tables.
 pub(super) const COLUMNS: Columns = &[
     ("TYPE", DataType::Text, "Node type"),
     ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"),

@@ -15,7 +15,7 @@ typed_rows! {
         let description = &node.description;
         let label = |name: &str| description.labels.get(name);
         let of_epoch = publisher.filter(|publisher| publisher.epoch == node.epoch);
-        // The epoch of a publisher that did not register is the microsecond at which it started, if it is a time.
+        // An unregistered publisher's epoch is its start time in microseconds, if it is a plausible timestamp.
         let clock = i64::try_from(node.epoch).ok().filter(|epoch| (EPOCH_MIN..=node.received_at_us).contains(epoch));
         let started = reported_start.or(of_epoch.map(|publisher| publisher.since_us)).or(clock);
     }
@@ -55,10 +55,10 @@ pub(crate) fn rows(view: &View) -> RowIter<'_> {
     Box::new(known.map(move |node| row(node, publisher(node), reported_start(node))))
 }
 
-/// 2000-01-01: a lower epoch is a number that somebody counts, and no time.
+/// 2000-01-01 in microseconds. Lower epochs are counters, not timestamps.
 const EPOCH_MIN: i64 = 946_684_800_000_000;
 
-/// As TiDB writes it: `26h7m14.5s`.
+/// Formats a duration as TiDB does: `26h7m14.5s`.
 pub(super) fn uptime(micros: i64) -> String {
     let seconds = micros as f64 / 1e6;
     let whole = seconds as i64;

@@ -9,7 +9,7 @@ use unum_proto::typed_rows;
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown, type_name};
 
-/// What MySQL says of TEXT and BLOB.
+/// The maximum length that MySQL reports for TEXT and BLOB.
 const TEXT_BYTES_MAX: u64 = 65_535;
 
 typed_rows! {

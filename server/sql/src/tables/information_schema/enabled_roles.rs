@@ -18,7 +18,7 @@ typed_rows! {
     "IS_MANDATORY": Text, "Always NO: mandatory roles are not supported" => "NO";
 }
 
-/// One row a role, by name.
+/// One row per role, ordered by name.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "enabled_roles",

@@ -20,7 +20,7 @@ typed_rows! {
     "STATEMENT": Text, "Equivalent GRANT statement" => statement;
 }
 
-/// Whoever makes users sees all, everybody else what was granted to himself, to his roles, and to those that are there from the start.
+/// User administrators see all grants. Other users see those of their own account, their roles and the built-in roles.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "grants",
@@ -56,7 +56,7 @@ fn rows(view: &View) -> Vec<Row> {
         let of_role = |role: &UserName| row(name, role.as_str(), None, true, format!("GRANT {role} TO {name}"));
         rows.extend(account.roles.iter().map(of_role));
     }
-    // Nobody has granted it to him.
+    // Implicit full access has no stored grant, so add a row for it.
     let is_known = view.state.accounts.keys().any(|name| name.as_str() == view.user);
     if view.user == ROOT || (!is_known && view.rights().privileges().is_none()) {
         let statement = format!("GRANT ALL ON * TO {}", view.user);

@@ -11,7 +11,7 @@ pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "processlist",
     comment: "Queries currently running on the serving replica",
-    // All but whose row it is.
+    // All columns except INSTANCE.
     columns: cluster_processlist::COLUMNS.split_at(1).1,
     reads: Reads::Nothing,
     rows,

@@ -7,12 +7,12 @@ use unum_proto::schemas;
 
 use crate::tables::view::{Columns, RowIter, View};
 
-/// Whether docs/TABLES.md has a pushed table of that name, which is there as soon as it has a row.
+/// Whether docs/TABLES.md documents this pushed table. Such a table exists only after its first row is pushed.
 pub(crate) fn is_documented(name: &str) -> bool {
     name == AUDIT_TABLE || schemas::HOST_TABLES.contains(&name) || schemas::current::table(name).is_some()
 }
 
-/// What TiDB calls INSTANCE: the node's label `instance` (as `10.0.0.1:4000`), or else its id.
+/// TiDB's INSTANCE value: the node's `instance` label (such as `10.0.0.1:4000`), or otherwise its ID.
 pub fn instance(node: &Node) -> &str {
     let label = node.description.labels.get("instance");
     label.map_or(node.description.key.id.as_str(), String::as_str)
@@ -21,8 +21,7 @@ pub fn instance(node: &Node) -> &str {
 /// A column: its name, type and comment.
 pub(crate) type Column = (&'static str, DataType, &'static str);
 
-/// Columns of a pushed table under the names that TiDB writes, and before them whose row it is. A name that the table lacks does not
-/// compile.
+/// Builds INSTANCE followed by the named columns of `pushed`, in TiDB's spelling. An unknown name is a compile error.
 pub(crate) const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
     let mut columns = [INSTANCE; N];
     let mut at = 1;
@@ -61,7 +60,7 @@ pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Column
     columns
 }
 
-/// The rows of all nodes of the pushed table `name`, with these columns. TYPE and INSTANCE are the node's.
+/// Projects all nodes' rows of the pushed table `name` onto `columns`. TYPE and INSTANCE come from the node.
 pub(crate) fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
     mapped_rows(view, name, columns, &[]).collect()
 }
@@ -87,7 +86,7 @@ pub(crate) fn mapped_rows<'a>(view: &'a View, name: &str, columns: &[Column], ma
     }))
 }
 
-/// A pushed value as the type that TiDB's column has; NULL if it is no such value.
+/// Converts a pushed value to the type of TiDB's column, or to NULL if that is not possible.
 fn convert(value: Option<&Value>, to: DataType) -> Value {
     let Some(value) = value else { return Value::Null };
     match (value, to) {

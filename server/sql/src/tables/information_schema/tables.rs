@@ -12,7 +12,7 @@ typed_rows! {
     const COLUMNS;
     fn row(own: &NodeKey, table: &Listed<'_>) {
         let rows = table.rows(own);
-        // What tools take for tables is what people look for.
+        // Report BASE TABLE so that tools list these where users expect to find them.
         let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
         let is_view = table.definition().is_some();
     }

@@ -28,7 +28,7 @@ struct Problem<'a> {
     revision: Option<u64>,
 }
 
-/// One row a problem, by node.
+/// One row per problem, ordered by node.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "cluster_agents",

@@ -16,7 +16,7 @@ typed_rows! {
     "message": Text, "Human-readable description" => alarm.message.as_str();
 }
 
-/// One row an alarm; none when all is well. What another replica has comes from its last report to the leader, a second old at most.
+/// One row per active alarm. Another replica's alarms come from its last report to the leader, at most a second old.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "alarms",

@@ -20,7 +20,7 @@ typed_rows! {
     "bytes": UInt64, "Stored size in bytes, as counted against limits.catalog_bytes_max and limits.node_bytes_max" => held.bytes;
 }
 
-/// One row for the catalog, one an address, one a node.
+/// One row for the whole catalog, one per address and one per node.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "catalog_usage",

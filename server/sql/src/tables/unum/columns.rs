@@ -24,7 +24,7 @@ typed_rows! {
     "comment": Text, "Column description supplied by the publisher" => view.live.built_in_comment(table.as_str(), column.name.as_str()).unwrap_or(&column.comment);
 }
 
-/// One row a column, by table and in the order of SELECT *.
+/// One row per column, ordered by table and then as in `SELECT *`.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "columns",

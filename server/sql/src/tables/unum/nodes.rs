@@ -27,7 +27,7 @@ typed_rows! {
     "revision": UInt64, "Revision of the last push" => node.revision;
 }
 
-/// One row a node, by type and id.
+/// One row per node, ordered by type and ID.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "nodes",

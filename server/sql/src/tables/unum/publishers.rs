@@ -33,7 +33,7 @@ typed_rows! {
     "rival_last": Timestamp, "Time of the competing publisher's last request; may lag by up to 10 seconds" => rival.map(|rival| rival.last_us);
 }
 
-/// One row a registered name.
+/// One row per node with a registered publisher.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "publishers",

@@ -23,7 +23,8 @@ typed_rows! {
     "version": Text, "Unum version, as last published by the replica" => node.map(|node| node.description.version.as_str());
 }
 
-/// One row a member, by id. How far another one is comes from its last report to the leader, a second old at most.
+/// One row per member, ordered by ID. Another replica's progress comes from its last report to the leader, at most a
+/// second old.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "replicas",

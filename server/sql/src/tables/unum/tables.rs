@@ -19,7 +19,7 @@ typed_rows! {
     "unused_since": Timestamp, "Time since which the table has been empty; it is dropped after limits.unused_kept_ms" => unused_since_us;
 }
 
-/// One row a pushed table, by name.
+/// One row per pushed table, ordered by name.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "tables",

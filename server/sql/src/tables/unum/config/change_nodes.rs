@@ -30,7 +30,7 @@ typed_rows! {
     "applied_at": Timestamp, "Time of the node's last report (leader clock)" => target.reported_at_us;
 }
 
-/// One row a change and setting, by change, node and key.
+/// One row per change and setting, ordered by change, node and key.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_change_nodes",

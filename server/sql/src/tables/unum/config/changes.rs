@@ -34,7 +34,7 @@ typed_rows! {
     "change_key": Text, "Idempotency key that identifies retries" => change.change_key.as_str();
 }
 
-/// One row a change, the oldest first.
+/// One row per change, oldest first.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_changes",
@@ -67,7 +67,7 @@ fn is_applied(state: &TargetState) -> bool {
 
 pub(crate) fn rows(view: &View) -> RowIter<'_> {
     let state: &State = &view.state;
-    // A change shows what it sets, wherever that is.
+    // A change reveals its values, so the reader needs access to all of its target nodes.
     let is_shown = move |id: &ChangeId| {
         let mut targets = state.config.targets.get(id).into_iter().flatten();
         targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))

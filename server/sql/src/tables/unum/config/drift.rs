@@ -28,7 +28,7 @@ typed_rows! {
     "state": Text, "State of that change on the node" => drift.state;
 }
 
-/// One row a setting and reason.
+/// One row per setting and drift reason.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_drift",
@@ -72,7 +72,7 @@ fn comparable(view: &View) -> impl Iterator<Item = (&NodeKey, BTreeMap<&str, Con
     })
 }
 
-/// What is not as it should be.
+/// A difference between a setting's expected and actual values.
 struct Drift<'a> {
     reason: &'static str,
     expected: Option<&'a str>,
@@ -107,7 +107,8 @@ fn from_desired(view: &View) -> impl Iterator<Item = Row> {
     })
 }
 
-/// The state of a desired value, if the node has pushed since it said that it applied it: before, it cannot show.
+/// The rollout state of a desired value. Returns `None` if the node has not pushed since it reported applying the
+/// value, because its published settings cannot reflect it yet.
 fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Option<&'static str> {
     let target = state.config.targets.get(&desired.change).and_then(|t| t.get(&Setting::new(node, key)));
     let Some(target) = target else { return Some("applied") };
@@ -117,14 +118,14 @@ fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Opti
     (!applied || target.reported_at.is_none_or(|reported| pushed > reported)).then(|| target.state.as_str())
 }
 
-/// What most nodes of a type have is what is expected of the others.
+/// Reports settings that differ from the most common value among nodes of the same type.
 fn from_peers(counts: &Counts<'_>, node: &NodeKey, settings: &BTreeMap<&str, ConfigRow<'_>>) -> Vec<Row> {
     let mut rows = Vec::new();
     for (key, own) in settings {
         let Some(of_key) = counts.get(&(node.node_type.as_str(), *key)) else { continue };
         let most = of_key.values().copied().max().unwrap_or_default();
         let mut most_frequent = of_key.iter().filter(|(_, count)| **count == most).map(|(value, _)| *value);
-        // Where no value is more frequent than all others none is expected, and every one is shown.
+        // In a tie there is no expected value, so all values are reported.
         let expected = most_frequent.next().filter(|_| most_frequent.next().is_none());
         let differs_from = |other: &str| !own.data_type.same(own.value.unwrap_or_default(), other);
         let differs = match expected {

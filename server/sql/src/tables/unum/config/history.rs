@@ -27,7 +27,7 @@ typed_rows! {
     "change_id": UInt64, "ID of the change that set the value; NULL if it was set outside Unum" => span.by;
 }
 
-/// One row a value, by node, key and time.
+/// One row per value, ordered by node, key and time.
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_history",
@@ -37,7 +37,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-/// A value of a setting, and between which revisions it was.
+/// A setting's value and the revision range in which it applied.
 struct Span<'a> {
     value: Option<&'a str>,
     from: u64,

@@ -9,12 +9,12 @@ mod per_node;
 use unum_proto::model::secrets::is_secret_value;
 use unum_proto::model::{ConfigValue, MASK};
 
-/// A value, or what stands for one that is a secret.
+/// Returns the value, or a mask if it is secret.
 fn shown(value: Option<&str>, secret: bool) -> Option<&str> {
     value.map(|value| if secret || is_secret_value(value) { MASK } else { value })
 }
 
-/// The same of one that is wanted.
+/// Like `shown`, for a desired value. Sealed values are always masked.
 fn wanted(value: &ConfigValue, secret: bool) -> &str {
     value.plain().and_then(|value| shown(Some(value), secret)).unwrap_or(MASK)
 }
