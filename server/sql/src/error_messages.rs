@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_have_only_words_of_sql() {
+    fn error_messages_omit_engine_internals() {
         for (message, expected) in [
             ("Error during planning: the table t has no k", Some("the table t has no k")),
             ("Schema error: Int64(1) + Utf8(\"a (b\") is no condition", Some("1 + \"a (b\" is no condition")),

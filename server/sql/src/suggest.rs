@@ -22,7 +22,7 @@ pub(crate) fn unknown(what: Named, name: &str, near: Option<&str>, list: &str) -
 #[cfg(test)]
 mod tests {
     #[test]
-    fn typing_mistakes_find_their_name() {
+    fn typos_suggest_the_nearest_name() {
         let names = ["nodes", "replicas", "cluster_node_infos", "cluster_slow_query"];
         for (typed, expected) in [
             ("node", Some("nodes")),

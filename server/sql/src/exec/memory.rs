@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_share_one_memory_and_give_back_what_they_had() {
+    fn queries_share_a_memory_budget_and_release_their_reservations() {
         let shared = Arc::new(SharedMemory::new(100));
         let query =
             || -> Arc<dyn MemoryPool> { QueryMemory::sharing(80, CancellationToken::new(), Arc::clone(&shared)) };

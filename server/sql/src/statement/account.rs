@@ -364,7 +364,7 @@ mod tests {
 
     /// The output of SHOW GRANTS is valid input for GRANT.
     #[test]
-    fn every_privilege_is_read_as_it_is_shown() {
+    fn displayed_privileges_parse_back_unchanged() {
         let scopes = ["ALL", "TYPE tikv", "NODE 'tikv/tikv_1'"];
         let on = scopes.iter().flat_map(|scope| [format!("CONFIG ON {scope}"), format!("PUSH AS {scope}")]);
         let tables =
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_write_is_understood_or_refused_with_a_reason() {
+    fn alternative_grant_syntax_is_parsed_or_rejected_with_a_reason() {
         for (sql, same) in [
             ("grant select on *.* to 'ann'@'%'", "GRANT SELECT ON * TO ann"),
             ("GRANT SELECT ON unum.cluster_slow_query TO ann", "GRANT SELECT ON cluster_slow_query TO ann"),

@@ -189,7 +189,7 @@ mod tests {
     use crate::syntax::dialect::Dialected;
 
     #[test]
-    fn what_reads_itself_again_and_again_is_named_in_no_time() {
+    fn nested_wildcards_do_not_expand_exponentially() {
         let items = vec!["a.*"; 60].join(", ");
         let nested = (0..6).fold("SELECT * FROM t".to_owned(), |sql, _| format!("SELECT {items} FROM ({sql}) a"));
         let statement = Parser::parse_sql(&Dialected, &nested).expect("legal SQL").remove(0);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_called_as_they_were_typed() {
+    fn column_names_preserve_the_original_spelling() {
         for (sql, count, expected) in [
             ("SELECT Id, n.CPU, COUNT(*) AS `N 1`, 1+1", 4, vec![Some("Id"), Some("CPU"), Some("N 1"), Some("1 + 1")]),
             ("SELECT 1 AS a, t.*, 2 AS b FROM t", 4, vec![Some("a"), None, None, Some("b")]),

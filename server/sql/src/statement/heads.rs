@@ -249,7 +249,7 @@ mod tests {
     use crate::syntax::dialect::Dialected;
 
     #[test]
-    fn the_longest_head_counts_whatever_the_grammar_skips() {
+    fn longest_keyword_prefix_matches_ignoring_comments() {
         for (sql, expected) in [
             ("select 1", Some("SELECT …")),
             ("-- why\nSET /* x */ CONFIG tikv a = 1", Some("SET CONFIG …")),

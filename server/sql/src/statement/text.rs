@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_be_a_secret_is_shown_without_values() {
+    fn statements_with_possible_secrets_are_masked() {
         for (sql, masked) in [
             ("SELECT * FROM cluster_users WHERE password = 'hunter2'", true),
             ("SET @api_token = 'abc'", true),

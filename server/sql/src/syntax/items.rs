@@ -95,7 +95,7 @@ mod tests {
     use crate::syntax::dialect::Dialected;
 
     #[test]
-    fn items_are_as_they_were_typed() {
+    fn select_items_preserve_their_source_text() {
         for (sql, expected) in [
             ("SELECT DISTINCT MAX( n )+1, b AS c\n , 'ä, b' FROM t", vec!["MAX( n )+1", "b AS c", "'ä, b'"]),
             ("WITH a AS (SELECT 1, 2) SELECT count(distinct a,b)", vec!["count(distinct a,b)"]),

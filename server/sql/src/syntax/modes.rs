@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_means_what_its_session_means() {
+    fn quotes_and_escapes_follow_the_session_sql_mode() {
         let no_escapes = "NO_BACKSLASH_ESCAPES";
         for (modes, typed, read) in [
             ("", r#"SELECT "a\"", 'b'"#, r#"SELECT "a\"", 'b'"#),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn modes_that_would_answer_otherwise_are_refused() {
+    fn unsupported_sql_modes_are_rejected() {
         assert_eq!(kept("strict_all_tables, STRICT_ALL_TABLES,0").unwrap(), "STRICT_ALL_TABLES");
         assert!(kept("TRADITIONAL").unwrap().starts_with("STRICT_TRANS_TABLES,"));
         for other in ["NOPE", "HIGH_NOT_PRECEDENCE", "TRADITIONAL,ORACLE"] {

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_splits_where_no_quote_or_comment_is() {
+    fn scripts_split_at_semicolons_outside_quotes_and_comments() {
         for (text, expected) in [
             ("SELECT 1", vec!["SELECT 1"]),
             ("SELECT 1;", vec!["SELECT 1"]),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_request_has_is_written_into_the_statement() {
+    fn decimal_and_temporal_parameters_are_inlined_as_literals() {
         let bound = vec![
             Bound::decimal("-1.50".into()),
             Bound::Value(Value::Int64(7)),

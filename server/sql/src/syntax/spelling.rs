@@ -71,7 +71,7 @@ mod tests {
     use crate::syntax::dialect::Dialected;
 
     #[test]
-    fn what_mysql_spells_otherwise_is_read() {
+    fn mysql_specific_syntax_is_normalized() {
         for (sql, expected) in [
             ("SELECT b'1', B'101000001', 0b101, b''", "SELECT X'01', X'0141', X'05', X''"),
             ("SELECT N'abc', n'ä'", "SELECT 'abc', 'ä'"),

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weeks_are_mysqls() {
+    fn week_numbers_match_mysql() {
         // The first five cases come from the MySQL manual.
         for (date, mode, expected) in [
             ((2008, 2, 20), 0, 7),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn days_are_numbered_as_mysqls() {
+    fn day_numbers_match_mysql() {
         for (date, expected) in [((2024, 3, 1), 739_311), ((1, 1, 1), 366), ((0, 1, 1), 1), ((0, 12, 31), 365)] {
             let (year, month, day) = date;
             let day = NaiveDate::from_ymd_opt(year, month, day).unwrap();

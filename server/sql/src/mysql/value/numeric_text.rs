@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_the_number_that_it_begins_with() {
+    fn strings_convert_to_their_numeric_prefix() {
         for (text, expected, complete) in [
             ("12abc", 12.0, false),
             (" 7", 7.0, true),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_number_ends_at_its_first_other_letter() {
+    fn integer_prefix_ends_at_the_first_non_digit() {
         for (text, expected) in [("1e3", 1), (" -3.9", -3), ("+7x", 7), ("x", 0), ("", 0), ("-", 0)] {
             assert_eq!(leading_whole(text), expected, "{text:?}");
         }

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_sql_has_no_grammar_for_is_parsed() {
+    fn configuration_statements_are_parsed() {
         let set = |sql: &str| match parsed(sql).expect(sql).expect(sql) {
             Configure { what: What::Set { chosen, assignments }, options, shown, .. } => {
                 (chosen, assignments, options, shown)

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_become_what_tidbs_column_is_or_null() {
+    fn values_convert_to_the_tidb_column_type_or_null() {
         for (value, to, expected) in [
             (Value::UInt64(7), DataType::Int64, Value::Int64(7)),
             (Value::UInt64(u64::MAX), DataType::Int64, Value::Null),

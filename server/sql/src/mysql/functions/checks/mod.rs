@@ -22,7 +22,7 @@ const TABLES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn functions_are_as_the_judge_has_them() {
+fn function_results_match_the_reference_tables() {
     let mut wrong = Vec::new();
     for (name, table) in TABLES {
         for line in table.lines().filter(|line| !line.is_empty()) {

@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_mysqls() {
+    fn json_paths_parse_as_in_mysql() {
         let key = |key: &str| Step::Key(Key(key.to_owned()));
         for (path, expected) in [
             ("$", Some(vec![])),
