@@ -8,7 +8,6 @@ use crate::syntax::names::MYSQL;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, account: &Account) {
         let is_role = if account.kind == Kind::Role { "Y" } else { "N" };

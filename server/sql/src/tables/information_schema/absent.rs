@@ -14,7 +14,7 @@ type Column = (&'static str, DataType, &'static str);
 /// The description shared by all columns in this module.
 const AS_MYSQL: &str = "As in MySQL";
 
-/// There are none.
+/// Check constraints; always empty.
 pub static CHECK_CONSTRAINTS: SystemTable = absent(
     "check_constraints",
     "Check constraints; always empty",
@@ -26,7 +26,7 @@ pub static CHECK_CONSTRAINTS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Column privileges; always empty, use SHOW GRANTS.
 pub static COLUMN_PRIVILEGES: SystemTable = absent(
     "column_privileges",
     "Column privileges; always empty, use SHOW GRANTS",
@@ -41,7 +41,7 @@ pub static COLUMN_PRIVILEGES: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Scheduled events; always empty.
 pub static EVENTS: SystemTable = absent(
     "events",
     "Scheduled events; always empty",
@@ -73,7 +73,7 @@ pub static EVENTS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Tablespace files; always empty.
 pub static FILES: SystemTable = absent(
     "files",
     "Tablespace files; always empty",
@@ -101,7 +101,7 @@ pub static FILES: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Key columns; always empty.
 pub static KEY_COLUMN_USAGE: SystemTable = absent(
     "key_column_usage",
     "Key columns; always empty",
@@ -121,7 +121,7 @@ pub static KEY_COLUMN_USAGE: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Stored routine parameters; always empty.
 pub static PARAMETERS: SystemTable = absent(
     "parameters",
     "Stored routine parameters; always empty",
@@ -145,7 +145,7 @@ pub static PARAMETERS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Table partitions; always empty.
 pub static PARTITIONS: SystemTable = absent(
     "partitions",
     "Table partitions; always empty",
@@ -178,7 +178,7 @@ pub static PARTITIONS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Server plugins; always empty.
 pub static PLUGINS: SystemTable = absent(
     "plugins",
     "Server plugins; always empty",
@@ -197,7 +197,7 @@ pub static PLUGINS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Foreign keys; always empty.
 pub static REFERENTIAL_CONSTRAINTS: SystemTable = absent(
     "referential_constraints",
     "Foreign keys; always empty",
@@ -216,7 +216,7 @@ pub static REFERENTIAL_CONSTRAINTS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Stored procedures and functions; always empty.
 pub static ROUTINES: SystemTable = absent(
     "routines",
     "Stored procedures and functions; always empty",
@@ -255,7 +255,7 @@ pub static ROUTINES: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Schema privileges; always empty.
 pub static SCHEMA_PRIVILEGES: SystemTable = absent(
     "schema_privileges",
     "Schema privileges; always empty",
@@ -268,7 +268,7 @@ pub static SCHEMA_PRIVILEGES: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Indexes; always empty.
 pub static STATISTICS: SystemTable = absent(
     "statistics",
     "Indexes; always empty",
@@ -294,7 +294,7 @@ pub static STATISTICS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Table constraints; always empty.
 pub static TABLE_CONSTRAINTS: SystemTable = absent(
     "table_constraints",
     "Table constraints; always empty",
@@ -309,7 +309,7 @@ pub static TABLE_CONSTRAINTS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Table privileges; always empty, use SHOW GRANTS.
 pub static TABLE_PRIVILEGES: SystemTable = absent(
     "table_privileges",
     "Table privileges; always empty, use SHOW GRANTS",
@@ -323,7 +323,7 @@ pub static TABLE_PRIVILEGES: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Triggers; always empty.
 pub static TRIGGERS: SystemTable = absent(
     "triggers",
     "Triggers; always empty",
@@ -353,7 +353,7 @@ pub static TRIGGERS: SystemTable = absent(
     ],
 );
 
-/// There are none.
+/// Global privileges; always empty, use SHOW GRANTS.
 pub static USER_PRIVILEGES: SystemTable = absent(
     "user_privileges",
     "Global privileges; always empty, use SHOW GRANTS",

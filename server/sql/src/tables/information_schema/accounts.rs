@@ -9,7 +9,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, kind: Kind, account: Option<&Account>, about: &str) {
         let password = account.and_then(|account| account.password.as_ref()).map(|password| password.method());

@@ -7,7 +7,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row() {}
     "CHARACTER_SET_NAME": Text, "Always utf8mb4" => "utf8mb4";
@@ -16,7 +15,7 @@ typed_rows! {
     "MAXLEN": Int64, "Maximum bytes per character" => 4_i64;
 }
 
-/// What text is in.
+/// Supported character sets.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "character_sets",

@@ -16,7 +16,7 @@ pub(super) const COLUMNS: Columns = &[
     ("VALUE", DataType::Text, "Value as a string"),
 ];
 
-/// What each node's host is made of.
+/// Host hardware of each node.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_hardware",

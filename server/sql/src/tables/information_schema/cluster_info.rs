@@ -9,7 +9,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(node: &Node, publisher: Option<&Publisher>, reported_start: Option<i64>) {
         let description = &node.description;

@@ -4,7 +4,7 @@ use super::{cluster_hardware, pushed};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable};
 
-/// How busy each node's host is.
+/// Host load of each node.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_load",

@@ -6,7 +6,7 @@ use super::pushed::{self, Column, tidbs};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable};
 
-/// The memory of every TiDB.
+/// Memory usage of each TiDB node.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_memory_usage",

@@ -6,7 +6,7 @@ use super::pushed::{self, Column, tidbs};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable};
 
-/// What every node runs now, as of its last push.
+/// Statements running on each node, as of its last push.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_processlist",

@@ -18,7 +18,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| pushed::rows(view, "statements_summary", &COLUMNS),
 };
 
-/// The same of windows that are over.
+/// Statement statistics of each node for past windows, by digest.
 pub static HISTORY: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary_history",

@@ -6,7 +6,7 @@ use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable};
 
-/// How each node's operating system is set up.
+/// Operating system settings of each node.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_systeminfo",

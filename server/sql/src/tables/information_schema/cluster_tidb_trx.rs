@@ -6,7 +6,7 @@ use super::pushed::{self, Column, tidbs};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable};
 
-/// The open transactions of every TiDB.
+/// Open transactions on each TiDB node.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_tidb_trx",

@@ -8,7 +8,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row() {}
     "COLLATION_NAME": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
@@ -18,7 +17,7 @@ typed_rows! {
     "IS_DEFAULT": Text, "Always Yes" => "Yes";
 }
 
-/// Which comparison goes with which text.
+/// Character set of each collation.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "collation_character_set_applicability",

@@ -7,7 +7,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row() {}
     "COLLATION_NAME": Text, "Always utf8mb4_bin: strings are compared byte by byte" => "utf8mb4_bin";
@@ -19,7 +18,7 @@ typed_rows! {
     "PAD_ATTRIBUTE": Text, "Always NO PAD: trailing spaces are significant" => "NO PAD";
 }
 
-/// How text is compared.
+/// Supported collations.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "collations",

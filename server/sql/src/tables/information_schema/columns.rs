@@ -13,7 +13,6 @@ use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type
 const TEXT_BYTES_MAX: u64 = 65_535;
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(view: &View, table: &Listed<'_>, position: usize, field: &Field) {
         let sql_type = type_name(field.data_type());

@@ -10,7 +10,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(view: &View, table: &Listed<'_>) {}
     "TABLE_SCHEMA": Text, "Schema name" => table.schema;
@@ -18,7 +17,7 @@ typed_rows! {
     "CREATE_STATEMENT": Text, "CREATE TABLE or CREATE VIEW statement" => statement(view, table);
 }
 
-/// Each table as a statement that would make it.
+/// Table definitions as CREATE TABLE statements.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "create_statements",

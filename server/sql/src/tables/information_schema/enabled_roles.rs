@@ -9,7 +9,6 @@ use crate::tables::view::{Reads, SystemTable, View};
 use crate::variables;
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(role: &UserName) {}
     "ROLE_NAME": Text, "Role name" => role.as_str();

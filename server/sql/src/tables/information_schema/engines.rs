@@ -7,7 +7,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row() {}
     "ENGINE": Text, "Always Unum" => "Unum";
@@ -18,7 +17,7 @@ typed_rows! {
     "SAVEPOINTS": Text, "Always NO" => "NO";
 }
 
-/// What keeps tables.
+/// Storage engines.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "engines",

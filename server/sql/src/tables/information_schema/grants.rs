@@ -10,7 +10,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(grantee: &str, what: &str, on: Option<String>, is_role: bool, statement: String) {}
     "GRANTEE": Text, "User or role name" => grantee;

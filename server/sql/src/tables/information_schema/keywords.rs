@@ -8,14 +8,13 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(word: &str) {}
     "WORD": Text, "Keyword" => word;
     "RESERVED": Int64, "Always 0: any keyword is a valid identifier in backticks" => 0_i64;
 }
 
-/// Every word that may be typed, besides names and functions.
+/// SQL keywords, excluding function names.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "keywords",

@@ -8,7 +8,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, on: &str, about: &str) {}
     "PRIVILEGE": Text, "Privilege name, as used in GRANT" => name;
@@ -16,7 +15,7 @@ typed_rows! {
     "ABOUT": Text, "Operations that the privilege allows" => about;
 }
 
-/// Everything that there is.
+/// Privileges that can be granted.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "privileges",

@@ -6,7 +6,7 @@ use super::cluster_processlist;
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
-/// What the answering replica runs at this moment.
+/// Queries currently running on the serving replica.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "processlist",

@@ -8,7 +8,6 @@ use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, LISTED_SCHEMAS};
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str) {}
     "CATALOG_NAME": Text, "Always def" => CATALOG;

@@ -7,14 +7,13 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, value: String) {}
     "VARIABLE_NAME": Text, "Counter name" => name;
     "VARIABLE_VALUE": Text, "Counter value" => value;
 }
 
-/// Counters of the answering replica.
+/// Status counters of the serving replica.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "session_status",

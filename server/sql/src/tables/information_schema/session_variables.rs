@@ -8,7 +8,6 @@ use crate::tables::view::{Reads, SystemTable, View};
 use crate::variables;
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, value: String) {}
     "VARIABLE_NAME": Text, "Variable name" => name;

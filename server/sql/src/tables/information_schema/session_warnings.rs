@@ -8,7 +8,6 @@ use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(position: usize, message: &str) {}
     "LEVEL": Text, "Always Warning" => "Warning";
@@ -17,7 +16,7 @@ typed_rows! {
     "ORDINAL_POSITION": UInt64, "Position in the list, starting at 1" => position as u64 + 1;
 }
 
-/// The warnings of the statement before.
+/// Warnings from the previous statement.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "session_warnings",

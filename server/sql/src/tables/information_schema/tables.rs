@@ -8,7 +8,6 @@ use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use crate::tables::view::{Listed, Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(own: &NodeKey, table: &Listed<'_>) {
         let rows = table.rows(own);
@@ -39,7 +38,7 @@ typed_rows! {
     "TABLE_COMMENT": Text, "Table description" => &table.comment;
 }
 
-/// Every table there is.
+/// Tables in all schemas.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "tables",

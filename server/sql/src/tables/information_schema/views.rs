@@ -6,7 +6,6 @@ use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &str, view: &stored::View) {}
     "TABLE_CATALOG": Text, "Always def" => CATALOG;

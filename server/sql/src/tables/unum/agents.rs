@@ -8,7 +8,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(key: &NodeKey, problem: &Problem<'_>) {}
     "node_type": Text, "Node type" => key.node_type.as_str();

@@ -7,7 +7,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{AlarmRow, Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(alarm: &AlarmRow) {}
     "replica": UInt64, "Replica ID" => alarm.replica;

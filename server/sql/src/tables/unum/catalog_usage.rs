@@ -9,7 +9,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(holder: &str, name: &str, nodes: u64, held: Held) {}
     "holder": Text, "Scope: catalog (total, including schemas and internal records), address (all nodes at one address) or node" => holder;

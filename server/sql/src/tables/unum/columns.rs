@@ -8,7 +8,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(view: &View, table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
         let widened = facts.widening(column.data_type);

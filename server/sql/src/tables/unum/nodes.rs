@@ -7,7 +7,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// One column a fact of a node.
     const COLUMNS;
     pub(crate) fn row(node: &Node) {
         let description = &node.description;

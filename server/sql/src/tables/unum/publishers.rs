@@ -8,7 +8,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(node: &NodeKey, publisher: &Publisher, status: &str) {
         let evidence = publisher.instance.evidence();

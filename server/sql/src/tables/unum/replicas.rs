@@ -7,7 +7,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, ReplicaRow, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(view: &View, replica: &ReplicaRow) {
         let node = view.state.nodes.get(&NodeKey::of_replica(replica.id));

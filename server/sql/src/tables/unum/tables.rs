@@ -8,7 +8,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(name: &TableName, table: &Table, unused_since_us: Option<i64>) {}
     "name": Text, "Table name; query cluster_<name> for the rows of all nodes" => name.as_str();

@@ -10,7 +10,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target) {
         let actual = config_row(state, &setting.node, &setting.key).and_then(|row| row.value);

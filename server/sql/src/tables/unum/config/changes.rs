@@ -9,7 +9,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(state: &State, id: ChangeId, change: &ConfigChange) {
         let targets = state.config.targets.get(&id).into_iter().flatten().map(|(_, target)| target.as_ref());

@@ -15,7 +15,6 @@ use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::view::{Reads, RowIter, SystemTable, View};
 
 typed_rows! {
-    /// Its columns.
     const COLUMNS;
     fn row(node: &NodeKey, key: &str, drift: &Drift<'_>) {}
     "node_type": Text, "Node type" => node.node_type.as_str();
