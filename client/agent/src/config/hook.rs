@@ -16,21 +16,21 @@ use unum_sdk::config::ConfigRequest;
 
 use super::command::Commands;
 
-/// The command takes the value as it is.
+/// Exit code: the value was applied.
 const APPLIED: i32 = 0;
-/// It refuses the value; no other attempt will be made.
+/// Exit code: the value was rejected and must not be retried.
 const REJECTED: i32 = 2;
-/// It has the value from the next start on.
+/// Exit code: the value takes effect after a restart.
 const NEEDS_RESTART: i32 = 3;
 
 /// How long the command may take.
 #[deprecated(note = "Unum does not use it; pass your own timeout")]
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// Bytes of its standard output that are read.
+/// How much of the hook's stdout is kept.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 
-/// Runs the command for the keys of one change; `old` is what they are. An outcome for each request, in their order.
+/// Runs the hook once for all keys of a change. `old` has their current values. Returns the outcomes in request order.
 pub async fn run(
     commands: &Commands,
     command: &str,
@@ -62,7 +62,7 @@ pub async fn run(
             };
             (said, of_all)
         }
-        // What did not end in time says nothing: it may say something else at its end.
+        // Ignore the output of a hook that timed out, because it is not final.
         Err(why) => (String::new(), ConfigOutcome::Failed(format!("--on-config: {why}"))),
     };
     let of_key = |request: &ConfigRequest| {
@@ -73,7 +73,7 @@ pub async fn run(
     requests.iter().map(of_key).collect()
 }
 
-/// `applied`, `needs restart`, `rejected: why`, `failed: why`; anything else is a word to nobody.
+/// Parses `applied`, `needs restart`, `rejected: why` or `failed: why`. Other text is ignored.
 fn outcome(text: &str) -> Option<ConfigOutcome> {
     let (word, why) = text.split_once(':').unwrap_or((text, ""));
     let why = why.trim().to_owned();

@@ -15,14 +15,14 @@ use super::error::{at, quoted};
 use super::report::Report;
 use super::sheet::{Cell, Sheet};
 
-/// Names of several words that the header has one blank in.
+/// Known column names that contain a space.
 const NAMES: [&str; 6] =
     ["Mounted on", "Local Address:Port", "Peer Address:Port", "Local Address", "Foreign Address", "Response time"];
 
 /// Lines that are tried as a header.
 const HEADERS_MAX: usize = 100;
 
-/// Where a column's name stands in the header, in characters.
+/// A column name and its character range in the header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Column {
     name: String,
@@ -37,7 +37,7 @@ type Line<'a> = (u64, &'a str);
 const SURROUNDING_LINES_MAX: usize = 1000;
 
 pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
-    // What ss prints as one word is two names.
+    // `ss` prints these two column names without a space between them.
     let text = match text.contains("Address:PortProcess") {
         true => Cow::Owned(text.replacen("Address:PortProcess", "Address:Port Process", 1)),
         false => Cow::Borrowed(text),
@@ -86,7 +86,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         })?;
         let filled: Vec<usize> = (0..cells.len()).filter(|at| !cells[*at].is_empty()).collect();
         match (filled.as_slice(), &mut pending) {
-            // One cell alone is more of the row before: a second mount point.
+            // A lone cell in the last column continues the previous row, as with a second mount point.
             ([only], Some((_, before))) if columns.len() > 2 && *only + 1 == columns.len() => {
                 before[*only].extend(["\n", &cells[*only]]);
             }
@@ -125,7 +125,7 @@ fn is_rule(line: &str) -> bool {
     !line.trim().is_empty() && line.chars().all(|c| matches!(c, '-' | '─' | '=' | '+' | ' '))
 }
 
-/// The profile in a report of pt-query-digest, without the signs of comments before it.
+/// Extracts the profile table of a pt-query-digest report, without the `#` prefixes.
 fn profile<'a>(lines: &[Line<'a>]) -> Option<Vec<Line<'a>>> {
     let start = lines.iter().position(|(_, line)| *line == "# Profile")? + 1;
     let rest = lines[start..]
@@ -142,7 +142,8 @@ struct Table<'a> {
     body: Vec<Line<'a>>,
 }
 
-/// The header and the lines below it: above a rule, or the line with the most names that all lines down to the next blank one fit.
+/// Finds the header and its rows. The header is the line above a rule, or else a line of names that fits all lines up
+/// to the next blank one.
 fn table<'a>(lines: &[Line<'a>]) -> Option<Table<'a>> {
     let below = |at: usize| -> Vec<Line<'a>> {
         lines[at + 1..].iter().take_while(|(_, line)| !line.trim().is_empty()).copied().collect()
@@ -162,7 +163,7 @@ fn table<'a>(lines: &[Line<'a>]) -> Option<Table<'a>> {
         let names = words_of(lines[*at].1);
         !names.is_empty() && names.iter().all(|column| is_name(&column.name))
     };
-    // The first that all lines down to the next blank one fit.
+    // A candidate header must fit all lines up to the next blank one.
     let fitting = |at: usize| {
         let body = below(at);
         let least = least_words(&words_of(lines[at].1), lines[at].1);
@@ -170,7 +171,7 @@ fn table<'a>(lines: &[Line<'a>]) -> Option<Table<'a>> {
         fits.then(|| Table { header: lines[at], rule: None, body })
     };
     let found = (0..lines.len()).filter(is_header).take(HEADERS_MAX).find_map(fitting);
-    // A table without rows is one.
+    // A lone header is an empty table.
     let mut some = lines.iter().filter(|(_, line)| !line.trim().is_empty());
     let alone = || {
         some.next().filter(|_| some.next().is_none()).map(|line| Table { header: *line, rule: None, body: Vec::new() })
@@ -178,14 +179,14 @@ fn table<'a>(lines: &[Line<'a>]) -> Option<Table<'a>> {
     found.or_else(alone)
 }
 
-/// Whether a word of a line may be a name: no number, and nothing that ends a sentence or stands before a value.
+/// Whether `word` can be a column name: not a number, a rule, or a word with trailing punctuation.
 fn is_name(word: &str) -> bool {
     let is_number = word.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | ':' | '-' | '%'))
         && word.contains(|c: char| c.is_ascii_digit());
     !is_number && !word.ends_with([':', ',', ';']) && !word.chars().all(|c| matches!(c, '=' | '-' | '+'))
 }
 
-/// The columns of a table whose cells are as wide as the rule above them; what is behind the last one has no name.
+/// Derives the columns from the segments of the rule. Text after the last segment has no column name.
 fn ruled(rule: &str, header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
     let spans: Vec<(usize, usize)> =
         pieces(rule, 1).into_iter().map(|(from, piece)| (from, from + piece.chars().count())).collect();
@@ -213,13 +214,13 @@ fn is_total(line: &str) -> bool {
     line.starts_with("Total ")
 }
 
-/// How many words a line must have to be below this header: what is last may be missing, and a name of two words may be of one value.
+/// The minimum word count of a row. Trailing cells may be missing, and a two-word name may have a one-word value.
 fn least_words(names: &[Column], header: &str) -> usize {
     let parted = parted(header).len();
     if parted > 1 { parted.min(names.len()).saturating_sub(2).max(1) } else { names.len().saturating_sub(1).max(1) }
 }
 
-/// The words of a header, those joined that are one name.
+/// Splits a header into words, keeping the known multi-word names together.
 fn words_of(header: &str) -> Vec<Column> {
     let mut words: Vec<Column> = Vec::new();
     for (from, word) in pieces(header, 1) {
@@ -233,13 +234,13 @@ fn words_of(header: &str) -> Vec<Column> {
     words
 }
 
-/// The names of a header that are parted by two blanks.
+/// Splits a header at gaps of two or more spaces.
 fn parted(header: &str) -> Vec<Column> {
     let column = |(from, name): (usize, String)| Column { from, to: from + name.chars().count(), name };
     pieces(header, 2).into_iter().map(column).collect()
 }
 
-/// What so many blanks part, with where it begins, in characters.
+/// Splits at tabs and at runs of at least `blanks` spaces. Returns each piece with its character offset.
 fn pieces(line: &str, blanks: usize) -> Vec<(usize, String)> {
     let mut found: Vec<(usize, String)> = Vec::new();
     let mut gap = usize::MAX;
@@ -258,7 +259,7 @@ fn pieces(line: &str, blanks: usize) -> Vec<(usize, String)> {
     found
 }
 
-/// The columns of a table whose cells begin below their names: what is before a name is blank in every line.
+/// The columns of a left-aligned table, in which every row has a gap before each column.
 fn aligned(header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
     let columns = parted(header);
     let has_gap = |line: &str| {
@@ -266,13 +267,13 @@ fn aligned(header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
         columns.iter().skip(1).all(|column| {
             let blank = |at: usize| chars.get(at).is_none_or(|c| *c == ' ');
             (column.from < 1 || blank(column.from - 1)) && (column.from < 2 || blank(column.from - 2)) && {
-                // And something begins there, or nothing is there.
+                // The cell must start at the column or be empty.
                 let next = columns.iter().find(|next| next.from > column.from).map_or(chars.len(), |next| next.from);
                 !blank(column.from) || (column.from..next.min(chars.len())).all(blank)
             }
         })
     };
-    // What has blanks as wide as those between columns is several, below a name of several words.
+    // A column-sized gap within a cell means that a multi-word name is really several columns.
     let is_whole =
         |line: &str| {
             let cells = cut_by_place(line, &columns).unwrap_or_default();
@@ -297,7 +298,7 @@ fn cut_by_place(line: &str, columns: &[Column]) -> Option<Vec<String>> {
 fn cut_by_words(line: &str, columns: &[Column]) -> Option<Vec<String>> {
     let line = &without_branches(line);
     let words = pieces(line, 1);
-    // More words than names are one value only below the last name, or to the right of it where long values moved them.
+    // Extra words form one value only if they start under the last name, or further right after long values.
     let begins_too_early =
         words.get(columns.len().checked_sub(1)?).is_some_and(|(from, _)| from + 2 < columns[columns.len() - 1].from);
     if words.len() > columns.len() && begins_too_early {
@@ -315,12 +316,12 @@ fn cut_by_words(line: &str, columns: &[Column]) -> Option<Vec<String>> {
             }
         }
     } else {
-        // Fewer words than names: each belongs to the name that it stands below.
+        // With fewer words than columns, assign each word to the nearest column.
         let mut next = 0;
         for (at, (from, word)) in words.iter().enumerate() {
             let to = from + word.chars().count();
             let left = count - at - 1;
-            // Those that follow need names, too.
+            // Leave enough columns for the remaining words.
             let most = last.saturating_sub(left.min(last));
             let below = (next..=most.max(next)).min_by_key(|number| distance(columns.get(*number), *from, to))?;
             cells.get_mut(below)?.clone_from(word);
@@ -330,7 +331,7 @@ fn cut_by_words(line: &str, columns: &[Column]) -> Option<Vec<String>> {
     Some(cells)
 }
 
-/// A line without the branches of a tree before its first name, as `lsblk` draws them; all else stays where it is.
+/// Removes leading tree branches, as drawn by `lsblk`, without shifting the other columns.
 fn without_branches(line: &str) -> String {
     let mut rest = line;
     while let Some(next) = ["|-", "`-", "| "]
@@ -344,7 +345,7 @@ fn without_branches(line: &str) -> String {
     format!("{}{rest}", " ".repeat(cut))
 }
 
-/// Whether the last word stands below the last name, so that it is another one that is missing.
+/// Whether the last word is under the last column, which means that an earlier cell is missing.
 fn ends_at_last(words: &[(usize, String)], columns: &[Column]) -> bool {
     let Some((from, word)) = words.last() else { return false };
     let to = from + word.chars().count();
@@ -352,7 +353,7 @@ fn ends_at_last(words: &[(usize, String)], columns: &[Column]) -> bool {
     distance(Some(last), *from, to) < distance(Some(before), *from, to)
 }
 
-/// How far a word is from standing below a name: nothing, if they overlap.
+/// The horizontal distance between a word and a column name; 0 if they overlap.
 fn distance(column: Option<&Column>, from: usize, to: usize) -> usize {
     match column {
         Some(column) if from < column.to && column.from < to => 0,

@@ -23,7 +23,7 @@ pub(super) fn text<'a>(bytes: &'a [u8], converts_cr: bool, report: &mut Report) 
         [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest)?,
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        // Without a mark: every other byte of what most people write is 0.
+        // Without a BOM, detect UTF-16 by the zero byte of an ASCII character.
         [first, 0, ..] if *first != 0 => utf16(bytes, u16::from_le_bytes)?,
         [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes)?,
         _ => utf8(bytes)?,

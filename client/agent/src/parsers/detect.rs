@@ -5,11 +5,11 @@ use super::format::Format;
 use super::json_text::Json;
 use super::{csv, decode, envelope, logfmt, prometheus};
 
-/// Lines that are looked at.
+/// The number of lines sampled to detect the format.
 const LINES: usize = 50;
 
 impl Format {
-    /// The format that a text tells by how it begins. None where it may be two, or is no table.
+    /// Detects the format from the first lines. Returns `None` if the text is ambiguous or not tabular.
     pub fn of_text(text: &str) -> Option<Self> {
         format_of(text.strip_prefix('\u{feff}').unwrap_or(text))
     }
@@ -70,7 +70,7 @@ fn format_of(text: &str) -> Option<Format> {
             let is_one_column = is_quoted(&first) || (is_one_word(&first) && (is_list || lines.iter().any(is_quoted)));
             match is_one_column || lines.iter().all(is_one_word) {
                 true => is_name(first).then_some(Format::Csv),
-                // A header has names, and no values.
+                // `=` and quotes indicate values rather than a header.
                 false => (lines.len() > 1 && !first.contains(['=', '"'])).then_some(Format::Columns),
             }
         }

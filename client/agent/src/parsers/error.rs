@@ -44,7 +44,7 @@ impl fmt::Display for ParseError {
 
 impl std::error::Error for ParseError {}
 
-/// An error that begins with its line.
+/// An error prefixed with its line number.
 pub(super) fn at(line: u64, what: impl fmt::Display, remedy: impl Into<String>) -> Invalid {
     Invalid::new(format!("line {line}: {what}"), remedy)
 }

@@ -32,7 +32,7 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
-    /// The format that a file's name tells: `.csv`, `.tsv`, `.tab`, `.ndjson`, `.jsonl`, `.json` or `.prom`.
+    /// Infers the format from the extension: `.csv`, `.tsv`, `.tab`, `.ndjson`, `.jsonl`, `.json` or `.prom`.
     pub fn of_file(path: &Path) -> Option<Self> {
         match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
             "csv" => Some(Self::Csv),

@@ -20,7 +20,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
             Some(value) => Cell::untyped(value),
             None => Some(Cell::new(Kind::Boolean, "true")),
         };
-        // Of a name that comes twice the last counts.
+        // For a repeated key, the last value wins.
         let mut members: Vec<(String, Option<Cell<'_>>)> = Vec::new();
         for (name, value) in pairs {
             members.retain(|(other, _)| !other.eq_ignore_ascii_case(&name));
@@ -35,7 +35,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Whether a line is names and values, most of them.
+/// Whether most words of the line are `key=value` pairs.
 pub(super) fn is_logfmt(line: &str) -> bool {
     let Some(pairs) = pairs(line) else { return false };
     let valued = pairs.iter().filter(|(_, value)| value.is_some()).count();

@@ -52,29 +52,29 @@ use unum_sdk::Table;
 
 use self::sheet::Sheet;
 
-/// How a table is to be read.
+/// Options for parsing text into a table.
 #[derive(Debug, Clone, Default)]
 pub struct Reading {
-    /// How it is written, if that is known.
+    /// The input format. Detected if `None`.
     pub format: Option<Format>,
-    /// Of JSON: which objects are the rows.
+    /// For JSON, the path to the objects that become rows.
     pub path: Option<RowsPath>,
-    /// Of a log: how its lines are written. Then nothing else tells a format.
+    /// A pattern for log lines. Overrides the format.
     pub pattern: Option<LinePattern>,
-    /// Texts that are NULL, besides the empty one.
+    /// Strings that mean NULL, in addition to the empty string.
     pub nulls: Vec<String>,
     /// The columns and their types; inferred if they are not named.
     pub columns: Option<Columns>,
 }
 
-/// A table that was read.
+/// The result of parsing.
 #[derive(Debug)]
 pub struct Rows {
-    /// What is to be pushed.
+    /// The table to push.
     pub table: Table,
-    /// How it was written; none if a pattern says so.
+    /// The input format. `None` if a line pattern was used.
     pub format: Option<Format>,
-    /// What was not taken as it is written, in words: names of columns, lines around a table.
+    /// Messages about adjustments, such as renamed columns and skipped lines.
     pub notes: Vec<String>,
 }
 

@@ -5,17 +5,17 @@ use std::collections::HashMap;
 use unum_proto::model::ColumnName;
 use unum_proto::model::limits::IDENTIFIER_CHARS_MAX;
 
-/// Signs that are words.
+/// Symbols that are spelled out in column names.
 const SIGNS: [(char, &str); 5] = [('%', "pct"), ('#', "no"), ('+', "plus"), ('&', "and"), ('@', "at")];
 
-/// A legal name for what a header says, none of `taken`.
+/// Converts a header to a valid column name that is not in `taken`.
 pub(super) fn legal(raw: &str, position: usize, taken: &HashMap<ColumnName, usize>) -> ColumnName {
     let mut name = String::new();
     for c in raw.trim().chars() {
         match (c, SIGNS.iter().find(|(sign, _)| *sign == c)) {
             (c, _) if c.is_ascii_alphanumeric() || c == '_' => name.push(c.to_ascii_lowercase()),
             (_, Some((_, word))) => name = format!("{}_{word}_", name.trim_end_matches('_')),
-            // What has no letter of ASCII is left out, and parts words.
+            // Any other character separates words.
             _ => name.push('_'),
         }
     }
@@ -34,7 +34,7 @@ pub(super) fn legal(raw: &str, position: usize, taken: &HashMap<ColumnName, usiz
     free(&name, taken)
 }
 
-/// A name that is none of `taken`: this one, or it with a number.
+/// Returns `name`, with a numeric suffix if it is already taken.
 pub(super) fn free(name: &str, taken: &HashMap<ColumnName, usize>) -> ColumnName {
     let free = |name: &str| name.parse::<ColumnName>().ok().filter(|name| !taken.contains_key(name));
     free(name).or_else(|| (2..).find_map(|number| free(&numbered(name, number)))).expect("of all numbers one is free")

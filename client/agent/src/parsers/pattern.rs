@@ -8,7 +8,7 @@ use unum_proto::model::Invalid;
 use super::error::quoted;
 use super::sheet::{Cell, Sheet};
 
-/// How a line of a log is written, as `(?<time>\S+) (?<level>\w+) (?<message>.*)`.
+/// A regular expression whose named groups become columns, such as `(?<time>\S+) (?<level>\w+) (?<message>.*)`.
 #[derive(Debug, Clone)]
 pub struct LinePattern(Regex);
 

@@ -9,7 +9,7 @@ use unum_proto::model::Invalid;
 use super::error::{at, quoted};
 use super::sheet::{Cell, Kind, Sheet};
 
-/// The ends of names that belong to a metric of another name.
+/// Suffixes that a sample's name may add to the name of its metric family.
 const ENDS: [&str; 8] = ["_bucket", "_sum", "_count", "_gsum", "_gcount", "_total", "_created", "_info"];
 
 pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
@@ -33,7 +33,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         let name = name.as_str();
         let base = ENDS.iter().find_map(|end| types.get(name.strip_suffix(end)?));
         let kind = types.get(name).or(base);
-        // What is not finite is nothing that a column could have.
+        // Columns cannot hold NaN or infinity, so these become NULL.
         let value = value.parse::<f64>().is_ok_and(f64::is_finite).then(|| Cell::new(Kind::Number, decimal(value)));
         sheet.add_members(
             line,
@@ -54,7 +54,7 @@ struct Sample<'a> {
     value: &'a str,
 }
 
-/// A line that is no comment.
+/// Whether the line parses as a sample.
 pub(super) fn is_sample(line: &str) -> bool {
     sample(line).is_some()
 }
@@ -120,7 +120,7 @@ fn string(text: &str) -> Option<(String, &str)> {
     }
 }
 
-/// `1e+06` and `+5` as anybody writes them.
+/// Normalizes numbers such as `1e+06` and `+5`.
 fn decimal(value: &str) -> String {
     match value.parse::<f64>() {
         Ok(number) if number.fract() != 0.0 || number.abs() > 1e15 => format!("{number:e}"),

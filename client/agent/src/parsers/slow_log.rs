@@ -9,11 +9,11 @@ use unum_proto::model::limits::COLUMNS_MAX;
 use super::error::at;
 use super::sheet::{Cell, Kind, Sheet};
 
-/// Names whose values go on to the end of the line.
+/// Fields whose values extend to the end of the line.
 const WHOLE_LINE: [&str; 8] =
     ["Time", "User@Host", "Plan", "Binary_plan", "Warnings", "Stats", "Index_names", "Prev_stmt"];
 
-/// A statement and what the log says of it.
+/// A logged statement with its header fields.
 #[derive(Default)]
 struct Entry {
     line: u64,
@@ -36,7 +36,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     let mut entry = Entry::default();
     let (mut time, mut database) = (None::<String>, None::<String>);
     for (line, text) in (1..).zip(text.lines()) {
-        // In a statement a comment is a part of it: an entry begins with its time or its user.
+        // A comment within a statement belongs to it. Only `Time` or `User@Host` starts a new entry.
         let begins =
             |head: &&str| entry.statement.is_empty() || head.starts_with("Time: ") || head.starts_with("User@Host: ");
         if let Some(head) = text.strip_prefix("# ").filter(begins) {
@@ -89,7 +89,7 @@ fn is_use(line: &str) -> bool {
     line.get(..4).is_some_and(|word| word.eq_ignore_ascii_case("use "))
 }
 
-/// What a server writes when it opens the log.
+/// Whether the line is part of the banner that a server writes when it opens the log.
 fn is_preamble(line: &str) -> bool {
     (line.contains(", Version: ") && line.ends_with("started with:"))
         || line.starts_with("Tcp port: ")
@@ -107,7 +107,7 @@ fn finish(entry: Entry, time: &Option<String>, database: &Option<String>, sheet:
         named.push((name, Cell::untyped(value)));
     }
     let has = |wanted: &str| named.iter().any(|(name, _)| name.eq_ignore_ascii_case(wanted));
-    // TiDB names it in each entry that has one; the others where it changes.
+    // TiDB logs the database with every entry that has one. Other servers log it only when it changes.
     if !has("db") {
         let carried = database.as_deref().filter(|_| !has("txn_start_ts"));
         named.push(("db".to_owned(), carried.and_then(Cell::untyped)));
@@ -119,7 +119,7 @@ fn finish(entry: Entry, time: &Option<String>, database: &Option<String>, sheet:
 /// `Query_time: 2.5  Lock_time: 0.1` as pairs. A value ends where the next name begins.
 fn pairs(head: &str) -> Vec<(&str, &str)> {
     if let Some((name, value)) = head.split_once(": ").filter(|(name, _)| WHOLE_LINE.contains(name)) {
-        // MySQL has the connection behind the user.
+        // MySQL appends the connection ID to the user.
         return match value.rsplit_once("Id: ").filter(|_| name == "User@Host") {
             Some((user, id)) => vec![("user_host", user.trim()), ("connection_id", id.trim())],
             None if name == "User@Host" => vec![("user_host", value.trim())],

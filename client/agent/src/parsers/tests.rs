@@ -168,7 +168,7 @@ fn a_format_is_told_by_the_name_or_the_first_line() {
         ("a b\n1 2\n", Some(Format::Columns)),
         ("depth\n1\n2\n", Some(Format::Csv)),
         ("\r\n\r\nID\r\n1", Some(Format::Csv)),
-        // Both, and none.
+        // Ambiguous or unrecognized input.
         ("a\tb,c\n", None),
         ("no header", None),
         ("", None),
@@ -207,7 +207,7 @@ fn some_texts_are_null_if_somebody_says_so() {
     assert_eq!(table.rows, [[Null, Int64(1)], [Null, Null]]);
 }
 
-/// Found by somebody who looked at what programs print.
+/// Regression cases from the output of real programs.
 #[test]
 fn odd_outputs_are_right_or_refused() {
     let read = |text: &str| {
@@ -264,7 +264,7 @@ fn odd_outputs_are_right_or_refused() {
         "Filesystem            Size  Used Avail Use% Mounted on\n/dev/mapper/a-very-long-name\n                       98G   41G   53G  44% /\n",
         "Report\n\n-----\nfoo bar\n",
     ] {
-        // Refused, or at least nothing under a wrong name; and no panic.
+        // Rejection is acceptable. A panic or a value in the wrong column is not.
         if let Ok((columns, rows)) = read(printed) {
             assert_eq!(columns, "report", "{printed:?}: {rows:?}");
         }

@@ -14,7 +14,7 @@ use crate::sources::Reading;
 /// Writes one line of the report.
 pub type Print = fn(&str) -> Result<(), Error>;
 
-/// Asks every source once, and says what would be published, what is missing, and what mends it.
+/// Reads every source once and prints the tables that it would publish, and the missing ones with their remedies.
 pub async fn run(path: &Path, program: &Program, print: Print) -> Result<(), Error> {
     let told = |why: String| Error::Refused(format!("{}: {why}", path.display()));
     let mut shared = SharedFile::new(program, path, FILE_BYTES_MAX);
@@ -25,7 +25,7 @@ pub async fn run(path: &Path, program: &Program, print: Print) -> Result<(), Err
         sources.extend(node.numbered(Some(program)).map_err(told)?);
     }
     let mut failing = 0;
-    // All are asked at once, so that those which hang cost their time together.
+    // Read concurrently, so that the timeouts of hung sources overlap.
     let readings = join_all(sources.iter().map(|source| source::read(source, &source.wanted))).await;
     for (source, reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
@@ -49,7 +49,7 @@ pub async fn run(path: &Path, program: &Program, print: Print) -> Result<(), Err
     }
 }
 
-/// What a reading has, and what it lacks.
+/// Prints the available and missing tables of a reading.
 fn show(node: &NodeKey, reading: &Reading, print: Print) -> Result<(), Error> {
     let own = reading.tables.iter().map(|table| (node, table));
     let cluster = reading.cluster.iter().flat_map(|cluster| cluster.tables.iter().map(|table| (&cluster.node, table)));

@@ -20,21 +20,21 @@ use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher};
 use crate::sources;
 
-/// What nodes have in common.
+/// State shared by all of the agent's nodes.
 #[derive(Clone)]
 pub(super) struct Common {
     pub client: Client,
     pub program: Program,
     pub state_dir: Option<PathBuf>,
-    /// The only settings that SQL may set.
+    /// The allowlist for `SET CONFIG`.
     pub config_keys: SettableKeys,
     pub host: HostInfo,
-    /// The clusters that are published: each gives its name back when it ends.
+    /// The tasks that publish cluster nodes. Shutdown waits for them to release their leases.
     pub clusters: TaskTracker,
 }
 
-/// What is a cluster's and no node's is published under the cluster's name, as long as the source of it has it: as long as its member
-/// leads. Then the name is given back, and whoever reads the next leader takes it.
+/// Publishes a monitored cluster's shared tables under the cluster's name while the source's member is its leader. Then
+/// releases the lease, so that the next leader's agent can take over.
 pub(super) async fn publish(
     mut clusters: mpsc::Receiver<(usize, Option<sources::Cluster>)>,
     sources: Vec<Numbered>,
@@ -66,7 +66,7 @@ pub(super) async fn publish(
     }
 }
 
-/// The node that a cluster is. Dropping it gives the name back: also where the node that it was read for ends.
+/// The node that represents a monitored cluster. Dropping it releases the lease, even when its parent node stops.
 struct Cluster {
     key: NodeKey,
     shared: Shared,

@@ -38,7 +38,7 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
     }
 }
 
-/// Runs the commands for the node, each by itself: one that hangs keeps no other from being run.
+/// Starts a separate feed for each table command, so that a hung command does not block the others.
 pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(), Error> {
     for (name, command) in args.tables {
         let spec = SourceSpec {

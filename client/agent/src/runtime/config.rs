@@ -57,20 +57,20 @@ enum Source {
     Command(String),
 }
 
-/// Publishes the configuration when it changes, and sets what SQL wants.
+/// Publishes the configuration when it changes, and applies `SET CONFIG` requests.
 #[derive(Debug)]
 struct AgentConfig {
     source: Source,
     timeout: Duration,
     commands: Commands,
     known: Known,
-    /// What was acknowledged last.
+    /// The last acknowledged table snapshot.
     published: Option<TableSnapshot>,
     asked: PushRequests,
 }
 
-/// Publishes the configuration of a node, if one is named, every interval and whenever it was set. Wrong arguments end the agent
-/// before it starts.
+/// Publishes the node's configuration, if one is specified, every interval and after each change. Invalid arguments
+/// fail at startup.
 pub fn start(args: ConfigArgs, program: &Program, every: Duration, node: &mut Node) -> Result<(), Error> {
     if let Some(config) = AgentConfig::new(args, program, node)? {
         let feeder = node.feeder();
@@ -80,7 +80,7 @@ pub fn start(args: ConfigArgs, program: &Program, every: Duration, node: &mut No
 }
 
 impl AgentConfig {
-    /// None if no configuration is named.
+    /// Returns `None` if no configuration source is specified.
     fn new(args: ConfigArgs, program: &Program, node: &mut Node) -> Result<Option<Self>, Error> {
         let ConfigArgs { config_file, config_format, config_from, on_config, config_timeout: timeout, config_keys } =
             args;
@@ -109,7 +109,8 @@ impl AgentConfig {
             let (setter, ask, keys) = (setter.clone(), ask.clone(), keys.clone());
             async move {
                 let outcomes = keys.set(requests, async |settable| setter.set(&settable).await).await;
-                // Its rows go out before it says what came of it: who reads that it is applied reads the new value, too.
+                // Push the new rows before reporting the outcome, so that a reader who sees "applied" also sees the new
+                // value.
                 ask.request_push().await;
                 outcomes
             }
@@ -139,7 +140,7 @@ impl AgentConfig {
         }
     }
 
-    /// The configuration, if it is not what was published last. An error says why it cannot be read: it stays as it was.
+    /// Reads the configuration and returns it if it changed. On error, the published version stays in place.
     async fn news(&mut self) -> Result<Option<TableSnapshot>, String> {
         let entries = match &self.source {
             Source::File(file) => file.lock().await.read().await,
@@ -153,7 +154,7 @@ impl AgentConfig {
     }
 }
 
-/// What the node said of its keys last.
+/// The most recently read entries, by key.
 #[derive(Debug, Clone, Default)]
 struct Known(Arc<Mutex<BTreeMap<String, ConfigEntry>>>);
 
@@ -163,7 +164,7 @@ impl Known {
     }
 }
 
-/// Sets what SQL wants.
+/// Applies `SET CONFIG` requests through the file and the hook.
 #[derive(Debug, Clone)]
 struct Setter {
     commands: Commands,
@@ -174,7 +175,7 @@ struct Setter {
 }
 
 impl Setter {
-    /// Sets the keys of one change, and says what came of each, in their order. No secret is in what it says.
+    /// Applies one change. Returns the outcomes in request order, with secrets redacted.
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<ConfigOutcome> {
         let known = self.known.0.lock().await.clone();
         let secrets: Vec<String> = {
@@ -192,7 +193,7 @@ impl Setter {
 
     async fn set_known(&self, requests: &[ConfigRequest], known: BTreeMap<String, ConfigEntry>) -> Vec<ConfigOutcome> {
         let mut outcomes: BTreeMap<String, ConfigOutcome> = BTreeMap::new();
-        // What cannot be what its type says reaches nobody.
+        // Reject values of the wrong type before they reach the file or the hook.
         for ConfigRequest { key, value, .. } in requests {
             if let Some(ConfigEntry { data_type, .. }) = known.get(key)
                 && let Err(remedy) = data_type.check(value)
@@ -234,7 +235,7 @@ impl Setter {
     }
 }
 
-/// What did not take effect does not stay in the file for the next start; what did stays.
+/// Reverts failed and rejected keys in the file, so that they do not take effect at the next restart.
 async fn take_back(
     file: &Mutex<ConfigFile>,
     changed: Changed,
@@ -255,7 +256,7 @@ async fn take_back(
     }
 }
 
-/// Bytes of what a command prints.
+/// Output limit for the `--config-from` command.
 const LISTED_BYTES_MAX: usize = 1024 * 1024;
 
 /// The keys that a command prints.
@@ -272,7 +273,7 @@ async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<V
     lines.map(|(at, line)| parse(line.trim()).map_err(|e| told(format!("line {}: {e}", at + 1)))).collect()
 }
 
-/// One object of NDJSON.
+/// One line of the command's NDJSON output.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Listed {

@@ -9,16 +9,16 @@ use unum_sdk::TableSnapshot;
 /// The shortest time between two rounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
-/// What a feed has read.
+/// The result of one round of a feed.
 #[derive(Debug, Default)]
 pub struct News {
     /// Tables to push.
     pub tables: Vec<TableSnapshot>,
     /// Tables that cannot be read, and why.
     pub failed: Vec<(String, String)>,
-    /// Tables that are as they were pushed last.
+    /// Tables that have not changed since the last push.
     pub unchanged: Vec<String>,
-    /// What of the host does not answer; none if this feed does not read it.
+    /// Errors from reading the host. `None` if this feed does not read it.
     pub unread: Option<Vec<String>>,
     /// A source's number and all of its current outages.
     pub outages: Option<(usize, Vec<Outage>)>,
@@ -36,15 +36,15 @@ pub struct Outage {
     pub since: Option<Instant>,
 }
 
-/// News on their way to their node.
+/// A feed's result, queued for its node to push.
 #[derive(Debug)]
 pub(super) struct Delivery {
     pub news: News,
-    /// Told whether it is in the catalog.
+    /// Receives whether the push was acknowledged.
     pub told: oneshot::Sender<bool>,
 }
 
-/// A feed's way to its node.
+/// The handle through which a feed sends results to its node.
 #[derive(Debug, Clone)]
 pub struct Feeder {
     deliveries: mpsc::Sender<Delivery>,
@@ -55,9 +55,9 @@ pub struct Feeder {
 #[derive(Debug, Clone)]
 pub struct Again(watch::Sender<u64>);
 
-/// Both sides of a node's feeds.
+/// Creates the channel from the feeds to their node.
 pub(super) fn feeds(again: &Again) -> (Feeder, mpsc::Receiver<Delivery>) {
-    // Whoever has news waits until they are taken: there is never more than one of each feed.
+    // Each feed waits for its result to be pushed, so it has at most one pending.
     let (sender, deliveries) = mpsc::channel(1);
     (Feeder { deliveries: sender, again: again.0.subscribe() }, deliveries)
 }
@@ -69,20 +69,20 @@ impl Default for Again {
 }
 
 impl Again {
-    /// From now on everything is read again.
+    /// Triggers an immediate round in every feed.
     pub fn ask(&self) {
         self.0.send_modify(|times| *times += 1);
     }
 }
 
 impl Feeder {
-    /// Returns when the node has tried to push it, and whether it is in the catalog.
+    /// Waits for the node's push attempt and returns whether it was acknowledged.
     pub async fn push(&self, news: News) -> bool {
         let (told, answer) = oneshot::channel();
         self.deliveries.send(Delivery { news, told }).await.is_ok() && answer.await.unwrap_or(false)
     }
 
-    /// The moments at which a feed reads: now, then every interval, and whenever somebody asks.
+    /// A schedule that fires immediately, then every interval and on request.
     pub fn rounds(&self, every: Duration) -> Rounds {
         let mut interval = tokio::time::interval(every.max(INTERVAL_MIN));
         interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -100,7 +100,7 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Returns after a pause, or when somebody asks.
+    /// Waits for `pause` or a refresh request, and makes the next round due immediately.
     pub async fn wait(&mut self, pause: Duration) {
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -109,11 +109,11 @@ impl Rounds {
         self.interval.reset_immediately();
     }
 
-    /// Returns at the next one.
+    /// Waits for the next round.
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interval.tick() => {}
-            // An error is a node that ends, and this with it.
+            // An error means that the node is stopping, which also aborts this feed.
             Ok(()) = self.again.changed() => self.interval.reset(),
         }
     }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use unum_host::{Program, SharedFile};
 use unum_sdk::{Client, Error, NodeDescription, OwnInstance, Publisher, state_directory};
 
-/// The shortest TTL of a node that is kept alive and names none: a failover must not make it stale.
+/// The minimum default TTL of a continuously published node, long enough to survive a failover.
 pub const LIVE_TTL_MIN: Duration = Duration::from_secs(10);
 
-/// What publishes: an agent and a push under one name are two publishers.
+/// The publishing command. `unum agent` and `unum push` are distinct publishers even for the same node.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
     /// `unum agent`.
@@ -18,10 +18,11 @@ pub enum Kind {
     Push,
 }
 
-/// How long a publisher that ends tries to give its name back.
+/// How long a stopping publisher tries to release its lease.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Says no where the state directory does not answer: this process itself keeps a file open there, and would stand in the kernel.
+/// Fails if the state directory is unresponsive. This process opens a file there directly and would block in the
+/// kernel.
 pub async fn state_answers(program: &Program, state_dir: Option<&Path>) -> Result<(), Error> {
     let directory = state_dir.map_or_else(state_directory, Path::to_owned);
     match SharedFile::new(program, directory.join("instance"), 1).hangs().await {
@@ -33,8 +34,8 @@ pub async fn state_answers(program: &Program, state_dir: Option<&Path>) -> Resul
     }
 }
 
-/// A node's publisher. It has the instance that is kept in the state directory; where none can be kept there, and none was named,
-/// that of this process.
+/// Creates a publisher whose instance ID persists in the state directory. If the default directory is unusable, uses a
+/// per-process ID.
 pub fn publisher(
     client: &Client,
     node: NodeDescription,
@@ -65,7 +66,7 @@ pub fn publisher(
     Ok(publisher.with_instance(instance))
 }
 
-/// Gives the name back, so that whoever comes next has it at once. What comes of it is told, and ends nothing.
+/// Releases the lease so that a successor can take over immediately. Failures are only logged.
 pub async fn release(publisher: &mut Publisher) {
     match tokio::time::timeout(RELEASE_TIMEOUT, publisher.release()).await {
         Ok(Ok(_)) => {}

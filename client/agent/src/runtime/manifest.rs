@@ -16,10 +16,10 @@ use super::source_entry::SourceEntry;
 use crate::sources;
 use crate::sources::Wanted;
 
-/// Bytes of the file.
+/// Size limit for the agent's configuration file.
 pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// What the file says.
+/// The parsed agent configuration file.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
@@ -28,34 +28,33 @@ pub(super) struct File {
     pub endpoints: Vec<String>,
     /// Where the ids of the nodes' publishers are kept.
     pub state_dir: Option<PathBuf>,
-    /// The only settings that SQL may set here: names, in which `*` stands for anything.
+    /// The allowlist for `SET CONFIG`, with `*` wildcards.
     pub config_keys: Option<Vec<String>>,
     #[serde(default, rename = "node")]
     pub nodes: Vec<NodeSpec>,
 }
 
-/// A node.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeSpec {
     #[serde(rename = "type")]
     pub node_type: String,
     pub id: String,
-    /// Its address as others know it; found out if left out.
+    /// The advertised address. Detected if omitted.
     pub ip: Option<String>,
-    /// The version of what runs there; its sources say it if it is left out.
+    /// The monitored software's version. Taken from the sources if omitted.
     pub version: Option<String>,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "ttl")]
     pub ttl: Option<Duration>,
-    /// Between two pushes of `node_info`.
+    /// The push interval of `node_info`.
     #[serde(default = "interval", deserialize_with = "sources::duration")]
     pub interval: Duration,
-    /// Whether it is the host itself: with `load`, `processes`, `hardware` and `systeminfo`.
+    /// Whether the node represents the host, and publishes `load`, `processes`, `hardware` and `systeminfo`.
     #[serde(default)]
     pub host: bool,
-    /// Whether `processes` has command lines, masked as far as they can be.
+    /// Whether `processes` includes command lines, with recognizable secrets masked.
     #[serde(default)]
     pub command_lines: bool,
     #[serde(default, rename = "source")]
@@ -90,7 +89,7 @@ impl File {
     }
 }
 
-/// What is wrong, and in which line; not the line itself, which may have a password.
+/// Describes a parse error with its line number. Omits the line itself, which may contain a password.
 fn mistake(text: &str, error: &toml::de::Error) -> String {
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
@@ -120,10 +119,10 @@ impl NodeSpec {
         NodeKey::parse(&self.node_type, &self.id).map_err(|e| e.to_string())
     }
 
-    /// Its sources; with a program, such that can be read. Two that fill the same table are told.
+    /// Validates the node's sources, and opens them if `program` is given. Fails if two publish the same table.
     pub(super) fn numbered(&self, program: Option<&Program>) -> Result<Vec<Numbered>, String> {
         let key = self.key()?;
-        // What the agent has of the node itself.
+        // Tables that the agent itself publishes for the node.
         let own = ["sources", "node_info"].iter().copied();
         let hosts = PUBLISHED_TABLES.iter().map(|table| table.name).filter(|_| self.host);
         let mut filled: BTreeMap<String, String> =
@@ -147,7 +146,7 @@ impl NodeSpec {
                     "allow_kill requires a mysql, postgres or redis source that publishes the processlist table".into(),
                 ));
             }
-            // Settings of several sources are one table; any other is one source's.
+            // Sources share the `config` table. Every other table belongs to one source.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
                 return Err(told(

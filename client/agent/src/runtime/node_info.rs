@@ -13,15 +13,15 @@ use super::push_loop::new_ip;
 use super::source::Shared;
 use crate::sources::ProcessWatch;
 
-/// The host as it was read last; none if it was not yet.
+/// The host's latest `node_info`. `None` before the first read.
 pub(super) type HostInfo = watch::Receiver<Option<TableSnapshot>>;
 
-/// Reads the host every interval, for whoever wants to know.
+/// Returns a channel of the host's `node_info`, and the future that refreshes it every interval.
 pub(super) fn host(program: &Program, every: Duration) -> (HostInfo, impl Future<Output = ()> + use<>) {
     let (sender, receiver) = watch::channel(None);
     let mut tables = HostTables::new(program, 0);
     let read = async move {
-        // Whose row it is says whoever publishes it.
+        // A placeholder identity, which each publishing node replaces with its own.
         let Ok(key) = NodeKey::parse("host", "host") else { return };
         let node = NodeDescription::new(key);
         let mut ticks = tokio::time::interval(every);
@@ -37,7 +37,7 @@ pub(super) fn host(program: &Program, every: Duration) -> (HostInfo, impl Future
     (receiver, read)
 }
 
-/// Publishes what is known of a node's process, and of this host if it runs here.
+/// Publishes `node_info` for a node's process, including host data if it runs locally.
 pub(super) async fn feed(
     mut node: NodeDescription,
     host: Option<HostInfo>,

@@ -16,19 +16,19 @@ use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
 use super::feed::{Again, Delivery, Feeder, News, Outage, feeds};
 use crate::runtime::lease::{LIVE_TTL_MIN, release};
 
-/// Between two tries to take a name that another publisher has.
+/// Delay between attempts to acquire a lease that another publisher holds.
 const NAME_PAUSE: Duration = Duration::from_secs(1);
 
-/// A node's TTL if none is named: a failover or a busy host must not make it stale.
+/// The default TTL in push intervals, long enough to survive a failover or a busy host.
 const TTL_INTERVALS: u32 = 10;
 
-/// Things of the host that could not be read and are told one by one.
+/// Maximum number of host read errors that are reported individually.
 const UNREAD_MAX: usize = 20;
 
-/// A node that is published.
+/// A node's publisher and the feeds that supply its tables.
 pub struct Node {
     publisher: Publisher,
-    /// Whether its address is that of the default route.
+    /// Whether the node's IP address tracks the default route.
     follows_route: bool,
     feeder: Feeder,
     again: Again,
@@ -42,7 +42,7 @@ pub struct Node {
     deferred: Vec<Deferred>,
 }
 
-/// Begins to set what SQL wants of a node.
+/// Subscribes to the node's `SET CONFIG` requests.
 type Subscribe = Box<dyn FnOnce(&Publisher) -> Subscription + Send>;
 
 type Deferred = Box<dyn FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send>;
@@ -53,7 +53,7 @@ impl Node {
         Self::with(publisher, follows_route, Again::default())
     }
 
-    /// A node whose feeds are asked by somebody who has that already.
+    /// Creates a node whose feeds are refreshed through an existing `again` handle.
     pub fn with(publisher: Publisher, follows_route: bool, again: Again) -> Self {
         let (feeder, deliveries) = feeds(&again);
         let (name, refused) = (Name::default(), Refused::default());
@@ -74,7 +74,8 @@ impl Node {
         }
     }
 
-    /// What sets the node's configuration, as soon as the name is this agent's: whoever waits for a name answers nothing for it.
+    /// Registers the configuration handler. It starts only once the lease is acquired, so that a standby agent does not
+    /// answer for the node.
     pub fn set_with(&mut self, subscribe: impl FnOnce(&Publisher) -> Subscription + Send + 'static) {
         self.subscribe = Some(Box::new(subscribe));
     }
@@ -89,17 +90,17 @@ impl Node {
         self.feeder.clone()
     }
 
-    /// Asks its feeds to read again at once.
+    /// A handle that makes the node's feeds read again immediately.
     pub fn again(&self) -> Again {
         self.again.clone()
     }
 
-    /// Runs a feed as long as the node.
+    /// Spawns a feed, which is aborted when the node stops.
     pub fn feed(&mut self, feed: impl Future<Output = ()> + Send + 'static) {
         self.feeds.push(AbortOnDropHandle::new(tokio::spawn(feed)));
     }
 
-    /// Publishes until `end`, and gives the name back then. What a retry cannot mend is an error.
+    /// Publishes until `end` completes, then releases the lease. Returns only non-retryable errors.
     pub async fn run(mut self, end: impl Future) -> Result<(), Error> {
         tokio::select! {
             ended = self.publish() => ended?,
@@ -127,14 +128,14 @@ impl Node {
                 self.feed(task(&self.publisher));
             }
             let pushed = is_ours && self.push(news).await?;
-            // A feed that has ended does not want to know.
+            // The feed may have stopped.
             let _ = told.send(pushed);
         }
         Ok(())
     }
 
-    /// One push; says whether it was acknowledged. What a retry cannot mend is an error; anything else is told, and the feed
-    /// tries again.
+    /// Pushes once and returns whether the push was acknowledged. Retryable errors are logged and left for the feed to
+    /// retry; others are returned.
     async fn push(&mut self, news: News) -> Result<bool, Error> {
         let News { mut tables, failed, unchanged, unread, outages, version } = news;
         self.refused.outages.extend(outages);
@@ -177,12 +178,13 @@ fn limit_to_level_1(table: &mut TableSnapshot) {
     }
 }
 
-/// The TTL of a node that pushes so often.
+/// The default TTL for a push interval.
 pub fn ttl_of(interval: Duration) -> Duration {
     LIVE_TTL_MIN.max(interval * TTL_INTERVALS)
 }
 
-/// The address of the default route, if it is another one than before. Where there is none for a while, it stays.
+/// Returns the host's address if it changed. Ignores loopback, so that a temporary loss of routes keeps the old
+/// address.
 pub fn new_ip(before: &str) -> Option<String> {
     let ip = host_ip();
     let now = ip.to_string();
@@ -193,17 +195,17 @@ fn may_be_better_later(error: &Error) -> bool {
     matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
 }
 
-/// The node's name, as far as this agent has it.
+/// The state of this agent's lease on the node name.
 #[derive(Debug, Default)]
 struct Name {
     is_ours: bool,
-    /// Since when somebody else has it, and what was told of that.
+    /// When an attempt last found the lease held by another publisher.
     tried_at: Option<Instant>,
     told: String,
 }
 
 impl Name {
-    /// Whether the agent may push. While another publisher has the name, it waits: the name is free when that one ends.
+    /// Whether this agent holds the lease. If not, tries to acquire it at most once per `NAME_PAUSE`.
     async fn is_ours(&mut self, publisher: &mut Publisher) -> Result<bool, Error> {
         if self.is_ours {
             return Ok(true);
@@ -231,8 +233,8 @@ impl Name {
     }
 }
 
-/// Tables that are refused, or cannot be read, and why; and what of the host does not answer. Each is told once, and in each
-/// push until it is over.
+/// Current problems: rejected or unreadable tables, host read errors and source outages. Each is logged once and
+/// reported in every push until it clears.
 #[derive(Debug, Default)]
 struct Refused {
     tables: BTreeMap<String, String>,
@@ -255,7 +257,7 @@ impl Refused {
         }
     }
 
-    /// What a push came to, of these tables.
+    /// Records which of the pushed `tables` were rejected, and clears the others.
     fn heard(&mut self, tables: &[TableName], refused: &[TableRefusal]) {
         for table in tables.iter().map(TableName::as_str) {
             match refused.iter().find(|refusal| refusal.table == table) {
@@ -265,7 +267,7 @@ impl Refused {
         }
     }
 
-    /// What of the host could not be read now.
+    /// Replaces the host read errors and logs new ones.
     fn read(&mut self, mut unread: Vec<String>) {
         if unread.len() > UNREAD_MAX {
             let more = unread.len() - UNREAD_MAX;

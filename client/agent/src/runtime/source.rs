@@ -20,28 +20,28 @@ use super::masked_settings::MaskedSettings;
 use super::outages::Outages;
 use crate::sources::{Cluster, Kind, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, Wanted, now_us};
 
-/// The longest pause before a source that fails is asked again.
+/// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
 
-/// Characters of what is told of a source.
+/// Length limit for a source's status message.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
-/// What the sources of a node know together. Clones share it.
+/// State shared by a node's sources.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shared(Arc<Mutex<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// By the source's number.
+    /// All maps are keyed by source index.
     states: BTreeMap<usize, State>,
     process: BTreeMap<usize, ProcessFacts>,
     versions: BTreeMap<usize, String>,
     config: BTreeMap<usize, Vec<ConfigEntry>>,
-    /// What is to be told of settings, besides.
+    /// Additional messages about each source's settings.
     notes: BTreeMap<usize, String>,
 }
 
-/// How a source is.
+/// A source's status, as published in the `sources` table.
 #[derive(Debug, Clone, Default)]
 struct State {
     name: String,
@@ -52,22 +52,22 @@ struct State {
     last_success_us: Option<i64>,
     failures: u64,
     next_try_us: Option<i64>,
-    /// By name: the rows and bytes of the last time.
+    /// The row and byte counts of each table at its last read.
     tables: BTreeMap<String, (u64, u64)>,
-    /// What its tables lack, by name: some are read seldom.
+    /// Problems by table name. Kept across rounds, because some tables are read infrequently.
     missing: BTreeMap<&'static str, String>,
     duration: Duration,
 }
 
 impl Shared {
-    /// What all sources say of the node's process, and the version of the first that tells one.
+    /// The merged process data of all sources, and the first reported version.
     pub(super) async fn process(&self) -> (ProcessFacts, Option<String>) {
         let known = self.0.lock().await;
         let facts = known.process.values().cloned().fold(ProcessFacts::default(), ProcessFacts::or);
         (facts, known.versions.values().next().cloned())
     }
 
-    /// The node's settings: of a key that several sources have, the first one's. And whose each is.
+    /// The node's settings, each with its source index. If sources share a key, the first wins.
     pub(super) async fn config(&self) -> BTreeMap<String, (usize, ConfigEntry)> {
         let mut merged = BTreeMap::new();
         for (source, entries) in &self.0.lock().await.config {
@@ -78,12 +78,12 @@ impl Shared {
         merged
     }
 
-    /// A source's settings, as it says now.
+    /// Replaces a source's cached settings.
     pub(super) async fn set_config(&self, source: usize, entries: Vec<ConfigEntry>) {
         self.0.lock().await.config.insert(source, entries);
     }
 
-    /// Something that is to be known of a source's settings; none: no more.
+    /// Sets or clears the message about a source's settings.
     pub(super) async fn note(&self, source: usize, note: Option<String>) {
         let mut known = self.0.lock().await;
         match note {
@@ -131,13 +131,12 @@ impl State {
     }
 }
 
-/// A source of a node, and its number among them.
+/// A source and its index within its node.
 #[derive(Debug, Clone)]
 pub(super) struct Numbered {
     pub number: usize,
-    /// Whose it is.
     pub node: NodeKey,
-    /// As it is called in `sources`.
+    /// The name shown in the `sources` table.
     pub name: String,
     pub spec: SourceSpec,
     pub source: Arc<dyn Source>,
@@ -146,13 +145,13 @@ pub(super) struct Numbered {
 }
 
 impl Numbered {
-    /// Whether it has tables that are the cluster's, now and then.
+    /// Whether the source can report cluster-wide tables.
     fn has_clusters(&self) -> bool {
         self.spec.kind == Kind::Pd
     }
 }
 
-/// What a source has of its cluster, by the source's number; none while it has nothing.
+/// Sends a source's index and its cluster-wide data, or `None` while it has none.
 pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
 /// Polls a source once. A timeout or panic is a failure; the next poll uses a new connection.
@@ -211,7 +210,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         let pause = match read {
             Ok(mut reading) => {
                 outages.succeeded(source.spec.kind, &wanted, &mut reading, began);
-                // Settings that did not come are asked for again the next time.
+                // Retry missing settings in the next round.
                 let is_read = |table: &&&str| {
                     **table != "config" || reading.missing.iter().all(|missing| missing.table != "config")
                 };
@@ -233,7 +232,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
                 let doubled = source.spec.interval * 2u32.saturating_pow(state.failures.min(16) as u32);
                 let pause = doubled.min(BACK_OFF_MAX).max(source.spec.interval);
                 if source.has_clusters() {
-                    // Whoever leads now has it. An error is an agent that ends.
+                    // Leave the cluster's tables to the current leader's agent. Sending fails only during shutdown.
                     let _ = clusters.send((source.number, None)).await;
                 }
                 state.next_try_us = Some(now_us() + i64::try_from(pause.as_micros()).unwrap_or(0));
@@ -250,7 +249,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     }
 }
 
-/// What a reading says goes where it belongs; gives the tables of the node.
+/// Updates the shared state from a reading and forwards its cluster-wide data. Returns the node's own tables.
 async fn take(
     (source, wanted): (&Numbered, &Wanted),
     shared: &Shared,
@@ -267,7 +266,7 @@ async fn take(
     (state.failures, state.next_try_us, state.last_success_us) = (0, None, Some(now_us()));
     state.version.clone_from(&version);
     if source.has_clusters() {
-        // An error is an agent that ends.
+        // Sending fails only during shutdown.
         let _ = clusters.send((source.number, cluster)).await;
     }
     let changed = {

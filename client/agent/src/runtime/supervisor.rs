@@ -26,13 +26,12 @@ use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
 use crate::sources::ProcessWatch;
 
-/// Between two looks at the file.
+/// How often the configuration file is checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Before a node whose publishing ended is begun again.
+/// Delay before a failed node is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
-/// A node that runs.
 #[derive(Debug)]
 struct Running {
     spec: NodeSpec,
@@ -82,7 +81,7 @@ pub async fn run(
             () = hangups.next() => true,
             _ = ticks.tick() => false,
         };
-        // Also if it is the same: it is not looked at again before it changes.
+        // Record the stamp whatever the contents, so that the file is not parsed again until it changes.
         match shared.read(Some(known)).await {
             Ok(Some(contents)) => {
                 known = contents.stamp;
@@ -115,7 +114,7 @@ pub async fn run(
     tracing::info!("agent stopping");
     nodes.values().for_each(|node| node.end.cancel());
     for (_, node) in nodes {
-        // One that panicked was told of by itself.
+        // The panic hook has already logged any panic.
         let _ = node.task.await;
     }
     common.clusters.close();
@@ -130,7 +129,7 @@ fn tell(applied: Result<(), String>, path: &Path) {
     }
 }
 
-/// A password in a file that others may read is one that they have.
+/// Warns if the file contains a URL with a password and is readable by other users.
 #[cfg(unix)]
 fn warn_of_readers(path: &Path, text: &[u8]) {
     use std::os::unix::fs::PermissionsExt;
@@ -151,7 +150,7 @@ fn warn_of_readers(path: &Path, text: &[u8]) {
 #[cfg(not(unix))]
 fn warn_of_readers(_path: &Path, _text: &[u8]) {}
 
-/// Ends what the file does not say any more, and begins what is new in it. Nothing is done if it has a mistake.
+/// Stops removed nodes, restarts changed ones and starts new ones. Changes nothing if the file is invalid.
 async fn apply(file: &File, common: &Common, nodes: &mut BTreeMap<NodeKey, Running>) -> Result<(), String> {
     let mut wanted = BTreeMap::new();
     for spec in &file.nodes {
@@ -180,7 +179,7 @@ async fn apply(file: &File, common: &Common, nodes: &mut BTreeMap<NodeKey, Runni
     Ok(())
 }
 
-/// Publishes a node until it is ended. What ends it otherwise is told, and it is begun again: it costs no other node.
+/// Publishes a node until `end` is cancelled. Logs failures and restarts the node, without affecting other nodes.
 async fn keep_running(spec: NodeSpec, sources: Vec<Numbered>, common: Common, again: Again, end: CancellationToken) {
     while !end.is_cancelled() {
         let ended = match begin(&spec, &sources, &common, &again) {
@@ -204,7 +203,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Again) 
     described.labels = spec.labels.clone();
     let ttl = spec.ttl.unwrap_or_else(|| ttl_of(spec.interval));
     described.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
-    // Facts of this host are no facts of a database elsewhere.
+    // This host's data does not describe a remote database.
     let is_here = spec.host || sources.iter().all(|source| source.spec.is_local());
     let follows_route = spec.ip.is_none();
     let publisher = publisher(&common.client, described.clone(), Kind::Agent, common.state_dir.as_deref())?;

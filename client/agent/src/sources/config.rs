@@ -71,10 +71,10 @@ pub(super) fn is_adjusted(sent: &str, actual: &str) -> bool {
         .unwrap_or(false)
 }
 
-/// Whole numbers below are exact as fractions, too.
+/// Integers below this are exactly representable as `f64`.
 const EXACT: i64 = 1 << 53;
 
-/// `{"log": {"level": "info"}}` as `log.level`. A list is one value.
+/// Flattens `{"log": {"level": "info"}}` to `log.level`. An array is a single value.
 pub(super) fn flattened(json: &Json) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     if let Json::Object(members) = json {
@@ -95,12 +95,12 @@ fn flatten(prefix: &str, members: &Map<String, Json>, entries: &mut Vec<ConfigEn
                 entries.push(ConfigEntry { value: None, ..ConfigEntry::new(key, "", ConfigType::Text) });
                 continue;
             }
-            // Some booleans are texts.
+            // Some booleans are encoded as strings.
             Json::String(text) if matches!(text.as_str(), "true" | "false") => (text.clone(), ConfigType::Boolean),
             Json::String(text) => (text.clone(), ConfigType::Text),
             Json::Bool(value) => (value.to_string(), ConfigType::Boolean),
             Json::Number(number) if number.is_f64() => (number.to_string(), ConfigType::Number),
-            // A fraction may be whole now: the source itself knows.
+            // A float setting may currently be integral, so leave stricter validation to the source.
             Json::Number(number) if number.as_i64().is_some_and(|number| number.abs() < EXACT) => {
                 (number.to_string(), ConfigType::Number)
             }
@@ -111,7 +111,7 @@ fn flatten(prefix: &str, members: &Map<String, Json>, entries: &mut Vec<ConfigEn
     }
 }
 
-/// A value as a JSON document has it: of the kind that the key has there now. Some booleans are texts, and stay such.
+/// Converts `value` to the JSON type that `key` has in `settings`. Booleans encoded as strings stay strings.
 pub(super) fn json_of(value: &str, settings: &Json, key: &str) -> Json {
     match at(settings, key) {
         Some(Json::Number(_)) => {
@@ -125,7 +125,7 @@ pub(super) fn json_of(value: &str, settings: &Json, key: &str) -> Json {
     }
 }
 
-/// What a document has at a path. Names may have dots themselves.
+/// Looks up a dotted path. Member names may themselves contain dots.
 fn at<'a>(json: &'a Json, path: &str) -> Option<&'a Json> {
     json.as_object()?.iter().find_map(|(name, value)| match path.strip_prefix(name.as_str())? {
         "" => Some(value),
@@ -133,7 +133,7 @@ fn at<'a>(json: &'a Json, path: &str) -> Option<&'a Json> {
     })
 }
 
-/// Whether a source has what was wanted, by what it says after the change.
+/// Compares the requested value with the one that the source reports after the change.
 pub(super) fn outcome(entries: &[ConfigEntry], key: &str, value: &str) -> ConfigOutcome {
     match entries.iter().find(|entry| entry.key == key) {
         Some(ConfigEntry { value: Some(now), data_type, .. }) => {

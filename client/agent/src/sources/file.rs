@@ -15,10 +15,10 @@ use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
 use crate::parsers::{Options, ParseError, Reading as TextReading};
 
-/// Bytes of what is read: whoever reads it shall stay small.
+/// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// A table, and where it comes from.
+/// A source that parses one table from a file or a command's output.
 #[derive(Debug)]
 pub(super) struct Printed {
     table: String,
@@ -27,7 +27,7 @@ pub(super) struct Printed {
     spec: SourceSpec,
     /// The [`topic`]s of the last run's notes and warnings, which are not logged again.
     told: Mutex<Vec<String>>,
-    /// The columns that it had last: without rows there is nothing to tell them from.
+    /// The last schema, reused when there are no rows to infer it from.
     columns: Mutex<Option<Arc<TableSchema>>>,
 }
 
@@ -68,7 +68,7 @@ impl Printed {
         Ok(Self { table, reading, from, spec: spec.clone(), told: Mutex::default(), columns: Mutex::default() })
     }
 
-    /// None as long as it never had a row.
+    /// Reads the table. Returns `None` until the input has had a row.
     async fn table(&self) -> Result<Option<TableSnapshot>, String> {
         match &self.from {
             From::Command(command, commands) => {
@@ -91,7 +91,7 @@ impl Printed {
         }
     }
 
-    /// On a thread of its own: it may be much.
+    /// Parses on a blocking thread, because the input may be large.
     async fn parsed(&self, bytes: Vec<u8>, path: Option<std::path::PathBuf>) -> Result<Option<TableSnapshot>, String> {
         let mut columns = self.columns.lock().await;
         let none = |columns: &Option<Arc<TableSchema>>| {
@@ -141,7 +141,7 @@ fn topic(message: &str) -> String {
 #[async_trait]
 impl Source for Printed {
     async fn read(&self, _wanted: &Wanted) -> Result<Reading, String> {
-        // Whatever a command says may have a secret.
+        // A command's error output may contain secrets.
         let table = self.table().await.map_err(|why| redacted(&why, []))?;
         Ok(Reading { tables: table.into_iter().collect(), ..Reading::default() })
     }

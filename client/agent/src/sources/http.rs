@@ -17,27 +17,27 @@ use tokio_util::task::AbortOnDropHandle;
 use super::spec::{Secret, SourceSpec};
 use super::tls;
 
-/// Bytes of one answer: the metrics of a large TiKV, several times over.
+/// Response size limit: several times the metrics of a large TiKV.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A source asks for several things: one that does not come leaves time for the others.
+/// Each request gets this fraction of the source's timeout, so that a hung one leaves time for the others.
 const PARTS: u64 = 3;
 
-/// Of an answer that says why not, so much is told.
+/// How much of a response body is quoted in an error.
 const TOLD_CHARS_MAX: usize = 200;
 
-/// A program that answers on a port.
+/// An HTTP client for one source.
 #[derive(Debug)]
 pub(super) struct Http {
     host: String,
     port: u16,
-    /// What comes before every path.
+    /// The prefix of every request path.
     base: String,
     /// The path and the query of the url itself.
     whole: String,
-    /// As whom it is asked, where the url or the password says so.
+    /// Credentials from the URL or the `password` setting.
     user: Option<(String, Option<Secret>)>,
-    /// How long one answer may take.
+    /// Timeout per request.
     timeout: Duration,
     tls: Option<TlsClient>,
     /// A header that is sent as `true` with every request.
@@ -53,7 +53,6 @@ impl std::fmt::Debug for TlsClient {
     }
 }
 
-/// What came.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,
@@ -61,7 +60,7 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// What it says, if it says yes.
+    /// Parses the body of a successful response.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.ok()?;
         serde_json::from_slice(&self.body)
@@ -76,14 +75,14 @@ impl Answer {
         }
     }
 
-    /// The start of it.
+    /// The start of the body, for error messages.
     pub(super) fn told(&self) -> String {
         String::from_utf8_lossy(&self.body).trim().chars().filter(|c| !c.is_control()).take(TOLD_CHARS_MAX).collect()
     }
 }
 
 impl Http {
-    /// The one at a source's url.
+    /// Creates a client for the source's URL.
     pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
         let url = url::Url::parse(spec.url()?)
             .map_err(|_| format!("invalid url for a {} source; use http://host:port", spec.kind))?;
@@ -125,7 +124,7 @@ impl Http {
         Self { flag: Some(header), ..self }
     }
 
-    /// The page that the url itself names: there is nothing else to ask for.
+    /// Fetches the configured URL. As the source's only request, it needs no separate timeout.
     pub(super) async fn page(&self) -> Result<Answer, String> {
         self.exchange(Method::GET, &self.whole, String::new()).await
     }
@@ -138,7 +137,7 @@ impl Http {
         self.ask(Method::POST, path, json.to_string()).await
     }
 
-    /// Dropping it ends the connection.
+    /// Sends a request with a timeout. Dropping the future closes the connection.
     async fn ask(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
         let told = format!("{method} {path}: no response within {}", humantime::format_duration(self.timeout));
         let path = format!("{}{path}", self.base);
@@ -187,7 +186,7 @@ where
 {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(|e| e.to_string())?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(async move {
-        // What breaks off is told by the request.
+        // The request reports connection errors.
         let _ = connection.await;
     }));
     let answer = sender.send_request(request).await.map_err(|e| e.to_string())?;

@@ -10,7 +10,7 @@ use super::source::{Missing, Reading, Wanted};
 use super::spec::SourceSpec;
 use crate::parsers::{Format, Reading as TextReading};
 
-/// Which metrics are taken, by their names.
+/// Selects metrics by name.
 #[derive(Debug, Clone)]
 pub(super) struct Filter {
     allow: Option<Vec<String>>,
@@ -18,11 +18,11 @@ pub(super) struct Filter {
     rows_max: usize,
 }
 
-/// A page that was read.
+/// A parsed Prometheus scrape.
 #[derive(Debug)]
 pub(super) struct Page {
     samples: Vec<Sample>,
-    /// Samples that the filter takes and that were left out.
+    /// The number of matching samples dropped by the row limit.
     over: usize,
 }
 
@@ -34,7 +34,7 @@ struct Sample {
 }
 
 impl Filter {
-    /// That of a source; `usual` is what is allowed if it names nothing.
+    /// Builds a source's filter. `usual` is the default allowlist.
     pub(super) fn new(spec: &SourceSpec, usual: Option<&[&str]>) -> Self {
         let usual = usual.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
         Self { allow: spec.allow.clone().or(usual), deny: spec.deny.clone(), rows_max: spec.rows_max }
@@ -57,10 +57,11 @@ pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// What is looked at of every page, whatever the filter takes.
+/// Prefixes of the metrics that are always parsed, regardless of the filter.
 const OF_PROCESS: [&str; 4] = ["process_", "go_memstats_heap_inuse_bytes", "go_threads", "tikv_server_info"];
 
-/// The lines of a page that count: a large one has tens of thousands that nobody wants. And how many samples are over.
+/// Drops unwanted lines before parsing, because a scrape can have tens of thousands. Also returns the number of samples
+/// over the row limit.
 fn thinned(text: &[u8], filter: &Filter) -> (String, usize) {
     let text = String::from_utf8_lossy(text);
     let (mut kept, mut taken, mut over) = (String::new(), 0, 0);
@@ -72,7 +73,7 @@ fn thinned(text: &[u8], filter: &Filter) -> (String, usize) {
         }
         let name = described.unwrap_or(line).split(['{', ' ', '\t']).next().unwrap_or_default();
         let is_of_process = OF_PROCESS.iter().any(|known| name.starts_with(known));
-        // What describes a histogram is the beginning of its samples' names.
+        // Keep all `# TYPE` lines, because a histogram's name is only a prefix of its samples' names.
         let is_taken = described.is_some() || filter.takes(name);
         if described.is_none() && is_taken {
             taken += 1;
@@ -87,7 +88,7 @@ fn thinned(text: &[u8], filter: &Filter) -> (String, usize) {
 }
 
 impl Page {
-    /// On a thread of its own: it may be much.
+    /// Parses on a blocking thread, because the input may be large.
     pub(super) async fn of(answer: Result<Answer, String>, filter: &Filter) -> Result<Self, String> {
         let (answer, filter) = (answer?, filter.clone());
         answer.ok()?;
@@ -136,7 +137,7 @@ impl Page {
         serde_json::from_str::<serde_json::Value>(labels).ok()?[label].as_str().map(str::to_owned)
     }
 
-    /// What every program says that has the usual collectors.
+    /// Process data from the standard Prometheus collectors.
     pub(super) fn process(&self) -> ProcessFacts {
         let whole = |name| self.value(name).filter(|value| *value >= 0.0).map(|value| value as u64);
         let heap = || whole("go_memstats_heap_inuse_bytes").or_else(|| whole("process_heap_bytes"));
@@ -151,7 +152,7 @@ impl Page {
         }
     }
 
-    /// What a source reads of its metrics: the process, and the table if that is wanted.
+    /// Adds the process data to `reading`, and the `metrics` table if it is wanted.
     pub(super) fn add_to(self, reading: &mut Reading, filter: &Filter, wanted: &Wanted) {
         reading.process = self.process();
         if wanted.has("metrics") {
@@ -161,7 +162,7 @@ impl Page {
         }
     }
 
-    /// The samples that are taken, the first ones if there are too many; then that is told, too.
+    /// Builds the table of matching samples, and reports if it was truncated.
     fn table(self, filter: &Filter) -> (TableSnapshot, Option<Missing>) {
         let mut taken: Vec<_> = self.samples.into_iter().filter(|sample| filter.takes(&sample.name)).collect();
         taken.truncate(filter.rows_max);

@@ -44,10 +44,10 @@ pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub use self::source::{Cluster, Lasting, Missing, Reading, Settled, Source, Wanted};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 
-/// The source that is described. Nothing is connected yet.
+/// Creates the source for `spec`, without connecting.
 ///
 /// # Errors
-/// When the description is of nothing that there can be.
+/// Fails if `spec` is invalid.
 pub fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
     Ok(match spec.kind {
         Kind::Mysql => Box::new(mysql::Mysql::new(spec, program)?),

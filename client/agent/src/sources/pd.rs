@@ -23,7 +23,7 @@ use super::rows::{Rows, of_json};
 use super::source::{Cluster, Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 
-/// Metrics that are taken if none is named.
+/// The default metric allowlist.
 const USUAL: &[&str] = &[
     "process_*",
     "go_goroutines",
@@ -41,17 +41,17 @@ const USUAL: &[&str] = &[
 const OWN_KEYS: [&str; 6] =
     ["name", "data-dir", "client-urls", "peer-urls", "advertise-client-urls", "advertise-peer-urls"];
 
-/// Sizes of regions are told in mebibytes.
+/// PD reports region sizes in MiB.
 const MIB: u64 = 1024 * 1024;
 
-/// A member, and which of its metrics are taken.
+/// A source that reads one PD member.
 #[derive(Debug)]
 pub(super) struct Pd {
     http: Http,
     /// For the member's own data. Without its header, a follower before 8.5.5 forwards these requests too.
     own: Http,
     filter: Filter,
-    /// Its name, since it said it: without a leader it does not.
+    /// The member's name, cached because PD does not report it while there is no leader.
     name: Mutex<Option<String>>,
 }
 
@@ -108,8 +108,8 @@ impl Pd {
         self.http.get("/pd/api/v1/members").await?.json()
     }
 
-    /// What is the cluster's, if this member leads it now, and what of it did not come. An answer that came while the lead moved is
-    /// nobody's.
+    /// Reads the cluster-wide data if this member is the leader, and lists the missing tables. Discards the data if
+    /// leadership changes during the read.
     async fn cluster(
         &self,
         wanted: &Wanted,
@@ -201,7 +201,7 @@ impl Source for Pd {
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        // Any other member hands a change on to the leader, and answers as if it were its own.
+        // A follower would silently forward the change to the leader.
         let leader = match self.members().await {
             Ok(members) => members.leader.map(|leader| leader.name),
             Err(why) => return Settled::failed(&why, requests.len()),
@@ -255,7 +255,7 @@ fn health(members: &[Member]) -> TableSnapshot {
     table.snapshot()
 }
 
-/// Whose answer rows are, and by whom it was asked for.
+/// The origin of rows: the member that was queried and the leader that answered.
 struct From<'a> {
     asked: &'a str,
     leader: &'a str,
@@ -289,7 +289,7 @@ impl From<'_> {
         let mut table = Rows::of(&schemas::current::PD_STORES);
         for one in json["stores"].as_array().into_iter().flatten() {
             let (store, status) = (&one["store"], &one["status"]);
-            // `1TiB`, as it writes sizes.
+            // PD formats sizes like `1TiB`.
             let size = |name: &str| {
                 let bytes = status[name].as_str().and_then(parse_size).and_then(|bytes| u64::try_from(bytes).ok());
                 bytes.map_or(Value::Null, Into::into)
@@ -386,7 +386,7 @@ fn mebibytes(json: &Json) -> Value {
     json.as_u64().map_or(Value::Null, |size| size.saturating_mul(MIB).into())
 }
 
-/// The stores that any of these objects is about.
+/// The sorted, distinct store IDs that are keys of the named objects.
 fn stores_of(json: &Json, names: &[&str]) -> Vec<String> {
     let objects = names.iter().filter_map(|name| json[*name].as_object());
     let mut stores: Vec<String> = objects.flat_map(Map::keys).cloned().collect();

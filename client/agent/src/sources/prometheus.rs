@@ -8,7 +8,7 @@ use super::metrics::{Filter, Page};
 use super::source::{Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 
-/// A page, and which of its samples are taken.
+/// A source that scrapes a Prometheus endpoint.
 #[derive(Debug)]
 pub(super) struct Prometheus {
     http: Http,

@@ -8,13 +8,13 @@ use unum_proto::model::{DataType, Row, TableSnapshot, Value};
 use unum_proto::schemas::PublishedTable;
 use unum_sdk::Table;
 
-/// Bytes of one text. A row has several, and has its own limit.
+/// Size limit for one string. Rows have a separate limit.
 const TEXT_BYTES_MAX: usize = 8 * 1024;
 
-/// The column that says that a text of its row was cut.
+/// The column that flags a row with a truncated string.
 const CUT: &str = "cut";
 
-/// What an answer calls its values, and what they are.
+/// A result row as `(column name, value)` pairs.
 pub(super) type Named = Vec<(String, Value)>;
 
 /// The text of a column, unless it is NULL.
@@ -58,7 +58,7 @@ impl Rows {
         Self { table, rows: Vec::new() }
     }
 
-    /// A row. A name that is no column of the table is passed over, and of one that comes twice the last value counts.
+    /// Adds a row. Unknown columns are ignored. For a repeated column, the last value wins.
     pub(super) fn add<'a>(&mut self, cells: impl IntoIterator<Item = (&'a str, Value)>) {
         self.add_to(vec![Value::Null; self.table.columns.len()], cells);
     }
@@ -78,23 +78,21 @@ impl Rows {
         self.rows.push(row);
     }
 
-    /// A row of an answer.
+    /// Adds a row of a query result.
     pub(super) fn add_named(&mut self, row: &Named) {
         self.add(row.iter().map(|(name, value)| (name.as_str(), value.clone())));
     }
 
-    /// What is to be pushed.
     pub(super) fn snapshot(self) -> TableSnapshot {
         let table = Table::new(self.table.name, self.table.columns).expect("the names of published tables are legal");
         self.rows.into_iter().fold(table, Table::row).snapshot()
     }
 
-    /// The rows themselves.
     pub(super) fn into_rows(self) -> Vec<Row> {
         self.rows
     }
 
-    /// A table of rows that were made before.
+    /// Wraps rows that already match the table's schema.
     pub(super) fn with(table: &'static PublishedTable, rows: Vec<Row>) -> Self {
         Self { table, rows }
     }
@@ -111,7 +109,7 @@ fn cut(value: Value, is_cut: &mut bool) -> Value {
     }
 }
 
-/// A value as its column has it: NULL if it is no such value.
+/// Converts a value to a column type, or to NULL if that is impossible.
 pub(super) fn as_type(value: Value, of: DataType) -> Value {
     match (value, of) {
         (Value::Null, _) => Value::Null,
@@ -144,7 +142,7 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// What databases write as text. A time is in UTC, or seconds since the epoch.
+/// Parses a database's text representation. Timestamps are UTC or epoch seconds.
 pub(super) fn parsed(text: &str, of: DataType) -> Value {
     let text = text.trim_matches('\0');
     let number = || text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
@@ -172,7 +170,7 @@ pub(super) fn parsed(text: &str, of: DataType) -> Value {
     value.unwrap_or(Value::Null)
 }
 
-/// A moment, microseconds since the epoch. What is before 1970, as MySQL's 0000-00-00, is none.
+/// Parses a timestamp into epoch microseconds. Returns `None` before 1970, as for MySQL's `0000-00-00`.
 fn micros(text: &str) -> Option<i64> {
     let at = match text.parse::<f64>() {
         Ok(seconds) => (seconds * 1e6).round() as i64,
@@ -184,7 +182,7 @@ fn micros(text: &str) -> Option<i64> {
     (at > 0).then_some(at)
 }
 
-/// A scalar of JSON; what is nested is its text.
+/// Converts a JSON value. Arrays and objects become JSON text.
 pub(super) fn of_json(json: &Json) -> Value {
     match json {
         Json::Null => Value::Null,

@@ -16,42 +16,42 @@ use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
 use super::config::Updated;
 
-/// What a source said at one time.
+/// The result of reading a source once.
 #[derive(Debug, Default)]
 pub struct Reading {
     /// The tables that it could read.
     pub tables: Vec<TableSnapshot>,
     /// Its settings, if they were asked for: the node's table `config`.
     pub config: Option<Vec<ConfigEntry>>,
-    /// What it could not read, or not whole.
+    /// Tables that are missing or incomplete.
     pub missing: Vec<Missing>,
-    /// What its process takes of its host.
+    /// The resource usage of the source's process.
     pub process: ProcessFacts,
-    /// The version of what answers.
+    /// The server's version.
     pub version: Option<String>,
-    /// What is no node's own but the cluster's.
+    /// Data that describes the source's cluster rather than its node.
     pub cluster: Option<Cluster>,
 }
 
-/// What a source says of the cluster that its node is of. It has it now and then: while its node leads.
+/// Cluster-wide data, which a source reports only while its node is the leader.
 #[derive(Debug)]
 pub struct Cluster {
-    /// The node that the cluster is.
+    /// The node under which the cluster is published.
     pub node: NodeKey,
-    /// Its tables.
+    /// The cluster-wide tables.
     pub tables: Vec<TableSnapshot>,
-    /// Its settings, if they were asked for.
+    /// The cluster-wide settings, if requested.
     pub config: Option<Vec<ConfigEntry>>,
 }
 
-/// A table that a source does not give, or not whole.
+/// A table that is missing or incomplete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
-    /// Which.
+    /// The table's name.
     pub table: &'static str,
-    /// Why.
+    /// The cause, for display.
     pub why: String,
-    /// What mends it, as it can be pasted: a grant, a setting. Empty if nothing here knows.
+    /// A fix that can be pasted, such as a grant or a setting. Empty if unknown.
     pub remedy: String,
 }
 
@@ -78,7 +78,7 @@ impl Reading {
     }
 }
 
-/// Cuts a table that has a row too many, and tells it of lists. Of other tables the first are meant to be all: the slowest, the largest.
+/// Truncates a table to `most` rows. Reports this only for tables that should be complete, not for top-N tables.
 fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
     let is_cut = table.rows.len() > most;
     table.rows.truncate(most);
@@ -97,17 +97,18 @@ impl fmt::Display for Missing {
     }
 }
 
-/// A database, or whatever else is asked for tables.
+/// A database or other system from which the agent reads tables.
 #[async_trait]
 pub trait Source: fmt::Debug + Send + Sync {
-    /// Reads the tables that are wanted. An error says why there is none at all; it has no secret in it.
+    /// Reads the wanted tables. Fails only if none can be read. The error contains no secrets.
     async fn read(&self, wanted: &Wanted) -> Result<Reading, String>;
 
     /// Samples the active sessions. The agent calls this once a second if it publishes `session_samples`. The next
     /// [`Source::read`] reports a lasting failure.
     async fn sample(&self) {}
 
-    /// Sets keys of one change, and says what came of each, in their order. A value counts as set when the source itself says so.
+    /// Applies one change and returns the outcomes in request order. A value counts as applied only once the source
+    /// confirms it.
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled>;
 
     /// Like [`Source::set`], but also removes overrides and reports how the source spells each value.
@@ -117,23 +118,23 @@ pub trait Source: fmt::Debug + Send + Sync {
     }
 }
 
-/// What came of a key that was set.
+/// The result of setting one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settled {
-    /// As it is reported.
+    /// The outcome to report to the cluster.
     pub outcome: ConfigOutcome,
-    /// What a restart does with it.
+    /// Whether the value survives a restart.
     pub lasting: Lasting,
 }
 
-/// Whether a source has a setting after a restart, too.
+/// Whether a changed setting survives a restart of the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lasting {
-    /// It has, or nothing was set.
+    /// The value is persistent, or nothing was set.
     Kept,
-    /// It has what its file says.
+    /// A restart reverts to the value in the configuration file.
     Lost,
-    /// It takes the setting from its file alone, when it starts.
+    /// The setting is read only from the configuration file, at startup.
     OnlyInFile,
 }
 
@@ -144,18 +145,18 @@ impl From<ConfigOutcome> for Settled {
 }
 
 impl Settled {
-    /// None of so many keys was set.
+    /// The same failure for each of `keys` requests.
     pub(super) fn failed(why: &str, keys: usize) -> Vec<Self> {
         vec![ConfigOutcome::Failed(why.to_owned()).into(); keys]
     }
 
-    /// This kind of source has no settings.
+    /// The same rejection for each of `keys` requests, for sources that cannot change settings.
     pub(super) fn rejected(why: &str, keys: usize) -> Vec<Self> {
         vec![ConfigOutcome::Rejected(why.to_owned()).into(); keys]
     }
 }
 
-/// What is said where a server takes another value than the one that was wanted.
+/// The message for a value that the server adjusted.
 pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
     match is_back {
         true => format!(
@@ -170,7 +171,7 @@ pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wanted(Vec<&'static str>);
 
-/// Between two readings of tables that cost a source more than they change.
+/// Minimum read intervals for tables that are expensive and change slowly.
 const SELDOM: [(&str, Duration); 9] = [
     ("config", Duration::from_secs(15)),
     ("table_sizes", Duration::from_secs(60)),
@@ -184,10 +185,10 @@ const SELDOM: [(&str, Duration); 9] = [
 ];
 
 impl Wanted {
-    /// These of a kind's tables; all of them if none is named.
+    /// Selects the `named` tables, or by default all tables of `kind`.
     ///
     /// # Errors
-    /// When the kind has no table of such a name: with those that it has.
+    /// Fails on an unknown name. The message lists the available tables.
     pub fn of(kind: Kind, named: Option<&[String]>) -> Result<Self, String> {
         let all = kind.tables();
         let Some(named) = named else { return Ok(Self(all.to_vec())) };
@@ -198,7 +199,7 @@ impl Wanted {
         named.iter().map(find).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Those that are to be read now, by when each was read last.
+    /// The tables that are due, given when each was last read.
     #[must_use]
     pub fn due(&self, read: &BTreeMap<&'static str, Instant>) -> Self {
         let is_due = |table: &&&'static str| {
@@ -215,12 +216,12 @@ impl Wanted {
         self
     }
 
-    /// Whether a table is among them.
+    /// Whether `table` is selected.
     pub fn has(&self, table: &str) -> bool {
         self.0.contains(&table)
     }
 
-    /// Their names.
+    /// The names of the selected tables.
     pub fn names(&self) -> &[&'static str] {
         &self.0
     }

@@ -114,7 +114,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// A source.
+/// A source's configuration.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SourceSpec {
@@ -150,19 +150,19 @@ pub struct SourceSpec {
     /// The metric names to exclude.
     #[serde(default)]
     pub deny: Vec<String>,
-    /// Of a command or a file: the name of its table.
+    /// The table name, for a command or file source.
     pub table: Option<String>,
-    /// The command.
+    /// The shell command of a command source.
     pub command: Option<String>,
-    /// The file.
+    /// The path of a file source.
     pub path: Option<PathBuf>,
-    /// How what they have is written, if that is not to be told by how it begins.
+    /// The format of the output or file. Detected if omitted.
     #[serde(default, deserialize_with = "parsed")]
     pub format: Option<Format>,
-    /// Of JSON: which objects are the rows.
+    /// For JSON, the path to the objects that become rows.
     #[serde(default, deserialize_with = "parsed")]
     pub rows: Option<RowsPath>,
-    /// Of log lines: a regular expression whose named groups are columns.
+    /// For log lines, a regular expression whose named groups become columns.
     #[serde(default, deserialize_with = "parsed")]
     pub pattern: Option<LinePattern>,
 }
@@ -171,21 +171,21 @@ pub struct SourceSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
-    /// Certificates that are trusted, instead of those that browsers trust.
+    /// CA certificates to trust instead of the public roots.
     pub ca: Option<PathBuf>,
-    /// The certificate that it shows, …
+    /// The client certificate.
     pub cert: Option<PathBuf>,
-    /// … and its key.
+    /// The client certificate's private key.
     pub key: Option<PathBuf>,
 }
 
-/// Where a secret is: never in an argument.
+/// Where to read a secret. Secrets are never passed as command-line arguments.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Secret {
     /// The first line of a file.
     File(PathBuf),
-    /// A variable of the environment.
+    /// An environment variable.
     Env(String),
     /// A credential that systemd gives the service (`LoadCredential=`).
     Credential(String),
@@ -201,16 +201,16 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Bytes of a secret.
+/// Size limit for a secret.
 const SECRET_BYTES_MAX: u64 = 4096;
 
 impl Secret {
-    /// What it is now.
+    /// Reads the current value on a blocking thread.
     pub(super) async fn now(self) -> Result<String, String> {
         tokio::task::spawn_blocking(move || self.read()).await.map_err(|e| e.to_string())?
     }
 
-    /// An error names the place and not the secret.
+    /// Errors include the secret's location but never its value.
     fn read(&self) -> Result<String, String> {
         let path = match self {
             Self::Env(name) => return std::env::var(name).map_err(|e| format!("{self:?}: {e}")),
@@ -230,7 +230,7 @@ impl Secret {
 }
 
 impl SourceSpec {
-    /// A source of which nothing but the kind is said.
+    /// A source with default settings.
     pub fn new(kind: Kind) -> Self {
         Self {
             kind,
@@ -255,12 +255,12 @@ impl SourceSpec {
         }
     }
 
-    /// The url, which kinds that are asked by one need.
+    /// The URL, or an error if it is missing.
     pub(super) fn url(&self) -> Result<&str, String> {
         self.url.as_deref().ok_or_else(|| format!("a {} source needs a url", self.kind))
     }
 
-    /// The password that stands elsewhere than in the url, as it is now: it may change.
+    /// Reads the `password` setting. It is not cached, because the password may be rotated.
     pub(super) async fn password(&self) -> Result<Option<String>, String> {
         match self.password.clone() {
             Some(secret) => secret.now().await.map(Some),
@@ -268,7 +268,7 @@ impl SourceSpec {
         }
     }
 
-    /// Where it is, in words that have no secret.
+    /// The source's address for display, without credentials.
     pub fn address(&self) -> String {
         let plain = |url: &String| match url::Url::parse(url) {
             Ok(url) => {
@@ -281,16 +281,16 @@ impl SourceSpec {
         self.url.as_ref().map(plain).or(path).unwrap_or_default()
     }
 
-    /// Whether it answers on this host, as far as its address says so. No name is looked up: that may take for ever.
+    /// Whether the address refers to this host. Does not resolve names, because that can block.
     pub fn is_local(&self) -> bool {
         let Some(url) = self.url.as_deref().and_then(|url| url::Url::parse(url).ok()) else { return true };
-        // PostgreSQL's may have it behind the question mark.
+        // A PostgreSQL URL may give the host as a query parameter.
         let apart = || url.query_pairs().find(|(key, _)| matches!(&**key, "host" | "hostaddr"));
         let host = url.host_str().filter(|host| !host.is_empty()).map(str::to_owned);
         let Some(host) = host.or_else(|| apart().map(|(_, host)| host.into_owned())) else { return true };
         match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
             Ok(ip) => is_own(ip),
-            // A path is a socket.
+            // A path denotes a Unix socket.
             Err(_) => {
                 host.eq_ignore_ascii_case("localhost")
                     || host.starts_with(['/', '%'])
@@ -320,13 +320,13 @@ fn rows_max() -> usize {
     1_000
 }
 
-/// Nothing is done more often.
+/// The shortest accepted interval or timeout.
 const DURATION_MIN: Duration = Duration::from_millis(100);
 
-/// A time as people write it, `5s`; for a field of a file.
+/// Deserializes a duration such as `5s`.
 ///
 /// # Errors
-/// If it is none, or shorter than 100 ms.
+/// Fails if the duration is invalid or shorter than 100 ms.
 pub fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     let text = String::deserialize(deserializer)?;
     let duration = humantime::parse_duration(&text).map_err(|e| serde::de::Error::custom(format!("{text:?}: {e}")))?;

@@ -17,7 +17,7 @@ use super::rows::{Rows, of_json};
 use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 
-/// Metrics that are taken if none is named: how much it does, how long that takes, and what it needs for it.
+/// The default metric allowlist: throughput, latency and resource usage.
 const USUAL: &[&str] = &[
     "process_*",
     "go_goroutines",
@@ -31,7 +31,7 @@ const USUAL: &[&str] = &[
     "tidb_server_plan_cache_total",
 ];
 
-/// A TiDB, and which of its metrics are taken.
+/// A source that reads TiDB's status port.
 #[derive(Debug)]
 pub(super) struct Tidb {
     http: Http,
@@ -66,7 +66,7 @@ impl Source for Tidb {
         let status: Status = self.http.get("/status").await?.json()?;
         let version = status.version.rsplit("-TiDB-").next().map(str::to_owned);
         let mut reading = Reading { version, ..Reading::default() };
-        // It says when it started where its metrics are not to be had.
+        // `/info` provides the start time even when metrics are unavailable.
         let info = self.http.get("/info").await.and_then(|answer| answer.json::<Json>());
         let started_at_s = info.as_ref().ok().and_then(|info| info["start_timestamp"].as_i64());
         let started_at_us = started_at_s.map(|seconds| seconds.saturating_mul(1_000_000));

@@ -13,7 +13,7 @@ use super::metrics::{Filter, Page};
 use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 
-/// Metrics that are taken if none is named. All of them are tens of thousands.
+/// The default metric allowlist. The full set has tens of thousands of samples.
 const USUAL: &[&str] = &[
     "process_*",
     "tikv_store_size_bytes",
@@ -26,7 +26,7 @@ const USUAL: &[&str] = &[
     "tikv_server_info",
 ];
 
-/// A TiKV, and which of its metrics are taken.
+/// A source that reads TiKV's status port.
 #[derive(Debug)]
 pub(super) struct Tikv {
     http: Http,
@@ -91,7 +91,7 @@ impl Source for Tikv {
 }
 
 impl Tikv {
-    /// Its own word counts.
+    /// Verifies a change by reading the setting back.
     async fn has(&self, key: &str, value: &str) -> ConfigOutcome {
         match self.config().await {
             Ok(settings) => config::outcome(&config::flattened(&settings), key, value),
@@ -100,7 +100,7 @@ impl Tikv {
     }
 }
 
-/// What TiKV says of a change, by its words: every refusal has the same status.
+/// Classifies the response to a change by its text, because TiKV uses one status for different failures.
 fn outcome(answer: &Answer) -> Settled {
     let why = answer.told();
     if answer.ok().is_ok() {

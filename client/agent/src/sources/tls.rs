@@ -54,7 +54,7 @@ pub(super) fn client_config(tls: &Tls, verify: Verify) -> Result<ClientConfig, S
     }
 }
 
-/// The files that it names, for libraries that read them themselves.
+/// The CA path and the client certificate and key paths, for drivers that load the files themselves.
 pub(super) fn files(tls: &Tls) -> (Option<PathBuf>, Option<(PathBuf, PathBuf)>) {
     (tls.ca.clone(), tls.cert.clone().zip(tls.key.clone()))
 }

@@ -31,10 +31,10 @@ use self::directives::Kind;
 use self::encoding::Encoded;
 use self::scalar::{Scalar, Scalars};
 
-/// Bytes of a file that is taken.
+/// Size limit for a configuration file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// How a file is written.
+/// The syntax of a configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// `[section]`, `key = "text"`.
@@ -57,7 +57,7 @@ pub enum Format {
     Nginx,
 }
 
-/// The formats by name, and by how the names of their files end.
+/// Each format with its name and file name suffixes.
 const FORMATS: [(Format, &str, &[&str]); 9] = [
     (Format::Toml, "toml", &[".toml"]),
     (Format::Yaml, "yaml", &[".yaml", ".yml"]),
@@ -109,7 +109,7 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
-    /// The format that a file's name says.
+    /// Infers the format from the file name.
     fn of_file(path: &Path) -> Result<Self, String> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let found = FORMATS.iter().find(|(.., ends)| ends.iter().any(|end| name.ends_with(end)));
@@ -137,7 +137,7 @@ impl Format {
         }
     }
 
-    /// A value in the place of `raw`.
+    /// Formats `value` as a replacement for the source text `raw`.
     fn write(self, value: &str, scalar: &Scalar, raw: &str) -> Result<String, String> {
         match self {
             Self::Toml => toml::write(value, &scalar.data_type, scalar.style),
@@ -152,7 +152,7 @@ impl Format {
         }
     }
 
-    /// The keys of a file.
+    /// Parses a file into configuration entries.
     fn entries(self, bytes: &[u8]) -> Result<Vec<ConfigEntry>, String> {
         let scalars = self.parse(&Encoded::of(bytes, self)?.text)?;
         let entry = |(key, scalar): (String, Scalar)| ConfigEntry {
@@ -163,7 +163,7 @@ impl Format {
         Ok(scalars.into_iter().map(entry).collect())
     }
 
-    /// The key as the file writes it: to MySQL's a hyphen is as good as an underscore.
+    /// The file's spelling of `key`. MySQL option files treat hyphens and underscores alike.
     fn spelled(self, bytes: &[u8], key: &str) -> Option<String> {
         let plain = |key: &str| key.replace('-', "_");
         let keys = self.parse(&Encoded::of(bytes, self).ok()?.text).ok()?;
@@ -216,7 +216,7 @@ impl Format {
         encoded.bytes_of(&after)
     }
 
-    /// The file with another value of one key: the new text is read again, and nothing else in it may differ.
+    /// Returns the contents with one value replaced. Reparses the result to verify that nothing else changed.
     fn replaced(self, bytes: &[u8], key: &str, value: &str) -> Result<Vec<u8>, ConfigOutcome> {
         let encoded = Encoded::of(bytes, self).map_err(ConfigOutcome::Failed)?;
         let before = &encoded.text;
@@ -231,7 +231,7 @@ impl Format {
         let written = written.map_err(|why| ConfigOutcome::Rejected(format!("{key}: {why}")))?;
         let (ahead, behind) = &scalar.around;
         let after = format!("{}{ahead}{written}{behind}{}", &before[..scalar.at.start], &before[scalar.at.end..]);
-        // Set, it is no comment any more, and may be of a list.
+        // Exclude the key itself: once set, it is no longer commented out and may be part of a list.
         let others = |scalars: &Scalars| -> BTreeMap<String, (Option<String>, Option<String>)> {
             let others = scalars.iter().filter(|(other, _)| *other != key);
             others.map(|(key, scalar)| (key.clone(), (scalar.value.clone(), scalar.default.clone()))).collect()
@@ -250,18 +250,18 @@ impl Format {
     }
 }
 
-/// A file that is a node's configuration.
+/// A node's configuration file.
 #[derive(Debug)]
 pub struct ConfigFile {
     file: SharedFile,
     format: Format,
-    /// What it had when it was last read.
+    /// The contents at the last read.
     known: Option<Contents>,
-    /// Whether a key that it lacks is written, too.
+    /// Whether setting a missing key adds it.
     adds: bool,
 }
 
-/// A change of a file, of which single keys can be taken back.
+/// A completed edit whose keys can be reverted individually.
 #[derive(Debug)]
 pub struct Changed {
     before: Vec<u8>,
@@ -270,25 +270,25 @@ pub struct Changed {
 }
 
 impl ConfigFile {
-    /// A file, in the format that its name says if none is given.
+    /// Creates a handle. Without `format`, infers it from the file name.
     ///
     /// # Errors
-    /// When neither says how it is written.
+    /// Fails if the format cannot be inferred.
     pub fn new(program: &Program, path: PathBuf, format: Option<Format>) -> Result<Self, String> {
         let format = format.map_or_else(|| Format::of_file(&path), Ok)?;
         Ok(Self { file: SharedFile::new(program, path, FILE_BYTES_MAX), format, known: None, adds: false })
     }
 
-    /// The same, where a key that it lacks is written, too: whoever sets it knows that there is such a key.
+    /// Allows adding keys that the file lacks. The caller must know that they are valid.
     #[must_use]
     pub fn adding(self) -> Self {
         Self { adds: true, ..self }
     }
 
-    /// Its keys.
+    /// Reads all entries.
     ///
     /// # Errors
-    /// Why it cannot be read, or what is wrong in it.
+    /// Fails if the file cannot be read or parsed.
     pub async fn read(&mut self) -> Result<Vec<ConfigEntry>, String> {
         let contents = self.contents().await?;
         self.format.entries(&contents.bytes).map_err(|e| self.told(e))
@@ -297,7 +297,7 @@ impl ConfigFile {
     /// Sets one key.
     ///
     /// # Errors
-    /// What came of it instead; the file is as it was, unless it did not answer.
+    /// Returns the rejection or failure. The file is unchanged, unless the write timed out.
     pub async fn set(&mut self, key: &str, value: &str) -> Result<Changed, ConfigOutcome> {
         let (changed, mut refused) = self.set_all(&[(key.to_owned(), value.to_owned())]).await?;
         match refused.remove(key) {
@@ -306,10 +306,10 @@ impl ConfigFile {
         }
     }
 
-    /// Sets several keys in one step; gives back what came of those that were not set.
+    /// Sets several keys in one write. Also returns the outcomes of the keys that were not set.
     ///
     /// # Errors
-    /// What came of all of them: the file is as it was, unless it did not answer.
+    /// Returns a failure that applies to all keys. The file is unchanged, unless the write timed out.
     pub async fn set_all(
         &mut self,
         values: &[(String, String)],
@@ -353,10 +353,10 @@ impl ConfigFile {
         Ok(())
     }
 
-    /// Takes these keys of a change back, if nobody has changed the file since.
+    /// Reverts `keys` and keeps the rest of the edit.
     ///
     /// # Errors
-    /// Why the file stays as it is.
+    /// Fails if the file was modified since the edit or cannot be rewritten.
     pub async fn take_back(&mut self, changed: Changed, keys: &[&str]) -> Result<(), String> {
         let mut bytes = changed.before;
         for (key, value) in changed.set.iter().filter(|(key, _)| !keys.contains(&key.as_str())) {

@@ -9,10 +9,10 @@ use unum_proto::model::ConfigType;
 
 use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_number, lines};
 
-/// Bytes of a line that is read in one piece.
+/// The longest line that MySQL reads without splitting it.
 const LINE_BYTES_MAX: usize = 4094;
 
-/// What may take the place of a number: another one, with a unit, or a truth.
+/// Whether `value` may replace a number: a number with an optional size suffix, or a boolean.
 fn is_number_or_truth(value: &str) -> bool {
     const TRUTHS: [&str; 4] = ["on", "off", "true", "false"];
     let digits = value.trim_end_matches(|c: char| "kmgtpeKMGTPE".contains(c));
@@ -73,14 +73,14 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         };
         let name = shown.split('=').next().unwrap_or_default().trim();
         let key = joined(group, name);
-        // A hyphen is as good as an underscore.
+        // Hyphens and underscores are interchangeable in option names.
         let key = names.entry(key.replace('-', "_")).or_insert(key).clone();
         found.add(key, scalar);
     }
     Ok(found.last())
 }
 
-/// Where the value's line ends, and a comment begins: quotes are seen from the start of the line.
+/// The offset of the trailing comment or the line's end. Quotes are tracked from the start of the line.
 fn end_of_value(line: &str) -> usize {
     let (mut quote, mut escaped) = (None, false);
     for (at, c) in line.char_indices() {
@@ -104,7 +104,7 @@ fn value_of(line: &str, range: std::ops::Range<usize>) -> &str {
     line[range].trim()
 }
 
-/// A line behind its `#` that is an option: the name right behind it, and where its value is.
+/// Parses a commented-out option, whose name must directly follow the `#`. Returns the name and the value's range.
 fn option(comment: &str) -> Option<(&str, std::ops::Range<usize>)> {
     let shown = &comment[..end_of_value(comment)];
     let (name, _) = shown.split_once('=')?;
@@ -145,7 +145,7 @@ pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, S
     if style == Style::Plain && before.parse::<f64>().is_ok() && !is_number_or_truth(value) {
         return Err(format!("the current value is numeric but {value:?} is not; use a value such as 100, 16M or ON"));
     }
-    // Beyond ASCII a byte may be a blank to the server.
+    // The server may treat a non-ASCII byte as whitespace.
     let is_odd = |c: char| matches!(c, '#' | '\'' | '"' | '\\') || c.is_control() || !c.is_ascii();
     let is_plain = !value.is_empty() && value.trim() == value && !value.contains(is_odd);
     let quote = match style {

@@ -7,7 +7,6 @@ use unum_proto::model::ConfigType;
 
 use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_number};
 
-/// A piece of the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Token {
     Word { at: std::ops::Range<usize>, text: String, is_quoted: bool },
@@ -19,7 +18,7 @@ enum Token {
 pub(super) fn parse(text: &str) -> Result<Scalars, String> {
     let tokens = tokens(text)?;
     let mut found = Repeated::default();
-    // How many blocks of each name there are in each block, counted before they are named.
+    // Count the blocks first, because only repeated block names get an index.
     let counts = counts(&tokens);
     let mut open: Vec<String> = Vec::new();
     let mut taken = std::collections::HashMap::<String, usize>::new();
@@ -71,7 +70,7 @@ fn directive(text: &str, values: &[&Token], end: usize) -> Scalar {
     match values {
         [Token::Word { at, text, is_quoted }] => {
             let style = if *is_quoted { Style::Quoted('"') } else { Style::Plain };
-            // What a number may be instead, nginx knows: an address and a port, auto.
+            // Treat numbers as text, because nginx may also accept `address:port` or `auto` in their place.
             Scalar::new(text.clone(), ConfigType::Text, at.clone(), style)
         }
         [Token::Word { at: first, .. }, .., Token::Word { at: last, .. }] => {
@@ -82,13 +81,13 @@ fn directive(text: &str, values: &[&Token], end: usize) -> Scalar {
     }
 }
 
-/// How many blocks there are under each path, where those above are not numbered: what is alike there is alike here.
+/// Counts the blocks at each path, to determine which need an index.
 fn counts(tokens: &[Token]) -> std::collections::HashMap<String, usize> {
     let mut counts = std::collections::HashMap::new();
     let mut open: Vec<String> = Vec::new();
     let mut name: Option<&str> = None;
     let mut numbers = std::collections::HashMap::<String, usize>::new();
-    // Twice: the numbers of the blocks above are part of the paths below.
+    // Two passes, because a nested block's path includes its parents' indexes.
     for _ in 0..2 {
         let before = std::mem::take(&mut counts);
         numbers.clear();
@@ -141,7 +140,7 @@ fn word(text: &str, start: usize, rest: &mut std::iter::Peekable<std::str::CharI
         rest.next();
         match c {
             '\\' => match rest.next() {
-                // A backslash before anything else stays: regular expressions have many.
+                // Other backslashes are kept, as regular expressions need them.
                 Some((_, next @ ('"' | '\'' | '\\'))) => found.push(next),
                 Some((_, 'n')) => found.push('\n'),
                 Some((_, 'r')) => found.push('\r'),
@@ -174,7 +173,7 @@ pub(super) fn write(value: &str, style: Style) -> Result<String, String> {
         Style::ReadOnly => Err("this directive does not accept a value".into()),
         Style::Words => {
             let tokens = tokens(value)?;
-            // A brace in a word is one to nginx, and the end of a block to others.
+            // nginx allows `}` within a word, but other parsers treat it as the end of a block.
             let is_word = |token: &Token| match token {
                 Token::Word { text, is_quoted, .. } => *is_quoted || !text.contains('}') || text.contains("${"),
                 _ => false,
@@ -191,7 +190,7 @@ pub(super) fn write(value: &str, style: Style) -> Result<String, String> {
         {
             Ok(value.to_owned())
         }
-        // Several words are several values, and none in quotes.
+        // Write several words as separate arguments, not as one quoted string.
         Style::Plain if value.contains(char::is_whitespace) => write(value, Style::Words),
         Style::Plain | Style::Quoted(_) => {
             let escaped: String = value.chars().flat_map(|c| escape(c).into_iter().flatten()).collect();

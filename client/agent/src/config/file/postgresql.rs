@@ -7,7 +7,7 @@ use unum_proto::model::ConfigType;
 
 use super::scalar::{Repeated, Scalar, Scalars, Style, line_end, line_number, lines};
 
-/// What is no setting and begins as one does.
+/// Directives that look like settings.
 const INCLUDES: [&str; 3] = ["include", "include_dir", "include_if_exists"];
 
 /// A setting in a line.
@@ -45,7 +45,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         let begin = at + indent + setting.at;
         let style = if setting.raw.starts_with('\'') { Style::Quoted('\'') } else { Style::Plain };
         let value = decoded(setting.raw);
-        // What a number may be instead, the server knows: 64MB, on.
+        // Treat numbers as text, because the server may also accept `64MB` or `on` in their place.
         found.add(key, Scalar::new(value, ConfigType::Text, begin..begin + setting.raw.len(), style));
     }
     Ok(found.last())
@@ -70,7 +70,7 @@ fn setting(line: &str) -> Option<Setting<'_>> {
     (behind.is_empty() || behind.starts_with('#')).then(|| Setting { name, at: line.len() - rest.len(), raw })
 }
 
-/// Where the value ends that the text begins with.
+/// The length of the value at the start of `text`.
 fn value_end(text: &str) -> Option<usize> {
     let Some(quoted) = text.strip_prefix('\'') else {
         let end = text.find(|c: char| is_blank(c) || c == '#').unwrap_or(text.len());
@@ -88,12 +88,12 @@ fn value_end(text: &str) -> Option<usize> {
     None
 }
 
-/// What stands without quotes, as `guc-file.l` has it: a word, a whole number with a unit, or a number with a point.
+/// Whether `guc-file.l` accepts `text` unquoted: a word, an integer with an optional unit, or a decimal.
 fn is_word(text: &str) -> bool {
     let is_letter = |c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii();
     let is_text = text.starts_with(is_letter)
         && text.chars().all(|c| is_letter(c) || c.is_ascii_digit() || matches!(c, '-' | '.' | ':' | '/'));
-    // Two names and a point are a name, and no value.
+    // `a.b` lexes as a qualified name, which is not a valid value.
     let is_name = |part: &str| part.starts_with(is_letter) && part.chars().all(|c| is_letter(c) || c.is_ascii_digit());
     let is_qualified = text.split_once('.').is_some_and(|(schema, name)| is_name(schema) && is_name(name));
     (is_text && !is_qualified) || is_number(text)

@@ -5,52 +5,52 @@ use std::ops::Range;
 
 use unum_proto::model::ConfigType;
 
-/// A setting of a file.
+/// A setting's value and its location in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Scalar {
-    /// None of one that is not set: a line that is commented out, a null.
+    /// `None` if the setting is commented out or null.
     pub(super) value: Option<String>,
-    /// What a line that is commented out says.
+    /// The value in a commented-out line.
     pub(super) default: Option<String>,
     pub(super) data_type: ConfigType,
-    /// The bytes in the text that another value takes the place of, quotes included.
+    /// The byte range to replace, including quotes.
     pub(super) at: Range<usize>,
-    /// What has to stand before another value, and behind it.
+    /// Text to insert before and after a new value.
     pub(super) around: (String, String),
     pub(super) style: Style,
 }
 
-/// How a value stands in the text.
+/// How a value is quoted in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
-    /// As it is.
+    /// Unquoted.
     Plain,
     /// In quotes of this kind.
     Quoted(char),
-    /// Several words, as they are.
+    /// Several words, written verbatim.
     Words,
-    /// In a way that can be read, and not be written.
+    /// A form that can be parsed but not safely rewritten.
     ReadOnly,
 }
 
 impl Scalar {
-    /// One that stands there.
+    /// A setting that has a value in the file.
     pub(super) fn new(value: impl Into<String>, data_type: ConfigType, at: Range<usize>, style: Style) -> Self {
         let around = Default::default();
         Self { value: Some(value.into()), default: None, data_type, at, around, style }
     }
 
-    /// One that is commented out: a line of its own comes behind the comment.
+    /// A commented-out setting. Setting it inserts a new line after the comment.
     pub(super) fn template(default: impl Into<String>, behind: usize, line: (String, String)) -> Self {
         let (data_type, style) = (ConfigType::Text, Style::Plain);
         Self { value: None, default: Some(default.into()), data_type, at: behind..behind, around: line, style }
     }
 }
 
-/// By key.
+/// Settings by key.
 pub(super) type Scalars = BTreeMap<String, Scalar>;
 
-/// A type for a text that is not quoted.
+/// Infers the type of an unquoted value.
 pub(super) fn type_of(text: &str) -> ConfigType {
     match text {
         "true" | "false" => ConfigType::Boolean,
@@ -60,12 +60,12 @@ pub(super) fn type_of(text: &str) -> ConfigType {
     }
 }
 
-/// A type for a text: a time or a size, where it can be nothing else.
+/// Infers a duration or size type for a string, if that is unambiguous.
 pub(super) fn type_of_text(text: &str) -> ConfigType {
     let begins = text.starts_with(|c: char| c.is_ascii_digit());
     let has_unit = text.len() > 1 && text.ends_with(|c: char| c.is_ascii_alphabetic());
     let is = |data_type: &ConfigType| begins && has_unit && data_type.check(text).is_ok();
-    // A size of one letter may be anything: 5m is a time.
+    // A one-letter suffix is ambiguous: `5m` is a duration.
     let is_size = || text.ends_with(['B', 'b']) && text.len() > 2;
     match () {
         () if is(&ConfigType::Duration) => ConfigType::Duration,
@@ -74,17 +74,17 @@ pub(super) fn type_of_text(text: &str) -> ConfigType {
     }
 }
 
-/// A name as a part of a key, which has no blanks in it.
+/// Converts a name to a key segment by replacing whitespace and control characters with `_`.
 pub(super) fn part(name: &str) -> String {
     name.trim().chars().map(|c| if c.is_whitespace() || c.is_control() { '_' } else { c }).collect()
 }
 
-/// A key in a section.
+/// Returns `section.key`, or just the key at the top level.
 pub(super) fn joined(section: &str, key: &str) -> String {
     if section.is_empty() { part(key) } else { format!("{section}.{}", part(key)) }
 }
 
-/// Settings in the order of the text. Of a format in which a name may come several times, and each counts.
+/// Collects settings in file order, for formats in which a name may repeat.
 #[derive(Debug, Default)]
 pub(super) struct Repeated {
     found: Vec<(String, Scalar)>,
@@ -99,7 +99,7 @@ impl Repeated {
         }
     }
 
-    /// The last setting of that name goes on: it is all of it, and cannot be set.
+    /// Appends a continuation line to the last setting named `key`, and makes it read-only.
     pub(super) fn read_only(&mut self, key: &str, more: &str) {
         if let Some((_, scalar)) = self.found.iter_mut().rev().find(|(found, _)| found == key) {
             scalar.style = Style::ReadOnly;
@@ -110,7 +110,7 @@ impl Repeated {
         }
     }
 
-    /// Each under its name; those that share one under `name[0]`, `name[1]` …
+    /// Builds the map, indexing repeated names as `name[0]`, `name[1]` and so on.
     pub(super) fn numbered(self) -> Scalars {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for (key, _) in &self.found {
@@ -132,7 +132,7 @@ impl Repeated {
         scalars
     }
 
-    /// Each under its name; of those that share one the last.
+    /// Builds the map. For a repeated name, the last value wins.
     pub(super) fn last(self) -> Scalars {
         let mut scalars: Scalars = self.found.into_iter().collect();
         for (key, template) in self.templates {
@@ -142,7 +142,7 @@ impl Repeated {
     }
 }
 
-/// The lines of a text, each with where it begins, without its end.
+/// Yields each line's byte offset and its text without the line ending.
 pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.split_inclusive('\n').scan(0, |next, line| {
         let at = *next;
@@ -151,12 +151,12 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// How the lines of a text end.
+/// The line ending that `text` uses.
 pub(super) fn line_end(text: &str) -> &'static str {
     if text.contains("\r\n") { "\r\n" } else { "\n" }
 }
 
-/// A place in a text, for people.
+/// The 1-based line number of a byte offset.
 pub(super) fn line_number(text: &str, at: usize) -> usize {
     text[..at.min(text.len())].matches('\n').count() + 1
 }

@@ -40,7 +40,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         while goes_on(&value) {
             value.pop();
             let Some((next_at, next)) = lines.next() else { break };
-            // A comment between such lines is none of them.
+            // Skip comments between continuation lines.
             if next.trim_start().starts_with(['#', ';']) {
                 value.push('\\');
                 continue;
@@ -50,14 +50,14 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
             finish = next_at + next.trim_end().len();
         }
         let value = value.trim_end().to_owned();
-        // A time may be infinity, and a number a percent.
+        // Treat values as text, because a duration may become `infinity` and a number a percentage.
         let scalar = Scalar::new(value, ConfigType::Text, begin..finish, Style::Plain);
         found.add(joined(section, line[..equals].trim()), scalar);
     }
     Ok(found.numbered())
 }
 
-/// Whether the next line belongs to this one: two backslashes at its end are one that is meant.
+/// Whether the line ends with an unescaped backslash, which continues it.
 fn goes_on(value: &str) -> bool {
     value.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }

@@ -10,7 +10,7 @@ fn set(format: Format, text: &str, key: &str, value: &str) -> Result<String, Con
     format.replaced(text.as_bytes(), key, value).map(|bytes| String::from_utf8(bytes).unwrap())
 }
 
-/// The text with the new value, which has this part.
+/// Sets `key`, asserts that the result contains `expected`, and returns the result.
 fn written(format: Format, text: &str, key: &str, new: &str, expected: &str) -> String {
     let after = set(format, text, key, new).unwrap_or_else(|e| panic!("{text:?}: {e:?}"));
     assert!(after.contains(expected), "{after:?} and not {expected:?}");
@@ -44,7 +44,7 @@ fn a_value_is_replaced_where_it_stands_and_all_else_stays() {
     }
 }
 
-/// What a key is in a text, and what it is when nobody sets it.
+/// The value and default of `key` in `text`.
 fn value(format: Format, text: &str, key: &str) -> (Option<String>, Option<String>) {
     let entries = format.entries(text.as_bytes()).unwrap_or_else(|e| panic!("{text:?}: {e}"));
     let entry = entries.into_iter().find(|entry| entry.key == key).unwrap_or_else(|| panic!("no {key} in {text:?}"));
@@ -159,7 +159,7 @@ fn programs_read_what_is_written() {
     }
 }
 
-/// Found by somebody who knew these programs better than whoever wrote this.
+/// Regression cases for the parsing quirks of each program.
 #[test]
 fn what_a_program_reads_otherwise_is_written_otherwise() {
     for (format, text, key, new, expected) in [

@@ -20,9 +20,9 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
     Ok(scalars)
 }
 
-/// The settings that are commented out, each in the section that its line is in.
+/// Adds the commented-out settings, each under its enclosing section.
 fn templates(text: &str, scalars: &mut Scalars) {
-    // A line in a text of several is no comment, and no section.
+    // Lines inside multi-line strings are neither comments nor section headers.
     let long: Vec<std::ops::Range<usize>> =
         scalars.values().map(|scalar| scalar.at.clone()).filter(|at| text[at.clone()].contains('\n')).collect();
     let end = line_end(text);
@@ -38,7 +38,7 @@ fn templates(text: &str, scalars: &mut Scalars) {
             section = format!("{}[{number}]", name.trim());
         } else if let Some(name) = content.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
             let name = name.trim();
-            // A table in a list is in its last one.
+            // A subtable of an array of tables belongs to the array's last element.
             let list = lists
                 .iter()
                 .find(|(list, _)| name.strip_prefix(list.as_str()).is_some_and(|rest| rest.starts_with('.')));
@@ -58,7 +58,7 @@ fn templates(text: &str, scalars: &mut Scalars) {
     }
 }
 
-/// A comment that is one setting: its name, as it is written and as a key, and its value.
+/// Parses a commented-out setting into its name as written, its key and its value.
 fn setting(comment: &str) -> Option<(String, String, Scalar)> {
     let (written, _) = comment.split_once('=')?;
     let written = written.trim();
@@ -106,7 +106,7 @@ fn add(name: String, value: &Value, scalars: &mut Scalars) {
     }
 }
 
-/// The name of a key in a table. Dots in it are dots, as long as that names nothing else.
+/// The full name of `key` under `prefix`. Dots in `key` stay as they are unless that collides with another key.
 fn named(prefix: &str, key: &str, scalars: &Scalars) -> String {
     let name = joined(prefix, key);
     let is_taken = key.contains('.')
@@ -120,7 +120,7 @@ fn named(prefix: &str, key: &str, scalars: &Scalars) -> String {
 
 pub(super) fn write(value: &str, data_type: &ConfigType, style: Style) -> Result<String, String> {
     if style == Style::Words {
-        // With seconds, as older readers want them.
+        // Include the seconds, which older parsers require.
         let time = value.parse::<Datetime>().map_err(|_| format!("{value:?} is not a valid TOML date or time"))?;
         return Ok(time.to_string());
     }
@@ -128,7 +128,7 @@ pub(super) fn write(value: &str, data_type: &ConfigType, style: Style) -> Result
         ConfigType::Integer => {
             value.parse::<i64>().map_err(|_| format!("{value} is out of range for a TOML integer"))?.to_string()
         }
-        // 1 would be an integer.
+        // Add `.0` so that the value stays a float.
         ConfigType::Number if value.parse::<i64>().is_ok() => format!("{value}.0"),
         ConfigType::Number => {
             let number: f64 = value.parse().map_err(|_| format!("{value} is not a number"))?;

@@ -16,7 +16,7 @@ use yaml_edit::{Mapping, YamlFile, YamlNode};
 
 use super::scalar::{Scalar, Scalars, Style, joined, type_of_text};
 
-/// What a plain scalar is to a reader of YAML 1.1, which knows more types than one of 1.2.
+/// The type of a plain scalar in YAML 1.1, which has more implicit types than 1.2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Tag {
     Text,
@@ -30,10 +30,10 @@ enum Tag {
     Hexadecimal,
     Binary,
     Base60,
-    /// With underscores.
+    /// A number with underscore separators.
     Long,
     Special,
-    /// A number to one reader and a text to another.
+    /// Parsers disagree on whether this is a number or a string.
     Unclear,
 }
 
@@ -65,7 +65,7 @@ fn tag(plain: &str) -> Tag {
     TAGS.iter().find(|(_, of)| of.is_match(plain)).map_or(Tag::Text, |(tag, _)| *tag)
 }
 
-/// Whether the node that begins there has an anchor or a tag before it.
+/// Whether an anchor or a tag precedes the node at offset `at`.
 fn is_marked(text: &str, at: usize) -> bool {
     let mut before = text.get(..at).unwrap_or_default().trim_end();
     loop {
@@ -104,7 +104,7 @@ fn collect(prefix: &str, mapping: &Mapping, text: &str, is_shared: bool, scalars
     }
 }
 
-/// What is behind an anchor is in other places, too.
+/// Adds a node's scalars. `is_shared` marks values under an anchor, which aliases may reuse elsewhere.
 fn add(name: String, value: &YamlNode, text: &str, is_shared: bool, scalars: &mut Scalars) {
     let range = value.byte_range();
     let at = range.start as usize..range.end as usize;
@@ -133,7 +133,7 @@ fn of_scalar(value: String, raw: &str, at: std::ops::Range<usize>) -> Scalar {
             let data_type = type_of_text(&value);
             Scalar::new(value, data_type, at, Style::Quoted(quote))
         }
-        // Blocks of lines, anchors, tags.
+        // Block scalars, anchors, tags and aliases.
         Some('|' | '>' | '&' | '!' | '*') => Scalar::new(value, ConfigType::Text, at, Style::ReadOnly),
         _ => {
             let (data_type, style) = match tag(raw) {
@@ -145,7 +145,7 @@ fn of_scalar(value: String, raw: &str, at: std::ops::Range<usize>) -> Scalar {
                 Tag::Null => {
                     let mut null = Scalar::new("", ConfigType::Text, at, Style::Plain);
                     null.value = None;
-                    // Behind a colon that nothing follows.
+                    // A new value needs a space after the bare colon.
                     if raw.is_empty() {
                         " ".clone_into(&mut null.around.0);
                     }
@@ -158,7 +158,7 @@ fn of_scalar(value: String, raw: &str, at: std::ops::Range<usize>) -> Scalar {
     }
 }
 
-/// The value in the place of `raw`.
+/// Formats `value` as a replacement for the source text `raw`.
 pub(super) fn write(value: &str, scalar: &Scalar, raw: &str) -> Result<String, String> {
     let same_type = || tag(value) == tag(raw);
     match (scalar.style, &scalar.data_type) {
@@ -177,7 +177,7 @@ pub(super) fn write(value: &str, scalar: &Scalar, raw: &str) -> Result<String, S
             Ok(number.to_string())
         }
         (Style::Plain, ConfigType::Number) => number(value),
-        // Nothing says what a null would be: what looks like something is that.
+        // A null has no type to preserve, so leave booleans and numbers unquoted.
         (Style::Plain, _)
             if scalar.value.is_none() && matches!(tag(value), Tag::Boolean | Tag::Integer | Tag::Number) =>
         {
@@ -190,13 +190,13 @@ pub(super) fn write(value: &str, scalar: &Scalar, raw: &str) -> Result<String, S
     }
 }
 
-/// Whether a date is one that there is; anything else is.
+/// Returns `false` only for a value that looks like a date but is not a valid one.
 fn is_date(value: &str) -> bool {
     !matches!(tag(value), Tag::Date | Tag::Time)
         || value.get(..10).is_some_and(|day| day.parse::<chrono::NaiveDate>().is_ok())
 }
 
-/// What a reader may not take as it is, or take for the end of a line.
+/// Characters that a parser may reject or treat as a line break.
 fn is_unprintable(c: char) -> bool {
     c.is_control() || matches!(c, '\u{a0}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
@@ -213,7 +213,7 @@ fn quoted(value: &str) -> Result<String, String> {
     Ok(escaped)
 }
 
-/// In the words of the value before: on and off, Yes and No.
+/// Formats a boolean in the vocabulary and case of the old value, such as `on`/`off` or `Yes`/`No`.
 fn boolean(value: &str, raw: &str) -> Result<String, String> {
     const WORDS: [[&str; 2]; 3] = [["true", "false"], ["yes", "no"], ["on", "off"]];
     let truth = parse_boolean(value).ok_or_else(|| format!("{value:?} is neither true nor false"))?;
@@ -227,7 +227,7 @@ fn boolean(value: &str, raw: &str) -> Result<String, String> {
     })
 }
 
-/// With a point, and a sign in the exponent: so it is a number to all.
+/// Formats a float with a decimal point and a signed exponent, which every YAML version reads as a number.
 fn number(value: &str) -> Result<String, String> {
     let number: f64 = value.parse().map_err(|_| format!("{value:?} is not a number"))?;
     if tag(value) == Tag::Number {
@@ -244,7 +244,7 @@ fn number(value: &str) -> Result<String, String> {
     }
 }
 
-/// Whether a text is itself without quotes, wherever it stands and whoever reads it.
+/// Whether every parser reads `value` unquoted as the same string in any context.
 fn is_plain(value: &str) -> bool {
     value.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/')
         && value.chars().all(|c| c.is_ascii_alphanumeric() || "_./+-@%".contains(c))

@@ -24,15 +24,15 @@ use crate::sources::{Kind, Lasting, Updated, Wanted};
 const SET_LIMIT: Duration = Duration::from_secs(30);
 const SET_LIMIT_PER_4_KEYS: Duration = Duration::from_secs(1);
 
-/// Whose settings they are, and who sets them.
+/// The sources and shared state needed to change a node's settings.
 #[derive(Debug)]
 pub(super) struct Settings {
     pub sources: Vec<Numbered>,
     pub shared: Shared,
     pub feeder: Feeder,
-    /// The only ones that may be set.
+    /// The allowlist for `SET CONFIG`.
     pub keys: SettableKeys,
-    /// Whether the node is a cluster, and has what its sources say of that.
+    /// Whether the node represents a cluster, and so uses its sources' cluster-wide settings.
     pub is_cluster: bool,
 }
 
@@ -40,9 +40,9 @@ pub(super) struct Settings {
 #[derive(Debug)]
 struct Setter {
     of: Settings,
-    /// Files that keep what a source loses with a restart, by the source's number.
+    /// The files that persist settings across database restarts, by source index.
     files: BTreeMap<usize, Mutex<DatabaseFile>>,
-    /// What sources lose with a restart, by their numbers.
+    /// The keys whose new values will not survive a restart, by source index.
     lost: Mutex<BTreeMap<usize, BTreeSet<String>>>,
     /// By key, the last applied request whose value the source spells differently, and that spelling.
     respelled: Mutex<BTreeMap<String, (ConfigRequest, String)>>,
@@ -51,7 +51,7 @@ struct Setter {
 /// The node's settings by key, each with the number of its source.
 type Known = BTreeMap<String, (usize, ConfigEntry)>;
 
-/// What SQL wants of the node is set by its sources, as long as the name is this agent's.
+/// Routes the node's `SET CONFIG` requests to its sources while this agent holds the lease.
 pub(super) fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
     let file = |source: &Numbered| {
         Some(DatabaseFile::of(&source.spec, program)?.map(|file| (source.number, Mutex::new(file))))
@@ -189,7 +189,7 @@ impl Setter {
         results
     }
 
-    /// Who reads that a key is applied reads its new value, too.
+    /// Republishes the settings, so that a reader who sees "applied" also sees the new value.
     async fn publish(&self, source: &Numbered) -> Result<(), String> {
         let wanted = Wanted::of(source.spec.kind, Some(&["config".to_owned()]))?;
         let reading = read(source, &wanted).await?;

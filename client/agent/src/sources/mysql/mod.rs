@@ -45,7 +45,7 @@ use super::source::{Missing, Reading, Settled, Source, Wanted};
 use super::spec::SourceSpec;
 use super::statements::Statements;
 
-/// A server, and how it is read.
+/// A source that reads MySQL, MariaDB or TiDB over the MySQL protocol.
 #[derive(Debug)]
 pub(super) struct Mysql {
     opts: Opts,

@@ -8,7 +8,7 @@ use super::session::{Flavor, Server, one, rows};
 use crate::sources::redact::without_values;
 use crate::sources::rows::Rows;
 
-/// What `SHOW … STATUS` calls it, by version and by server, and what it is here.
+/// Maps the `SHOW … STATUS` columns of different servers and versions to our column names.
 const NAMES: [(&[&str], &str); 5] = [
     (&["connection_name", "channel_name"], "channel"),
     (&["slave_sql_running_state", "replica_sql_running_state"], "state"),
@@ -21,7 +21,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
     let mut table = Rows::of(&schemas::REPLICATION);
     let shown = match server.flavor {
         Flavor::Mariadb => "SHOW ALL SLAVES STATUS",
-        // 8.0 has the new name from its 22nd patch on, and the old one always.
+        // The new syntax needs 8.0.22, while the old one works in all of 8.0.
         _ if server.number > 800 => "SHOW REPLICA STATUS",
         _ => "SHOW SLAVE STATUS",
     };
@@ -38,7 +38,7 @@ pub(super) async fn read(conn: &mut Conn, server: &Server, redact: bool) -> Resu
         let host = text(&["master_host", "source_host"]).unwrap_or_default();
         let port = text(&["master_port", "source_port"]).unwrap_or_default();
         let cells = NAMES.iter().rev().map(|(names, own)| (*own, text(names).map_or(Value::Null, Value::Text)));
-        // Of two names for one thing the first that says something counts.
+        // Several fields can map to one column. Drop NULLs so that they do not hide a value.
         let mut cells: Vec<_> = cells.filter(|(_, value)| *value != Value::Null).collect();
         cells.extend([
             ("role", "replica".into()),

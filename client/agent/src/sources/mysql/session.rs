@@ -13,10 +13,10 @@ use super::defaults;
 use crate::sources::rows::Named;
 use crate::sources::status::started_at_us;
 
-/// Of a statement that somebody runs, so much is asked for: more than is published, so that it is seen to be cut.
+/// Characters of statement text to fetch. This exceeds the published length so that truncation is detected.
 pub(super) const TEXT_CHARS: usize = 16_384;
 
-/// What answers.
+/// The server product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flavor {
     Mysql,
@@ -24,20 +24,20 @@ pub(super) enum Flavor {
     Tidb,
 }
 
-/// An open connection, and what is known of who answers there.
+/// An open connection and the properties of its server.
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) conn: Conn,
     pub(super) server: Server,
-    /// What is selected of tables of `information_schema`, since it was asked for first.
+    /// Cached `SELECT` statements, by `information_schema` table.
     selects: BTreeMap<String, Option<String>>,
 }
 
-/// What does not change while a server runs.
+/// Server properties that are read once per connection.
 #[derive(Debug, Clone)]
 pub(super) struct Server {
     pub(super) flavor: Flavor,
-    /// As it says: `10.11.6-MariaDB`, `v8.5.6`.
+    /// The reported version, such as `10.11.6-MariaDB` or `v8.5.6`.
     pub(super) version: String,
     /// 10.11 as 1011, 8.0 as 800.
     pub(super) number: u32,
@@ -45,9 +45,9 @@ pub(super) struct Server {
     pub(super) has_performance_schema: bool,
     pub(super) started_at_us: Option<i64>,
     pub(super) pid_file: PathBuf,
-    /// As whom this is connected: ``unum`@`%` ``.
+    /// The current account as a quoted `user@host`.
     pub(super) user: String,
-    /// Whether it sees the sessions of others.
+    /// Whether the account can see other users' sessions.
     pub(super) sees_all: bool,
 }
 
@@ -106,7 +106,8 @@ impl Session {
 }
 
 impl Session {
-    /// `SELECT … FROM` those columns of a table of `information_schema` that ours has, too: versions differ. None if it has none.
+    /// Builds a `SELECT` of the columns that the `information_schema` table `of` shares with `table`, which vary by
+    /// version. Returns `None` if there are none.
     pub(super) async fn select(
         &mut self,
         of: &str,
@@ -121,7 +122,7 @@ impl Session {
         let mut picked = Vec::new();
         for row in rows(&mut self.conn, &columns).await? {
             let Some((_, Value::Text(name))) = row.into_iter().next() else { continue };
-            // MariaDB's own words for what others call otherwise.
+            // Map MariaDB's column names to ours.
             let own = match name.to_lowercase().as_str() {
                 "memory_used" => "mem".to_owned(),
                 "examined_rows" => "rows_examined".to_owned(),
@@ -134,7 +135,7 @@ impl Session {
             };
             match table.columns.iter().find(|(column, ..)| *column == own) {
                 Some((_, DataType::Timestamp, _)) => picked.push(format!("UNIX_TIMESTAMP(`{name}`) AS `{own}`")),
-                // A text of megabytes is cut here anyway.
+                // Truncate on the server, to avoid fetching megabytes that would be discarded.
                 Some(_) if own == "info" => picked.push(format!("LEFT(`{name}`, {TEXT_CHARS}) AS `{own}`")),
                 Some(_) => picked.push(format!("`{name}` AS `{own}`")),
                 None => {}
@@ -147,13 +148,13 @@ impl Session {
     }
 }
 
-/// The first value of an answer.
+/// Runs `sql` and returns the first column of the first row.
 pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, String> {
     let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|e| told(&e))?;
     Ok(row.and_then(|row| text(row.as_ref(0)?)))
 }
 
-/// Every value is a text in this protocol.
+/// Converts a value to a string. The text protocol sends all values as strings.
 pub(super) fn text(value: &mysql_async::Value) -> Option<String> {
     match value {
         mysql_async::Value::NULL => None,
@@ -162,7 +163,7 @@ pub(super) fn text(value: &mysql_async::Value) -> Option<String> {
     }
 }
 
-/// What a server or the way to it says, without the class that the library puts before it.
+/// The server or I/O error message, without the driver's prefix.
 pub(super) fn told(error: &mysql_async::Error) -> String {
     match error {
         mysql_async::Error::Server(error) => format!("{} ({})", error.message, error.code),
@@ -171,17 +172,17 @@ pub(super) fn told(error: &mysql_async::Error) -> String {
     }
 }
 
-/// Whether the server itself refused a statement, so that the connection is good for the next one.
+/// Whether the error came from the server, so that the connection is still usable.
 pub(super) fn is_refusal(error: &mysql_async::Error) -> bool {
     matches!(error, mysql_async::Error::Server(_))
 }
 
-/// Whether the user may not do it: access to a database, a table, a column, or a privilege is missing.
+/// Whether the error reports denied access or a missing privilege.
 pub(super) fn is_forbidden(error: &mysql_async::Error) -> bool {
     matches!(error, mysql_async::Error::Server(error) if matches!(error.code, 1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 8121))
 }
 
-/// The rows of an answer, each by the names of its columns.
+/// Runs `sql` and returns rows keyed by lowercase column name.
 pub(super) async fn rows(conn: &mut Conn, sql: &str) -> Result<Vec<Named>, mysql_async::Error> {
     let rows: Vec<mysql_async::Row> = conn.query(sql).await?;
     let names = rows.first().map(mysql_async::Row::columns).unwrap_or_default();

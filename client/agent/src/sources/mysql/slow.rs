@@ -31,22 +31,21 @@ pub(super) struct SlowQueries {
     /// The last `use` line of the file, which MySQL writes only when the database changes.
     database: Option<String>,
     file: Option<Followed>,
-    /// The end of the file that is no whole entry yet.
+    /// An incomplete entry at the end of the file.
     rest: Vec<u8>,
-    /// The time of the newest one that TiDB was asked for, seconds since the epoch as it wrote it.
+    /// The time of the newest entry fetched from TiDB, in epoch seconds as TiDB formatted it.
     newest: Option<String>,
-    /// Rows of `mysql.slow_log` that are read, and when it is read again: the server reads its whole file for that.
+    /// The number of `mysql.slow_log` rows already read. `next` throttles reads, because each scans the whole file.
     seen: Option<u64>,
     next: Option<Instant>,
 }
 
-/// The table that is filled.
 const SLOW_QUERY: &PublishedTable = &schemas::slow_query::TABLE;
 
-/// Bytes of an entry of the log file: one that goes on for longer is none, and is left out.
+/// Longer log entries are considered malformed and dropped.
 const ENTRY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A log that takes longer to read is read so many times its time later, and within this.
+/// After a read that takes longer than this, pause for `REST` times its duration, up to `REST_MAX`.
 const TOOK_LONG: Duration = Duration::from_millis(20);
 const REST: u32 = 100;
 const REST_MAX: Duration = Duration::from_secs(60);
@@ -139,8 +138,8 @@ impl SlowQueries {
         Ok(self.read_file(flavor).await)
     }
 
-    /// What is new in `mysql.slow_log`, by its place: a statement is written when it ends, with the time when it began, in the zone that
-    /// its session had.
+    /// Reads new rows of `mysql.slow_log` by offset. Timestamps are not ordered: a row is written when its statement
+    /// ends, but has the start time in the session's time zone.
     async fn read_log(
         &mut self,
         conn: &mut Conn,
@@ -153,7 +152,7 @@ impl SlowQueries {
         let began = Instant::now();
         let count: Option<u64> = conn.query_first("SELECT COUNT(*) FROM mysql.slow_log").await?;
         let (count, most) = (count.unwrap_or(0), spec.rows_max as u64);
-        // Fewer than before: it was emptied.
+        // A lower count means that the table was truncated.
         let seen = self.seen.filter(|seen| *seen <= count).unwrap_or(0).max(count.saturating_sub(most));
         if seen < count {
             let found = rows(conn, &format!("{FROM_TABLE} LIMIT {seen}, {}", count - seen)).await?;
@@ -167,10 +166,10 @@ impl SlowQueries {
         Ok(Ok(()))
     }
 
-    /// What is new in TiDB's table.
+    /// Reads new rows from TiDB's slow query table.
     async fn ask(&mut self, conn: &mut Conn, sql: &str) -> Result<Found, mysql_async::Error> {
         let mut found = rows(conn, sql).await?;
-        // The newest comes first, and those of its moment come again the next time.
+        // Rows arrive newest first. Those with the newest timestamp are returned again by the next query.
         if let Some((_, Value::Text(time))) = found.first().and_then(|row| row.iter().find(|(name, _)| name == "time"))
         {
             let newest = parsed(time, unum_proto::model::DataType::Timestamp);
@@ -198,7 +197,7 @@ impl SlowQueries {
         if self.rest.len() > ENTRY_BYTES_MAX {
             self.rest.clear();
         }
-        // The first one may have begun before what was read; and a server that starts says so first.
+        // Skip a partial first entry or the server's startup banner.
         if !whole.starts_with(b"# ") {
             let begin = whole.windows(3).position(|three| three == b"\n# ").map_or(whole.len(), |at| at + 1);
             whole.drain(..begin);
@@ -206,7 +205,7 @@ impl SlowQueries {
         if !whole.is_empty() {
             let reading = Reading { format: Some(Format::SlowLog), ..Reading::default() };
             let name = file.path().display().to_string();
-            // Statements have whatever they have: one that is no UTF-8 costs no other.
+            // Decode lossily, so that invalid UTF-8 in one statement does not lose the others.
             let whole = String::from_utf8_lossy(&whole);
             let read =
                 reading.table(SLOW_QUERY.name, None, whole.as_bytes()).map_err(|e| missing(format!("{name}: {e}")))?;
@@ -248,7 +247,7 @@ fn at_end_time(mut entry: Named) -> Named {
     entry
 }
 
-/// Where the last whole entry ends: its statement does, and the next one begins, or nothing does yet.
+/// The end offset of the last complete entry: a terminated statement followed by a new entry or EOF.
 fn whole_entries(log: &[u8]) -> usize {
     let is_end = |at: &usize| {
         let begin = log[..*at].iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
@@ -258,7 +257,7 @@ fn whole_entries(log: &[u8]) -> usize {
     (0..log.len().saturating_sub(1)).rev().find(is_end).map_or(0, |at| at + 2)
 }
 
-/// Names of the log file as the tables have them.
+/// Maps a log field to our column name.
 fn own_name(name: &str) -> &str {
     match name {
         "connection_id" | "thread_id" => "conn_id",
@@ -268,7 +267,7 @@ fn own_name(name: &str) -> &str {
     }
 }
 
-/// `root[root] @ localhost [127.0.0.1]` is a user and a host.
+/// Splits `root[root] @ localhost [127.0.0.1]` into user and host columns.
 fn with_user(mut row: Named) -> Named {
     let found = row.iter().find_map(|(name, value)| match value {
         Value::Text(text) if name == "user_host" => Some(text.clone()),
@@ -284,7 +283,7 @@ fn with_user(mut row: Named) -> Named {
     row
 }
 
-/// In the order in which they were written.
+/// Returns rows in insertion order.
 const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, user_host, thread_id AS conn_id, \
     FLOOR(TIME_TO_SEC(query_time)) + MICROSECOND(query_time) / 1000000 AS query_time, \
     FLOOR(TIME_TO_SEC(lock_time)) + MICROSECOND(lock_time) / 1000000 AS lock_time, NULLIF(db, '') AS db, rows_sent AS result_rows, \

@@ -39,13 +39,13 @@ pub(super) struct Session {
     /// The time limit of each query.
     limit: Duration,
     connection: AbortOnDropHandle<()>,
-    /// `15.6`, and 150006.
+    /// For example `15.6`, for which `number` is 150006.
     pub(super) version: String,
     pub(super) number: u32,
     pub(super) pid: u32,
     pub(super) started_at_us: Option<i64>,
     pub(super) user: String,
-    /// Whether it sees what others do.
+    /// Whether the account can see other users' sessions.
     pub(super) sees_all: bool,
 }
 
@@ -81,7 +81,7 @@ impl Session {
                 .unwrap_or_default()
         };
         let number = |name: &str| text(name).parse().unwrap_or(0);
-        // Without what the distribution adds.
+        // Drop the distribution's suffix.
         let version = text("version").split_whitespace().next().unwrap_or_default().to_owned();
         let (user, sees_all) = (text("user"), text("sees_all") == "t");
         let (number, pid) = (number("number"), number("pid"));
@@ -133,7 +133,7 @@ impl Session {
     }
 }
 
-/// What a server or the way to it says.
+/// Formats a server or connection error.
 pub(super) fn told(error: &tokio_postgres::Error) -> String {
     use std::error::Error as _;
     match (error.as_db_error(), error.source()) {

@@ -37,7 +37,7 @@ const PING_PERIOD_S: i64 = 11;
 /// How long latency events are not requested after a refusal, because each one is recorded in `ACL LOG`.
 const LATENCY_RETRY: Duration = Duration::from_secs(600);
 
-/// A server, and how it is read.
+/// A source that reads Redis or Valkey.
 #[derive(Debug)]
 pub(super) struct Redis {
     info: ConnectionInfo,
@@ -51,7 +51,7 @@ pub(super) struct Redis {
 
 impl Redis {
     pub(super) fn new(spec: &SourceSpec, _program: &Program) -> Result<Self, String> {
-        // What it says of a wrong url may have the password in it.
+        // Discard the driver's error, which may contain the password.
         let wrong = |_: RedisError| "invalid url for a redis source; use redis://user@host:6379".to_owned();
         let info = spec.url()?.into_connection_info().map_err(wrong)?;
         // CLIENT SETINFO is not among the documented privileges, and would fill the ACL log.
@@ -67,7 +67,7 @@ impl Redis {
         })
     }
 
-    /// With the password and the certificates as they are now: they may change.
+    /// Connects, rereading the password and certificates because they may have been rotated.
     async fn open(&self) -> Result<MultiplexedConnection, String> {
         let (mut info, tls) = (self.info.clone(), &self.spec.tls);
         if let Some(password) = self.spec.password().await? {
@@ -89,7 +89,7 @@ impl Redis {
         client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| told(&e))
     }
 
-    /// What a user needs who may not run a command; nothing where the server has no such command.
+    /// The ACL command that fixes a permission error. Empty for other errors.
     fn remedy(&self, error: &RedisError) -> String {
         let user = self.info.redis_settings().username().unwrap_or("default");
         match error.code() {
@@ -147,7 +147,7 @@ fn told(error: &RedisError) -> String {
     }
 }
 
-/// Whether the server itself said no, so that the connection is good for the next question.
+/// Whether the error came from the server, so that the connection is still usable.
 fn is_refusal(error: &RedisError) -> bool {
     error.code().is_some() || matches!(error.kind(), ::redis::ErrorKind::Server(_))
 }
@@ -162,7 +162,7 @@ impl Source for Redis {
         let ask = ["INFO", "everything"];
         let mut open = self.connection.lock().await.take();
         let known = match &mut open {
-            // Servers close what is idle.
+            // The server may have closed an idle connection.
             Some(connection) => text(connection, &ask).await.ok(),
             None => None,
         };
@@ -244,7 +244,7 @@ impl Source for Redis {
     }
 }
 
-/// What `INFO` says: names and values.
+/// The fields of an `INFO` reply.
 #[derive(Debug)]
 struct Info<'a>(Vec<(&'a str, &'a str)>);
 
@@ -262,7 +262,7 @@ impl<'a> Info<'a> {
         self.0.iter().find(|(own, _)| *own == name).map(|(_, value)| *value)
     }
 
-    /// Valkey says its own beside that of the Redis that it is like.
+    /// Prefers Valkey's own version to the Redis version that it reports for compatibility.
     fn version(&self) -> Option<String> {
         self.get("valkey_version").or_else(|| self.get("redis_version")).map(str::to_owned)
     }
@@ -313,7 +313,7 @@ impl<'a> Info<'a> {
         table.snapshot()
     }
 
-    /// Commands, as others have statements.
+    /// Per-command statistics, the equivalent of other databases' statement statistics.
     fn commands(&self) -> Vec<Named> {
         let field = |fields: &str, name: &str| {
             let mut pairs = fields.split(',').filter_map(|pair| pair.split_once('='));
@@ -339,7 +339,7 @@ impl<'a> Info<'a> {
     }
 }
 
-/// The clients: those that do something first.
+/// Parses `CLIENT LIST`, with the most recently active clients first.
 fn clients(list: &str, most: usize) -> (TableSnapshot, Option<Missing>) {
     let mut rows: Vec<Vec<(&str, &str)>> =
         list.lines().map(|line| line.split(' ').filter_map(|pair| pair.split_once('=')).collect()).collect();
@@ -377,7 +377,7 @@ fn clients(list: &str, most: usize) -> (TableSnapshot, Option<Missing>) {
     (table.snapshot(), missing)
 }
 
-/// Entries of the slow log: number, time, microseconds, arguments, client, its name.
+/// Converts slow log entries: ID, time, duration in microseconds, arguments, client address and client name.
 fn slow(log: Vec<Vec<Reply>>, info: &Info<'_>, redact: bool) -> TableSnapshot {
     let mut table = Rows::of(&schemas::slow_query::TABLE);
     let number = |reply: Option<&Reply>| match reply {

@@ -111,7 +111,7 @@ fn choices(list: &str) -> ConfigType {
 
 fn guessed(value: &str) -> ConfigType {
     match value {
-        // ON and OFF may be two of several words.
+        // `ON` and `OFF` do not imply a boolean, because they may be values of an enum.
         value if value.parse::<i128>().is_ok() => ConfigType::Integer,
         value if value.contains('.') && value.parse::<f64>().is_ok() => ConfigType::Number,
         _ => ConfigType::Text,

@@ -277,7 +277,7 @@ async fn write(session: &Session, before: &Parameter, value: Option<&str>) -> Re
     Ok(None)
 }
 
-/// What a user needs to set a key.
+/// The SQL that grants the privileges needed to set `key`.
 fn grants(key: &str, Session { user, number, .. }: &Session) -> String {
     if *number < 150_000 {
         return format!("before PostgreSQL 15 this needs a superuser: ALTER ROLE {user} SUPERUSER;");

@@ -75,7 +75,7 @@ fn published(row: &Named, shown: String) -> String {
     if data_type(row) == ConfigType::Duration { own_duration(&shown) } else { shown }
 }
 
-/// A minute is `min` to PostgreSQL, and `m` here.
+/// Converts a PostgreSQL duration to our syntax, in which `min` is `m`.
 fn own_duration(value: &str) -> String {
     match value.strip_suffix("min") {
         Some(minutes) => format!("{minutes}m"),

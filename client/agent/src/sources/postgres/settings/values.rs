@@ -49,7 +49,7 @@ pub(super) fn shown(number: i64, unit: Option<&str>) -> String {
     in_units.unwrap_or_else(|| number.to_string())
 }
 
-/// The names of a list: `"$user", public`.
+/// Splits a list such as `"$user", public` into unquoted elements.
 pub(super) fn elements(list: &str) -> Vec<String> {
     let mut elements = vec![String::new()];
     let mut is_quoted = false;
