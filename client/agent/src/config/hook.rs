@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_exit_code_says_what_came_of_it() {
+    async fn exit_code_determines_the_outcome() {
         let one = async |command: &str, timeout| ran(command, &[("log.level", "info")], timeout).await.remove(0);
         let ok = "test \"$UNUM_CONFIG_KEY=$UNUM_CONFIG_VALUE\" = log.level=info && grep -qx '{\"log.level\":{\"new\":\"info\",\"old\":\"warn\"}}'";
         assert_eq!(one(ok, LONG).await, ConfigOutcome::Applied);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_run_is_for_all_keys_and_a_line_says_what_came_of_one() {
+    async fn hook_runs_once_and_output_lines_override_per_key_outcomes() {
         let keys = [("a", "1"), ("b", "2"), ("c", "3"), ("log.level", "x")];
         let command = "test -z \"$UNUM_CONFIG_KEY\" || exit 9; cat >/dev/null; echo 'b=rejected: no: never'; echo c = odd; echo 'log.level=needs-restart'; exit 0";
         let expected = [

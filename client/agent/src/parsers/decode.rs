@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn utf8_and_utf16_are_read_with_and_without_their_marks() {
+    fn utf8_and_utf16_decode_with_and_without_bom() {
         let utf16 = |text: &str, mark: bool, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
             let mark = mark.then_some('\u{feff}');
             mark.into_iter().chain(text.chars()).collect::<String>().encode_utf16().flat_map(unit).collect()

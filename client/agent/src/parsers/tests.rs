@@ -64,7 +64,7 @@ fn csv_columns_have_the_narrowest_type_that_fits() {
 }
 
 #[test]
-fn csv_is_read_by_its_header() {
+fn csv_header_defines_the_columns() {
     let rows = vec![vec![Int64(1), Null, Float64(1.0), text("a")], vec![Int64(2), Null, Float64(0.5), text("true")]];
     let columns = "id BIGINT, empty TEXT, mixed DOUBLE, word TEXT";
     check(Format::Csv, "\u{feff}ID,empty,mixed,word\r\n1,,1,a\r\n\r\n2,,0.5,true", None, Ok((columns, rows)));
@@ -100,7 +100,7 @@ fn ndjson_has_the_union_of_all_keys_in_their_order() {
 }
 
 #[test]
-fn a_schema_rules_over_the_values() {
+fn explicit_schema_overrides_inferred_types() {
     let schema = "id VARCHAR(9), N INT(10) UNSIGNED, d DECIMAL(9,2), ok BOOL, at DATETIME(6), raw BLOB, more JSON";
     let columns = "id TEXT, n BIGINT UNSIGNED, d DOUBLE, ok BOOLEAN, at TIMESTAMP, raw BLOB, more TEXT";
     let row = vec![text("7"), UInt64(1), Float64(2.0), Bool(true), WHEN, Bytes(b"x".to_vec()), Null];
@@ -128,7 +128,7 @@ fn a_schema_rules_over_the_values() {
 }
 
 #[test]
-fn what_is_too_much_is_refused() {
+fn input_over_the_limits_is_rejected() {
     let rows = |count| format!("a\n{}", "1\n".repeat(count));
     assert_eq!(parse("t", &rows(20_000), Format::Csv, None).unwrap().snapshot().rows.len(), 20_000);
     let mut sheet = Sheet::new(&[], &Options { max_rows: Some(u64::MAX), ..Options::default() });
@@ -144,7 +144,7 @@ fn what_is_too_much_is_refused() {
 }
 
 #[test]
-fn a_format_is_told_by_the_name_or_the_first_line() {
+fn format_is_detected_from_file_name_or_first_line() {
     for (name, format) in [
         ("a.csv", Some(Format::Csv)),
         ("a.CSV", Some(Format::Csv)),
@@ -178,14 +178,14 @@ fn a_format_is_told_by_the_name_or_the_first_line() {
 }
 
 #[test]
-fn tabs_part_fields_as_commas_do() {
+fn tsv_fields_are_split_at_tabs() {
     let rows = vec![vec![Int64(1), Text("a, b".into())], vec![Null, Text("c".into())]];
     check(Format::Tsv, "n\tt\n1\ta, b\n\tc\n", None, Ok(("n BIGINT, t TEXT", rows)));
     check(Format::Tsv, "n\tt\n1\n", None, Err("the record has 1 fields, but the header has 2"));
 }
 
 #[test]
-fn names_that_are_none_are_made_legal_and_told() {
+fn invalid_column_names_are_sanitized_and_reported() {
     let reading = Reading { format: Some(Format::Csv), ..Reading::default() };
     let rows = reading.table("t", None, b"a,b c,A,,%CPU\n1,2,3,4,5\n").unwrap();
     let table = rows.table.snapshot();
@@ -201,7 +201,7 @@ fn names_that_are_none_are_made_legal_and_told() {
 }
 
 #[test]
-fn some_texts_are_null_if_somebody_says_so() {
+fn configured_null_markers_parse_as_null() {
     let reading = Reading { nulls: vec!["NULL".into(), "\\N".into()], ..Reading::default() };
     let table = reading.table("t", None, b"a,b\nNULL,1\n\\N,\n").unwrap().table.snapshot();
     assert_eq!(table.rows, [[Null, Int64(1)], [Null, Null]]);
@@ -209,7 +209,7 @@ fn some_texts_are_null_if_somebody_says_so() {
 
 /// Regression cases from the output of real programs.
 #[test]
-fn odd_outputs_are_right_or_refused() {
+fn unusual_tool_output_parses_correctly_or_is_rejected() {
     let read = |text: &str| {
         Reading::default().table("t", None, text.as_bytes()).map(|rows| {
             let table = rows.table.snapshot();

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_without_what_is_secret() {
+    fn parse_errors_omit_secrets() {
         let file = |line: &str| {
             format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
         };

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_of_the_kind_that_is_there() {
+    fn new_value_keeps_the_existing_json_type() {
         let settings =
             json!({"schedule": {"one-way": "true", "cache": true, "ratio": 0, "name": "x"}, "a.b": {"c": 1}});
         for (key, value, expected) in [

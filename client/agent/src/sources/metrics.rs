@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_large_page_only_what_counts_is_read() {
+    fn large_scrape_is_filtered_and_truncated_before_parsing() {
         let mut page = "# HELP a_total x\n# TYPE a_total counter\nprocess_resident_memory_bytes 5\n".to_owned();
         (0..50).for_each(|n| page.push_str(&format!("a_total{{n=\"{n}\"}} {n}\nb_total{{n=\"{n}\"}} {n}\n")));
         let filter = Filter { allow: Some(vec!["a_*".into()]), deny: Vec::new(), rows_max: 10 };

@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_databases_write_is_what_the_column_has() {
+    fn database_text_is_converted_to_the_column_type() {
         for (text, of, expected) in [
             ("12.6", DataType::UInt64, Value::UInt64(13)),
             ("-1", DataType::UInt64, Value::Null),
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_too_long_is_cut_and_its_row_says_so() {
+    fn overlong_text_is_truncated_and_flagged() {
         let mut rows = Rows::of(&unum_proto::schemas::slow_query::TABLE);
         rows.add([("query", Value::Text("ü".repeat(9_000))), ("user", "a".into()), ("nonsense", 1i64.into())]);
         rows.add([("query", "SELECT 1".into())]);

@@ -350,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_on_this_host_is_seen_in_the_url() {
+    fn local_sources_are_recognized_from_the_url() {
         let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.is_local();
         for url in [
             "mysql://unum@127.0.0.1:3306",

@@ -18,7 +18,7 @@ fn written(format: Format, text: &str, key: &str, new: &str, expected: &str) -> 
 }
 
 #[test]
-fn a_value_is_replaced_where_it_stands_and_all_else_stays() {
+fn setting_a_value_preserves_the_rest_of_the_file() {
     for (format, text, changes) in [
         (
             Format::Toml,
@@ -52,7 +52,7 @@ fn value(format: Format, text: &str, key: &str) -> (Option<String>, Option<Strin
 }
 
 #[test]
-fn what_is_commented_out_is_set_behind_its_comment() {
+fn commented_out_setting_is_inserted_after_its_comment() {
     for (format, text, key, default, new, expected) in [
         (
             Format::Toml,
@@ -90,7 +90,7 @@ fn what_is_commented_out_is_set_behind_its_comment() {
 }
 
 #[test]
-fn programs_read_what_is_written() {
+fn values_are_quoted_in_each_formats_syntax() {
     for (format, text, key, old, new, expected) in [
         (
             Format::MySql,
@@ -161,7 +161,7 @@ fn programs_read_what_is_written() {
 
 /// Regression cases for the parsing quirks of each program.
 #[test]
-fn what_a_program_reads_otherwise_is_written_otherwise() {
+fn edits_respect_each_programs_parsing_quirks() {
     for (format, text, key, new, expected) in [
         (
             Format::Systemd,
@@ -220,7 +220,7 @@ fn what_a_program_reads_otherwise_is_written_otherwise() {
 }
 
 #[test]
-fn what_does_not_fit_is_rejected() {
+fn invalid_values_and_unknown_keys_are_rejected() {
     for (format, text) in [(Format::Toml, TOML), (Format::Yaml, YAML)] {
         for (key, value) in [("port", "many"), ("nonsense", "1")] {
             let outcome = set(format, text, key, value).expect_err(key);

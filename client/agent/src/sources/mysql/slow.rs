@@ -294,7 +294,7 @@ mod tests {
     use super::whole_entries;
 
     #[test]
-    fn an_entry_is_taken_when_it_is_whole() {
+    fn only_complete_entries_are_consumed() {
         for (log, whole) in [
             ("", ""),
             ("# Time: 1\nSELECT 1", ""),

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_are_read_name_by_name() {
+    fn lists_split_into_unquoted_elements() {
         for (list, expected) in [
             ("pg_stat_statements, auto_explain", &["pg_stat_statements", "auto_explain"][..]),
             (r#""$user", public"#, &["$user", "public"]),
