@@ -17,7 +17,8 @@ pub fn counter(value: i64) -> Vec<TableSnapshot> {
     vec![table.row([value.into()]).snapshot()]
 }
 
-/// The same, and so many bytes of text in a table of its own. No two pushes have the same, and it hardly compresses.
+/// The `counter` table, plus a table with `payload` bytes of pseudo-random text that differs per value and barely
+/// compresses.
 pub fn counter_with(value: i64, payload: usize) -> Vec<TableSnapshot> {
     let mut tables = counter(value);
     if payload > 0 {
@@ -35,7 +36,7 @@ pub fn counter_with(value: i64, payload: usize) -> Vec<TableSnapshot> {
     tables
 }
 
-/// The number of a node.
+/// Reads a node's counter value.
 pub async fn read_counter(client: &Client, id: &str) -> Result<i64, Error> {
     let sql = format!("SELECT value FROM cluster_counter WHERE node_id = '{id}'");
     let result = client.query(&sql).await?;
@@ -43,11 +44,11 @@ pub async fn read_counter(client: &Client, id: &str) -> Result<i64, Error> {
     row.get("value")
 }
 
-/// What a client is told whose statement no majority confirms. It asks again after an answer that a busy machine brought too
-/// late, which is of unknown outcome.
+/// Returns the error message for a statement that cannot reach a quorum. Retries on an unknown outcome, which a late
+/// response on a busy machine can cause.
 ///
 /// # Errors
-/// When there is an answer, or another error.
+/// Fails if the statement succeeds or returns a different error.
 pub async fn told_of_no_majority(client: &Client, sql: &str) -> anyhow::Result<String> {
     let told = until("a replica tells that there is no majority", async || match client.query(sql).await {
         Err(Error::OutcomeUnknown { .. }) => None,

@@ -23,7 +23,7 @@ const HISTORY: &str = "history.ndjson";
 const REPORT: &str = "report.json";
 const SUMMARY: &str = "report.md";
 
-/// How much is shown of what a bug was found by.
+/// Length limit for the evidence shown for a detected bug.
 const BY_CHARS: usize = 160;
 
 /// Inject faults into clusters of real processes and check the client histories.
@@ -128,8 +128,8 @@ fn main() -> anyhow::Result<ExitCode> {
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Goes on inside a sandbox if it can be: some scenarios need it, and what a run that is killed leaves behind goes with it.
-/// Returns the exit code of the run inside.
+/// Reruns this command in a sandbox if possible, and returns its exit code. Some scenarios require the sandbox, and it
+/// cleans up after a killed run.
 fn enter_sandbox(scenarios: &[&'static Scenario]) -> anyhow::Result<Option<ExitCode>> {
     if sandbox::is_inside() {
         sandbox::prepare()?;
@@ -159,7 +159,7 @@ fn bugs(names: &[String]) -> anyhow::Result<Vec<&'static Planted>> {
     Ok(bugs)
 }
 
-/// Looks for each bug, after the scenario was seen to be good without one.
+/// Tries to detect each planted bug, after a control run of its scenario without the bug.
 async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
     let mut controlled = Vec::new();
     let mut lines =
@@ -204,7 +204,7 @@ fn named(names: &[String]) -> anyhow::Result<Vec<&'static Scenario>> {
     names.iter().map(named).collect()
 }
 
-/// What all runs have in common.
+/// Options shared by all runs.
 struct Runs {
     out: PathBuf,
     unumd: String,
@@ -219,7 +219,7 @@ impl Runs {
         let started = Instant::now();
         let time = Duration::from_secs_f64(60.0 * minutes);
         let mut can = Vec::new();
-        // What was not run, and why: it belongs into the report.
+        // Skipped scenarios and the reasons, for the report.
         let mut not_run = Vec::new();
         for scenario in scenarios {
             let unsecured = || self.secured.then(|| scenario.unavailable_secured()).flatten();
@@ -272,7 +272,7 @@ impl Runs {
         if !report.valid || !self.keep_bad_only {
             history::save(&dir.join(HISTORY), history)?;
         } else if dir.join(HISTORY).exists() {
-            // That of an earlier run by the same name is not this run's.
+            // Remove the history of an earlier run with the same name.
             std::fs::remove_file(dir.join(HISTORY))?;
         }
         std::fs::write(dir.join(REPORT), serde_json::to_string_pretty(report)?)?;
@@ -295,7 +295,7 @@ fn check_again(dir: &Path) -> anyhow::Result<bool> {
     let mut reports: Vec<Report> = Vec::new();
     for dir in dirs.iter().filter(|dir| dir.join(REPORT).is_file()) {
         let report: Report = serde_json::from_slice(&std::fs::read(dir.join(REPORT))?)?;
-        // A run finds more than its history shows: replicas that differ, or do not come back.
+        // The report also covers failures that the history cannot show, such as diverged or unrecovered replicas.
         good &= report.valid;
         reports.push(report);
         if dir.join(HISTORY).is_file() {

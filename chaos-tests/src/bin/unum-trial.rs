@@ -97,7 +97,7 @@ enum JudgedKind {
 }
 
 impl Judge {
-    /// Its last line counts; a wrong answer is a broken promise.
+    /// Runs the comparison. The last output line is the verdict, and a wrong result is a violation.
     async fn run(self) -> anyhow::Result<ExitCode> {
         if let Some(why) = mariadb::unavailable() {
             anyhow::bail!("not run: {why}");

@@ -11,10 +11,10 @@ use super::member::Member;
 use super::messages::{Append, Candidacy, Liar, Payload, Vote, encoded, snapshot_head};
 use crate::harness::cluster::Cluster;
 
-/// Between two lies to one replica, at most.
+/// Maximum delay between forged messages to one replica.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
-/// Lies that go on until they are ended.
+/// Background tasks that send forged messages until stopped.
 #[derive(Debug)]
 pub struct Lies {
     member: Arc<Member>,
@@ -22,14 +22,14 @@ pub struct Lies {
 }
 
 impl Lies {
-    /// A voter comes into the group that lies to all others, as itself and in their names.
+    /// Adds a voter that sends forged messages to all replicas, both as itself and impersonating others.
     pub async fn begin(cluster: &mut Cluster, seed: u64) -> anyhow::Result<Self> {
         let member = Arc::new(Member::join(cluster, true).await?);
         let mut tasks = JoinSet::new();
         let ids: Vec<u64> = cluster.members.iter().filter(|member| member.runs()).map(|member| member.id).collect();
         for &to in &ids {
             for &from in ids.iter().filter(|from| **from != to).take(1).chain([&member.id]) {
-                // A replica that just died hears nothing.
+                // Skip a replica that has just died.
                 let Ok(liar) = member.speak(cluster, from, to).await else { continue };
                 let random = SmallRng::seed_from_u64(seed ^ (to << 8) ^ from);
                 tasks.spawn(lie(Arc::clone(&member), liar, random));
@@ -38,7 +38,7 @@ impl Lies {
         Ok(Self { member, tasks })
     }
 
-    /// The last one was told, and the liar is out.
+    /// Stops the forged messages and removes the Byzantine member.
     pub async fn end(mut self, cluster: &Cluster) -> anyhow::Result<()> {
         self.tasks.shutdown().await;
         match Arc::into_inner(self.member) {
@@ -62,11 +62,11 @@ async fn lie(member: Arc<Member>, mut liar: Liar, mut random: SmallRng) {
         if liar.from == member.id {
             member.claim(vote);
         }
-        // What it is answered does not matter.
+        // The response is irrelevant.
         let _ = match random.random_range(0..9) {
             0 => liar.append(encoded(&Append::heartbeat(vote))).await,
             1 => {
-                // In a term that cannot be: entries of one who may lead are what nobody can tell from the truth.
+                // Use an impossible term, because forged entries from a plausible leader are undetectable.
                 let vote = Vote { term: term | 1 << 50, ..vote };
                 let entries = vec![((term, index.wrapping_add(1)), Payload::Command(vec![1, 0, random.random()]))];
                 let append = Append { vote, after: Some((term, index)), entries, committed: Some((term, index)) };

@@ -19,16 +19,16 @@ use unum_proto::wire::{self, RaftMessage};
 use super::messages::{Append, Liar, LogId, Vote, decoded, encoded};
 use crate::harness::cluster::{Cluster, until};
 
-/// Its data directory, which it does not have.
+/// The ID of the member's nonexistent data directory.
 const STORE: u64 = 666;
 
-/// Messages as large as replicas send them.
+/// Matches the message size limit of real replicas.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A lying member. Dropping it leaves the others with a member that is gone.
+/// A Byzantine member. Dropping it leaves the cluster with an unreachable member.
 #[derive(Debug)]
 pub struct Member {
-    /// Its id.
+    /// The member's replica ID.
     pub id: u64,
     cluster_id: u64,
     heard: Heard,
@@ -43,7 +43,7 @@ struct Facts {
     stores: BTreeMap<u64, u64>,
 }
 
-/// What it knows. Clones share it.
+/// State learned from incoming messages, shared by clones.
 #[derive(Debug, Clone, Default)]
 struct Heard {
     id: u64,
@@ -58,7 +58,7 @@ impl Heard {
 }
 
 impl Member {
-    /// Comes into the group, with a vote if it is to have one.
+    /// Joins the cluster as a voter or a learner.
     pub async fn join(cluster: &mut Cluster, votes: bool) -> anyhow::Result<Self> {
         let id = cluster.new_id();
         let cluster_id = cluster.client_of_all()?.status().await?.cluster_id.context("the group is founded")?.get();
@@ -78,12 +78,12 @@ impl Member {
         Ok(member)
     }
 
-    /// Leaves the group.
+    /// Removes this member from the cluster.
     pub async fn leave(self, cluster: &Cluster) -> anyhow::Result<()> {
         ask(cluster, "the liar is out", Change::RemoveMember { id: self.id.into(), force: false }).await
     }
 
-    /// Speaks to a replica as itself or as another one, and knows all that members know of each other.
+    /// Connects to replica `to` as `from`, using the data directory IDs learned from the leader.
     pub async fn speak(&self, cluster: &Cluster, from: u64, to: u64) -> anyhow::Result<Liar> {
         let leader = self.leader().context("a leader has spoken")?;
         let at =
@@ -99,7 +99,7 @@ impl Member {
         Ok(liar)
     }
 
-    /// The leader that it heard of last.
+    /// The vote of the most recently observed leader.
     pub fn leader(&self) -> Option<Vote> {
         self.heard.facts().leader
     }
@@ -109,7 +109,7 @@ impl Member {
         self.heard.facts().last
     }
 
-    /// It says that it leads, and will say so when it is asked.
+    /// Makes the member claim leadership in later responses.
     pub fn claim(&self, vote: Vote) {
         self.heard.facts().claimed = Some(vote);
     }
@@ -126,7 +126,7 @@ async fn ask(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()
     let mut last = None;
     let done = until(what, async || match client.change(change.clone()).await {
         Ok(_) => Some(()),
-        // An earlier attempt has done it.
+        // An earlier attempt already removed the member.
         Err(error) if error.to_string().contains("is not a cluster member") => Some(()),
         Err(error) => {
             last = Some(error);
@@ -146,7 +146,7 @@ impl Heard {
         Ok(Response::new(message))
     }
 
-    /// To whoever asks for its vote it gives none.
+    /// Denies a vote request.
     fn refuse(&self, message: &RaftMessage) -> Reply<RaftMessage> {
         let vote = decoded::<(Vote, Option<LogId>, bool)>(&message.body).map(|(vote, ..)| vote);
         let vote = vote.ok_or_else(|| Status::invalid_argument("no vote"))?;
@@ -156,7 +156,7 @@ impl Heard {
 
 #[tonic::async_trait]
 impl Replica for Heard {
-    /// It says that it has all that it is sent.
+    /// Acknowledges all entries without storing them.
     async fn append_entries(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
         const SUCCESS: u32 = 0;
         let message = request.into_inner();
@@ -195,7 +195,7 @@ impl Replica for Heard {
     }
 
     async fn received(&self, _: Request<wire::ReceivedRequest>) -> Reply<wire::ReceivedReply> {
-        // More than there is.
+        // Claim more bytes than the snapshot has.
         Ok(Response::new(wire::ReceivedReply { bytes: u64::MAX }))
     }
 
@@ -207,7 +207,7 @@ impl Replica for Heard {
         Err(Status::failed_precondition("it does not lead"))
     }
 
-    /// Whoever reports to it must not go on.
+    /// Tells every reporting replica to stop.
     async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {
         let replica = request.into_inner().progress.map_or(0, |progress| progress.replica);
         let stop = wire::Stop { replica, reason: wire::stop::Reason::Wiped.into(), detail: String::new() };

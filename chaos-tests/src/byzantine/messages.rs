@@ -11,17 +11,17 @@ use unum_proto::wire::{self, RaftMessage, SnapshotPart, SnapshotPiece};
 /// The version of the encoding of Raft's messages.
 const VERSION: u8 = 2;
 
-/// How long it waits for an answer, which may never come.
+/// Timeout for a request, which may never be answered.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A claim to lead, or to be voted for.
+/// A claim of leadership or candidacy.
 #[derive(Debug, Clone, Copy)]
 pub struct Vote {
-    /// Which election.
+    /// The election term.
     pub term: u64,
-    /// Who.
+    /// The leader or candidate.
     pub replica: u64,
-    /// Whether it says that it was elected.
+    /// Whether the replica claims to have won the election.
     pub leads: bool,
 }
 
@@ -41,12 +41,12 @@ impl<'de> Deserialize<'de> for Vote {
 /// Term and index of a log entry.
 pub type LogId = (u64, u64);
 
-/// What a log entry has.
+/// The contents of a log entry.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing.
+    /// A no-op entry.
     Blank,
-    /// A command, or what is said to be one. The encoding writes bytes as it writes a list of them.
+    /// An encoded command, possibly invalid. Postcard encodes a `Vec<u8>` and a byte string identically.
     Command(Vec<u8>),
     /// Voters, before and after a change, and the address of each member.
     Members(Vec<Vec<u64>>, Vec<(u64, String)>),
@@ -55,13 +55,13 @@ pub enum Payload {
 /// Log entries, or a heartbeat where there are none.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Append {
-    /// Of the leader.
+    /// The leader's vote.
     pub vote: Vote,
-    /// The entry before them.
+    /// The ID of the preceding entry.
     pub after: Option<LogId>,
-    /// Each with its id.
+    /// The entries to append.
     pub entries: Vec<(LogId, Payload)>,
-    /// The last one that is said to be committed.
+    /// The claimed last committed entry.
     pub committed: Option<LogId>,
 }
 
@@ -75,49 +75,49 @@ impl Append {
 /// A candidate asks for a vote.
 #[derive(Debug, Clone, Serialize)]
 pub struct Candidacy {
-    /// Of the candidate.
+    /// The candidate's vote.
     pub vote: Vote,
     /// The last entry of its log.
     pub last: Option<LogId>,
-    /// Whether it says that the leader sent it.
+    /// Whether the candidate claims a leadership transfer.
     pub transfer: bool,
 }
 
-/// What a raft snapshot is said to be: whose, up to which entry, and the group then.
+/// Encodes a Raft snapshot header: the sender's vote, the last included entry and the membership.
 pub fn snapshot_head(vote: Vote, last: LogId, members: &[u64]) -> Vec<u8> {
     let nodes: Vec<(u64, &str)> = members.iter().map(|id| (*id, "127.0.0.1:1")).collect();
-    // The last one was an id, and is empty.
+    // The last field, formerly a snapshot ID, is empty.
     encoded(&(vote, Some(last), (Some((0u64, 0u64)), vec![members], nodes), ""))
 }
 
-/// The bytes of a message.
+/// Encodes a message with its version prefix.
 pub fn encoded(message: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(message, vec![VERSION]).expect("it encodes")
 }
 
-/// What bytes say that an honest replica sent.
+/// Decodes a message from a real replica.
 pub(super) fn decoded<T: for<'de> Deserialize<'de>>(body: &[u8]) -> Option<T> {
     postcard::from_bytes(body.strip_prefix(&[VERSION])?).ok()
 }
 
-/// Who lies, and to whom.
+/// A connection that sends forged messages to one replica.
 #[derive(Debug, Clone)]
 pub struct Liar {
     client: ReplicaClient<Channel>,
     cluster_id: u64,
     to: u64,
-    /// Who it says it is …
+    /// The claimed sender.
     pub from: u64,
-    /// … and by which data directory the others know that one.
+    /// The claimed sender's data directory ID.
     pub from_store: u64,
-    /// The data directory that it says the receiver has.
+    /// The data directory ID claimed for the receiver.
     pub to_store: u64,
 }
 
 impl Liar {
-    /// One that talks to the replica at an address. Who it is and what it knows is set by whoever makes it.
+    /// Connects to a replica. The caller then sets the sender and data directory IDs.
     pub async fn at(addr: &str, cluster_id: u64, to: u64) -> anyhow::Result<Self> {
-        // Where one stands still, connections wait until there is room for no more.
+        // Connecting to a paused replica blocks once its accept backlog is full.
         let client = tokio::time::timeout(PATIENCE, ReplicaClient::connect(format!("http://{addr}"))).await??;
         Ok(Self { client, cluster_id, to, from: 0, from_store: 0, to_store: 0 })
     }
@@ -133,25 +133,25 @@ impl Liar {
         answered(self.client.append_entries(message)).await
     }
 
-    /// Stands for election.
+    /// Sends a vote request.
     pub async fn vote(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
         answered(self.client.vote(message)).await
     }
 
-    /// Asks whether it would be elected.
+    /// Sends a pre-vote request.
     pub async fn pre_vote(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
         answered(self.client.pre_vote(message)).await
     }
 
-    /// Lets another one lead.
+    /// Sends a leadership transfer request.
     pub async fn transfer(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
         answered(self.client.transfer_leader(message)).await
     }
 
-    /// Sends a raft snapshot: what it is, if it says so, and pieces.
+    /// Sends a Raft snapshot as an optional header followed by chunks.
     pub async fn snapshot(&mut self, head: Option<Vec<u8>>, pieces: Vec<Vec<u8>>) -> Result<(), Status> {
         let bytes = pieces.iter().map(|piece| piece.len() as u64).sum();
         let part = Some(SnapshotPart { content: 1, from: 0, bytes });
@@ -162,7 +162,7 @@ impl Liar {
         answered(self.client.install_snapshot(tokio_stream::iter(pieces))).await
     }
 
-    /// Reports a state hash at a revision, and data directories; gives those that it is told.
+    /// Reports a state hash and data directory IDs. Returns the IDs that the receiver knows.
     pub async fn report(
         &mut self,
         revision: u64,
@@ -189,13 +189,13 @@ impl Liar {
             addr: String::new(),
             to: 0,
         };
-        // Whoever stands still never answers.
+        // A paused replica never responds.
         let told = tokio::time::timeout(PATIENCE, self.client.report(request)).await;
         let told = told.map_err(|_| Status::deadline_exceeded("no answer"))??.into_inner().stores;
         Ok(told.into_iter().map(|known| (known.replica, known.store)).collect())
     }
 
-    /// Hands the leader bytes for the log.
+    /// Proposes raw bytes as a command.
     pub async fn propose(&mut self, command: Vec<u8>) -> Result<(), Status> {
         let request = wire::ProposeRequest { cluster_id: self.cluster_id, command };
         answered(self.client.propose(request)).await
@@ -206,7 +206,7 @@ async fn answered<T>(sent: impl Future<Output = Result<T, Status>>) -> Result<()
     let answer = tokio::time::timeout(PATIENCE, sent).await;
     let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?.map(drop);
     if let Err(status) = &answer {
-        // A lie that nobody understands tests nothing.
+        // A forged message that fails to decode tests nothing.
         assert!(!status.message().contains("the message does not decode"), "{status}");
     }
     answer

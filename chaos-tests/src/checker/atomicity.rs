@@ -5,7 +5,7 @@
 use super::verdict::{Verdict, judged};
 use crate::history::Operation;
 
-/// Judges a history.
+/// Checks that no read saw a partial push or another node's row.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut wrong = Vec::new();
     for operation in history {

@@ -4,7 +4,7 @@
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation, Outcome};
 
-/// Judges a history.
+/// Checks that configuration changes neither conflict nor get lost.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut changes: Vec<(u64, u64, &Operation)> = history
         .iter()

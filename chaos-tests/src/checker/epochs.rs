@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation};
 
-/// Judges a history.
+/// Checks that no push from a superseded epoch succeeded.
 pub fn check(history: &[Operation]) -> Verdict {
     // By node and epoch: when its first push was acknowledged.
     let mut first: BTreeMap<u32, BTreeMap<u32, u64>> = BTreeMap::new();

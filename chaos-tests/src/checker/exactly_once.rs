@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation};
 
-/// Judges a history.
+/// Checks that each push was applied at only one revision.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut known: BTreeMap<(u32, u64), u64> = BTreeMap::new();
     let mut wrong = Vec::new();
@@ -24,7 +24,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             wrong.push(format!("a copy of node {node}'s value {value} was applied: {operation:?}"));
         }
         for seen in operation.seen().iter().filter(|seen| seen.value > 0) {
-            // One that was not acknowledged has the revision that it is first seen with.
+            // For an unacknowledged push, use the revision at which it was first seen.
             let revision = *known.entry((seen.node, seen.value)).or_insert(seen.revision);
             if revision != seen.revision {
                 wrong.push(format!(

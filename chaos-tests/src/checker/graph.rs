@@ -1,6 +1,6 @@
 //! Cycle detection in a dependency graph, using Kahn's algorithm.
 
-/// Vertices by number, and edges from what comes before to what comes after.
+/// A directed happens-before graph with numbered vertices.
 #[derive(Debug)]
 pub struct Graph {
     vertices: u32,
@@ -8,12 +8,12 @@ pub struct Graph {
 }
 
 impl Graph {
-    /// So many vertices and no edge.
+    /// Creates a graph without edges.
     pub fn new(vertices: u32) -> Self {
         Self { vertices, edges: Vec::new() }
     }
 
-    /// One comes before another.
+    /// Adds an edge from `earlier` to `later`.
     pub fn before(&mut self, earlier: u32, later: u32) {
         self.edges.push((earlier, later));
     }
@@ -33,7 +33,7 @@ impl Graph {
                 }
             }
         }
-        // Each vertex that is left has one before it that is left, too: going back meets one twice.
+        // Every remaining vertex has a remaining predecessor, so walking backwards finds a cycle.
         let mut before = vec![None; self.vertices as usize];
         for (earlier, later) in &self.edges {
             if waits_for[*earlier as usize] > 0 && waits_for[*later as usize] > 0 {
@@ -53,7 +53,7 @@ impl Graph {
         Some(cycle)
     }
 
-    /// The followers of all vertices one after the other, and where each vertex's begin.
+    /// The adjacency lists in compressed sparse row form: offsets and successors.
     fn by_vertex(&self) -> (Vec<u32>, Vec<u32>) {
         let mut starts = vec![0u32; self.vertices as usize + 1];
         self.edges.iter().for_each(|(earlier, _)| starts[*earlier as usize + 1] += 1);

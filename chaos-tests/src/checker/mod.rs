@@ -31,7 +31,7 @@ pub mod well_formed;
 pub use self::verdict::{INVALID, Verdict};
 use crate::history::Operation;
 
-/// Judges a history by all that is checked.
+/// Runs all checkers and combines their verdicts.
 pub fn check(history: &[Operation]) -> Verdict {
     let checks = [
         registers::check,

@@ -4,7 +4,7 @@
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation};
 
-/// Judges a history.
+/// Checks that no operation succeeded without a quorum.
 pub fn check(history: &[Operation]) -> Verdict {
     let faults: Vec<(u64, u64, bool, &[u64])> = history
         .iter()

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation, Outcome};
 
-/// Judges a history.
+/// Checks that every rejection has a legitimate cause.
 pub fn check(history: &[Operation]) -> Verdict {
     let past = Past::of(history);
     let wrong = history.iter().filter(|operation| match operation.outcome {
@@ -23,14 +23,14 @@ pub fn check(history: &[Operation]) -> Verdict {
     judged(wrong.map(|operation| format!("refused: {operation:?}")).collect())
 }
 
-/// Whatever was asked for may have been done from then on.
+/// An index of operations. Each may have taken effect at any time after its invocation.
 #[derive(Debug, Default)]
 struct Past<'a> {
-    /// By node and epoch: when its first push was asked for.
+    /// The invocation time of the first push, by node and epoch.
     epochs: BTreeMap<u32, BTreeMap<u32, u64>>,
-    /// By node and value: when its push was asked for.
+    /// The invocation time of each push, by node and value.
     values: BTreeMap<u32, BTreeMap<u64, u64>>,
-    /// By node: its pushes, by when they were asked for.
+    /// Push outcomes by node and invocation time.
     pushes: BTreeMap<u32, BTreeMap<u64, &'a Outcome>>,
     /// Changes that were done or may have been.
     changes: Vec<&'a Operation>,
@@ -64,7 +64,7 @@ impl<'a> Past<'a> {
         past
     }
 
-    /// Whether an operation that was refused at that time may have been.
+    /// Whether the history justifies rejecting `operation` at `end_us`.
     fn excuses(&self, operation: &Operation, end_us: u64, why: &str) -> bool {
         match &operation.action {
             Action::Write { node, epoch, .. } => {

@@ -17,7 +17,7 @@ use super::verdict::{SHOWN_MAX, Verdict, judged};
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
-/// Judges a history.
+/// Checks that reads and writes are linearizable.
 pub fn check(history: &[Operation]) -> Verdict {
     let writes = match writes(history) {
         Ok(writes) => writes,
@@ -33,10 +33,10 @@ pub fn check(history: &[Operation]) -> Verdict {
     }
 }
 
-/// By node and value: the write that took part, by its place in the history.
+/// The history index of each effective write, by node and value.
 type Writes = BTreeMap<u32, BTreeMap<u64, usize>>;
 
-/// The writes that took part.
+/// Collects the writes that took effect.
 fn writes(history: &[Operation]) -> Result<Writes, String> {
     let mut all = Writes::new();
     for (place, operation) in history.iter().enumerate() {
@@ -63,7 +63,7 @@ fn writes(history: &[Operation]) -> Result<Writes, String> {
     Ok(all)
 }
 
-/// What an answered read saw, of nodes that nobody removes.
+/// The `(node, value)` pairs that a successful read saw, excluding removable nodes.
 fn reads_of(operation: &Operation) -> impl Iterator<Item = (u32, u64)> + '_ {
     operation.seen().iter().filter(|seen| !is_removable(seen.node)).map(|seen| (seen.node, seen.value))
 }
@@ -85,7 +85,7 @@ fn graph(history: &[Operation], writes: &Writes) -> Graph {
     let takes_part = |place: usize| match &history[place].action {
         Action::Read { .. } => matches!(history[place].outcome, Outcome::Done { .. }),
         Action::Write { node, value, .. } => writes.get(node).is_some_and(|of_node| of_node.contains_key(value)),
-        // Nothing of these is in a register.
+        // These actions do not access a register.
         Action::Copy { .. } | Action::Remove { .. } | Action::Change { .. } | Action::Look { .. } => false,
         Action::Watch { .. } | Action::Fault { .. } => false,
     };
@@ -128,7 +128,7 @@ fn graph(history: &[Operation], writes: &Writes) -> Graph {
     graph
 }
 
-/// A cycle, for people: its operations, without the moments between.
+/// Formats the operations of a cycle, omitting the vertices that represent points in time.
 fn shown(history: &[Operation], cycle: &[u32]) -> String {
     let operations: Vec<_> = cycle.iter().filter_map(|vertex| history.get(*vertex as usize)).collect();
     let lines: Vec<String> = operations.iter().take(SHOWN_MAX).map(|operation| format!("{operation:?}")).collect();

@@ -9,17 +9,17 @@ use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
-/// When an epoch may have begun and when it had ended.
+/// The bounds of a node's lifetime between a push and its removal.
 #[derive(Debug, Clone, Copy)]
 struct Incarnation {
     pushed_us: u64,
     /// None: its removal was not acknowledged.
     removed_us: Option<u64>,
-    /// The push was acknowledged then, and the removal was asked for later.
+    /// The interval in which the node must exist: from the acknowledged push to the removal request.
     certain: Option<(u64, u64)>,
 }
 
-/// Judges a history.
+/// Checks that reads agree with the creation and removal of nodes.
 pub fn check(history: &[Operation]) -> Verdict {
     let epochs = epochs(history);
     let mut wrong = Vec::new();
@@ -47,7 +47,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     judged(wrong)
 }
 
-/// By node and number.
+/// The incarnations by node and pushed value.
 fn epochs(history: &[Operation]) -> BTreeMap<u32, BTreeMap<u64, Incarnation>> {
     let mut epochs: BTreeMap<u32, BTreeMap<u64, Incarnation>> = BTreeMap::new();
     for operation in history {
@@ -60,7 +60,7 @@ fn epochs(history: &[Operation]) -> BTreeMap<u32, BTreeMap<u64, Incarnation>> {
                 epochs.entry(*node).or_default().insert(*value, epoch);
             }
             Action::Remove { node } => {
-                // Whatever lived before is not certain any more from here on, and gone if this was acknowledged.
+                // Earlier incarnations may be gone from here on, and must be gone once the removal is acknowledged.
                 for epoch in epochs.entry(*node).or_default().values_mut() {
                     if let Some((_, to_us)) = &mut epoch.certain {
                         *to_us = operation.begin_us.min(*to_us);

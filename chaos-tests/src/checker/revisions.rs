@@ -6,20 +6,19 @@ use std::collections::BTreeMap;
 use super::verdict::{Verdict, judged};
 use crate::history::{Action, Operation, Seen};
 
-/// Judges a history.
+/// Checks that revisions are monotonic and that each identifies one state.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut wrong = goes_back(history);
     wrong.extend(differs(history));
     judged(wrong)
 }
 
-/// Reads at a revision below that of something that had ended before they began, and what was done at a revision that was
-/// known before it was asked for.
+/// Finds reads below, and writes at or below, a revision that was returned before they began.
 fn goes_back(history: &[Operation]) -> Vec<String> {
     let mut ends: Vec<(u64, u64)> =
         history.iter().filter(|operation| !is_fault(operation)).filter_map(Operation::done).collect();
     ends.sort_unstable();
-    // The highest revision that anything had, by when it ended.
+    // Compute the running maximum revision by completion time.
     let mut highest = 0;
     for (_, revision) in &mut ends {
         highest = highest.max(*revision);
@@ -33,7 +32,7 @@ fn goes_back(history: &[Operation]) -> Vec<String> {
         let back = match operation.action {
             Action::Read { .. } | Action::Watch { .. } | Action::Look { .. } => revision < known,
             Action::Write { .. } | Action::Change { .. } => revision <= known,
-            // A copy has the revision of the first; removals are answered without one.
+            // A duplicate push returns the original's revision, and a removal returns none.
             Action::Copy { .. } | Action::Remove { .. } | Action::Fault { .. } => false,
         };
         if back {

@@ -2,22 +2,22 @@
 
 use std::fmt;
 
-/// What the judgement of a history that cannot have been begins with.
+/// The prefix of a displayed invalid verdict.
 pub const INVALID: &str = "INVALID";
 
-/// A judgement.
+/// The result of checking a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// It can have been.
+    /// No guarantee was violated.
     Valid,
-    /// It cannot; with each thing that cannot be.
+    /// The violations found.
     Invalid(Vec<String>),
-    /// It cannot be told, which is no better than invalid.
+    /// The check was inconclusive, which also counts as a failure.
     Unknown(String),
 }
 
 impl Verdict {
-    /// Of several judgements the worst; all that is invalid together.
+    /// Returns the worse verdict, merging the violations if both are invalid.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
@@ -42,10 +42,10 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Findings of one promise that are shown.
+/// Maximum number of violations shown per checker.
 pub(super) const SHOWN_MAX: usize = 12;
 
-/// A judgement by what was found wrong.
+/// Converts a list of violations to a verdict.
 pub(super) fn judged(mut wrong: Vec<String>) -> Verdict {
     wrong.truncate(SHOWN_MAX);
     if wrong.is_empty() { Verdict::Valid } else { Verdict::Invalid(wrong) }

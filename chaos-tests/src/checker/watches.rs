@@ -66,7 +66,7 @@ impl Held {
     }
 }
 
-/// Judges a history.
+/// Checks the changes that watches delivered against the pushes.
 pub fn check(history: &[Operation]) -> Verdict {
     let pushes = pushes(history);
     let mut watches: BTreeMap<(u32, u64), Held> = BTreeMap::new();

@@ -4,7 +4,7 @@
 use super::verdict::{Verdict, judged};
 use crate::history::{Operation, Outcome};
 
-/// Judges a history.
+/// Checks that no response was malformed.
 pub fn check(history: &[Operation]) -> Verdict {
     let wrong = history.iter().filter_map(|operation| match &operation.outcome {
         Outcome::Nonsense { what } => Some(format!("answered with {what}: {operation:?}")),

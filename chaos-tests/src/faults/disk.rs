@@ -13,7 +13,7 @@ use super::process::pause;
 use crate::harness::cluster::{Cluster, Frozen, PATIENCE, Process, until, until_in};
 use crate::harness::host::ToolFailed;
 
-/// Time that the process has to end after a failed sync. It is syncing all the time.
+/// How long a replica may take to exit after sync failures are injected. It syncs constantly under load.
 const ENDS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Syncs that still succeed before the one that fails.
@@ -22,12 +22,12 @@ const GOOD_SYNCS: std::ops::Range<u32> = 5..60;
 /// Counts the writes that a replica's storage has made.
 const ROUNDS: &str = "unum_storage_write_seconds_count";
 
-/// Bits that are flipped, one in each of so many bytes.
+/// The number of bytes in which one bit is flipped.
 const FLIPPED: usize = 8;
 
-/// The power goes for these replicas at one moment: their processes end, and their disks are what the device had.
+/// Simulates a simultaneous power cut: kills the replicas and keeps only the data that reached their devices.
 pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
-    // Held until all are dead: whatever fails here, none is left standing.
+    // Hold the guard until all are killed, so that an error leaves no replica paused.
     let stopped = pause(cluster, hit)?;
     let images: Vec<_> = hit.iter().map(|id| cluster.disk(*id)?.copy()).collect::<anyhow::Result<_>>()?;
     for (id, image) in hit.iter().zip(images) {
@@ -38,13 +38,13 @@ pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the disks of these replicas have at one moment.
+/// Copies the disk images of these replicas while all of them are paused.
 pub fn snapshot(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let _stopped = pause(cluster, hit)?;
     hit.iter().map(|id| Ok((*id, cluster.disk(*id)?.copy()?))).collect()
 }
 
-/// Replicas go on with the disks of then.
+/// Restarts replicas from earlier disk images.
 pub fn roll_back(cluster: &mut Cluster, snapshots: Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
     for (id, image) in snapshots {
         cluster.kill(id)?;
@@ -54,7 +54,8 @@ pub fn roll_back(cluster: &mut Cluster, snapshots: Vec<(u64, PathBuf)>) -> anyho
     Ok(())
 }
 
-/// Lets the syncs of each fail from one on: the first may be one of a store that is written anew. The process has to end by itself.
+/// Fails every sync after a random count, and expects each replica to exit. A single failure might hit only a
+/// compaction.
 pub async fn fail_sync(cluster: &mut Cluster, hit: &[u64], random: &mut SmallRng) -> anyhow::Result<()> {
     for id in hit {
         let inject = format!("inject=fdatasync:error=EIO:when={}+", random.random_range(GOOD_SYNCS));
@@ -65,7 +66,7 @@ pub async fn fail_sync(cluster: &mut Cluster, hit: &[u64], random: &mut SmallRng
     Ok(())
 }
 
-/// Holds each sync of these replicas for so long.
+/// Delays every sync of these replicas by `time`.
 pub async fn hold_syncs(cluster: &Cluster, hit: &[u64], time: Duration) -> anyhow::Result<Vec<Tracer>> {
     let (mut tracers, inject) = (Vec::new(), format!("inject=fdatasync:delay_enter={}", time.as_micros()));
     for id in hit {
@@ -74,7 +75,7 @@ pub async fn hold_syncs(cluster: &Cluster, hit: &[u64], time: Duration) -> anyho
     Ok(tracers)
 }
 
-/// A tracer that interferes with the system calls of a running replica. Dropping it lets the replica go.
+/// An strace process that injects faults into a replica's system calls. Dropping it detaches it.
 #[derive(Debug)]
 pub struct Tracer {
     replica: u64,
@@ -98,20 +99,20 @@ impl Tracer {
         Ok(tracer)
     }
 
-    /// Lets the replica go.
+    /// Detaches from the replica.
     ///
     /// # Errors
-    /// When it had let go before, and the replica is still there.
+    /// Fails if strace exited early while the replica was still running.
     pub fn end(mut self, cluster: &Cluster) -> anyhow::Result<()> {
         if let Some((code, log)) = self.strace.ended()? {
-            // With a replica that was replaced meanwhile its tracer ends, too.
+            // strace also exits when its replica is replaced.
             let is_member = !cluster.still_members(&[self.replica]).is_empty();
             if is_member && cluster.process(self.replica)?.id() == self.traced {
                 bail!(ToolFailed(format!("strace has ended with {code:?}: {log}")));
             }
             return Ok(());
         }
-        // By SIGTERM it detaches from each thread where none is in a call; then it ends by that signal itself.
+        // On SIGTERM, strace detaches from each thread between system calls, then exits with that signal.
         self.strace.terminate(PATIENCE)?;
         Ok(())
     }
@@ -124,23 +125,23 @@ fn is_traced(process: u32) -> bool {
     threads.flatten().all(|thread| std::fs::read_to_string(thread.path().join("status")).is_ok_and(traced))
 }
 
-/// With -D the tracer is the grandchild: the process that is started is the replica itself.
+/// The strace command prefix. With `-D`, strace runs as a grandchild, so the spawned process is the replica.
 pub fn traced(inject: &str) -> [&str; 9] {
     ["strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null", "-e", inject]
 }
 
-/// A file that takes all room of a disk. Dropping it removes it.
+/// A file that fills a disk. Dropping it deletes it.
 #[derive(Debug)]
 pub struct Ballast(PathBuf);
 
 impl Drop for Ballast {
     fn drop(&mut self) {
-        // The disk may be gone with the run.
+        // The disk may already have been removed.
         let _ = std::fs::remove_file(&self.0);
     }
 }
 
-/// Leaves so little room on the disks of these replicas that no push may be taken, and enough for all else.
+/// Fills the disks until `left` bytes are free: too few to accept pushes, but enough for other writes.
 pub fn fill_to(cluster: &Cluster, hit: &[u64], left: u64) -> anyhow::Result<Vec<Ballast>> {
     let fill = |id: &u64| {
         let dir = cluster.disk(*id)?.dir();
@@ -172,8 +173,8 @@ pub fn fill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<Vec<Ballast>> 
     Ok(all)
 }
 
-/// A replica that had no room goes on, or ends and is started. Which of the two is seen by its writes: it ends a moment
-/// after the write that failed, and makes no further one.
+/// After a full disk, waits until the replica either writes again or exits, and restarts it if it exits. A replica
+/// makes no further write after a failed one.
 pub async fn start_if_it_ends(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let mut before = None;
     let what = format!("replica {id}, which has room again, writes or ends");
@@ -197,12 +198,12 @@ pub fn freeze(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<Vec<Frozen>>
     Ok(frozen)
 }
 
-/// Flips bits in the store of a replica that is killed first. It has to start with nothing missing, or to say that it
-/// cannot; then it is replaced.
+/// Kills a replica and flips bits in its store. It must either start without data loss, or report the corruption and be
+/// replaced.
 pub async fn flip_bits(cluster: &mut Cluster, id: u64, random: &mut SmallRng) -> anyhow::Result<()> {
     cluster.kill(id)?;
     let dir = &cluster.member(id).data_dir;
-    // One that was written anew is elsewhere.
+    // Compaction moves the store to the directory named in `current`.
     let current = std::fs::read_to_string(dir.join("current")).unwrap_or_else(|_| "sled".to_owned());
     let store = dir.join(current.trim_end()).join("db");
     let mut file = std::fs::File::options().read(true).write(true).open(&store).context("the store's file")?;
@@ -218,7 +219,7 @@ pub async fn flip_bits(cluster: &mut Cluster, id: u64, random: &mut SmallRng) ->
     }
     drop(file);
     cluster.spawn(id)?;
-    // It answers, or it has ended.
+    // Wait until the replica responds or exits.
     let came_up = until_in(ENDS_WITHIN, "it answers or ends", async || match cluster.ended(id) {
         Ok(Some((code, log))) => Some(Err((code, log))),
         _ => cluster.answers(id).await.then_some(Ok(())),
