@@ -32,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_push_and_a_row_of_somebody_else_are_found() {
+    fn partial_push_and_wrong_owner_are_detected() {
         let good = Seen { node: 1, value: 5, other: 5, owner: 1, revision: 9 };
         assert_eq!(check(&[read(good)]), Verdict::Valid);
         assert!(matches!(check(&[read(Seen { other: 4, ..good })]), Verdict::Invalid(_)));

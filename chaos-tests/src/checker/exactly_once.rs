@@ -43,7 +43,7 @@ mod tests {
     use crate::history::{Outcome, Seen};
 
     #[test]
-    fn a_row_that_moved_is_found() {
+    fn push_seen_at_two_revisions_is_detected() {
         let done = Outcome::Done { end_us: 1, revision: 7 };
         let write = |outcome: &Outcome| Operation {
             client: 1,

@@ -39,7 +39,7 @@ mod tests {
     use crate::history::Outcome;
 
     #[test]
-    fn an_answer_without_a_majority_is_found() {
+    fn success_without_quorum_is_detected() {
         let operation = |begin_us, end_us, action| {
             let outcome = Outcome::Done { end_us, revision: 1 };
             Operation { client: 1, begin_us, action, outcome }

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn pushes_are_refused_when_a_newer_life_may_have_come() {
+    fn push_rejection_requires_a_possible_newer_epoch() {
         let write =
             |begin_us, epoch, outcome| operation(begin_us, Action::Write { node: 1, value: begin_us, epoch }, outcome);
         assert!(valid(&[write(0, 1, refused(5)), write(3, 2, done(9, 1))]));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_are_refused_when_a_later_push_may_have_come() {
+    fn duplicate_rejection_requires_a_possible_later_push() {
         let write =
             |begin_us, value| operation(begin_us, Action::Write { node: 1, value, epoch: 1 }, done(begin_us + 1, 1));
         let copy = operation(10, Action::Copy { node: 1, value: 1 }, refused(20));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_there_can_be_removed() {
+    fn rejecting_removal_of_an_existing_node_is_invalid() {
         let write = |outcome| operation(0, Action::Write { node: 1, value: 1, epoch: 1 }, outcome);
         let remove = operation(10, Action::Remove { node: 1 }, refused(20));
         assert!(valid(&[write(Outcome::Failed { why: String::new() }), remove.clone()]));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_refused_when_another_may_have_been_first() {
+    fn change_rejection_requires_a_possible_conflict() {
         let change = |begin_us, since, outcome| operation(begin_us, Action::Change { since }, outcome);
         assert!(valid(&[change(0, 1, done(5, 3)), change(2, 1, refused(9))]));
         assert!(!valid(&[change(0, 1, done(5, 3)), change(7, 3, refused(9))]), "there was none since");

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_follow_what_was_acknowledged_before_them() {
+    fn reads_see_previously_acknowledged_writes() {
         assert!(valid(vec![write(0, 10, 1, 1), read(11, 12, &[(1, 1)])]));
         assert!(!valid(vec![write(0, 10, 1, 1), read(11, 12, &[(1, 0)])]), "a stale read");
         assert!(valid(vec![write(0, 10, 1, 1), read(5, 12, &[(1, 0)])]), "at the same time");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn no_read_goes_back_behind_another() {
+    fn reads_are_monotonic_in_real_time() {
         let writes = [write(0, 10, 1, 1), write(11, 50, 1, 2)];
         let with = |reads: [Operation; 2]| writes.iter().cloned().chain(reads).collect::<Vec<_>>();
         assert!(valid(with([read(12, 20, &[(1, 1)]), read(21, 30, &[(1, 2)])])));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_many_is_one_cut() {
+    fn multi_node_read_must_be_a_consistent_snapshot() {
         let writes = [write(0, 100, 1, 1), write(0, 100, 2, 1)];
         let with = |reads: [Operation; 2]| writes.iter().cloned().chain(reads).collect::<Vec<_>>();
         let (one, other) = ([(1, 1), (2, 0)], [(1, 0), (2, 1)]);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_of_unknown_outcome_counts_where_it_was_seen() {
+    fn indeterminate_write_takes_effect_if_observed() {
         assert!(valid(vec![unknown(0, 1, 1), read(50, 60, &[(1, 0)])]));
         assert!(valid(vec![unknown(0, 1, 1), read(50, 60, &[(1, 0)]), read(70, 80, &[(1, 1)])]), "late");
         assert!(!valid(vec![unknown(0, 1, 1), read(50, 60, &[(1, 1)]), read(70, 80, &[(1, 0)])]));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_written_or_refused_is_not_seen() {
+    fn reading_an_unwritten_or_rejected_value_is_invalid() {
         assert!(!valid(vec![write(0, 10, 1, 1), read(20, 30, &[(1, 7)])]));
         let mut refused = write(0, 10, 1, 1);
         refused.outcome = Outcome::Failed { why: "refused".into() };

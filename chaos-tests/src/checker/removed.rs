@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_a_removed_node_are_gone_until_its_next_life() {
+    fn removed_node_has_no_rows_until_it_pushes_again() {
         let node = FIRST_REMOVABLE;
         let push = |begin_us, end_us, value| operation(begin_us, end_us, Action::Write { node, value, epoch: 1 });
         let past = [push(0, 10, 1), operation(20, 30, Action::Remove { node }), push(40, 50, 2)];

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn one_revision_is_one_state() {
+    fn differing_reads_at_one_revision_are_invalid() {
         assert!(matches!(check(&[read(0, 10, 5, 1), read(0, 10, 5, 2)]), Verdict::Invalid(_)));
     }
 }

@@ -19,7 +19,7 @@ mod tests {
     use crate::history::Action;
 
     #[test]
-    fn an_answer_without_sense_is_found() {
+    fn malformed_response_is_detected() {
         let operation = |outcome| Operation { client: 1, begin_us: 0, action: Action::Remove { node: 1 }, outcome };
         assert_eq!(check(&[operation(Outcome::Failed { why: String::new() })]), Verdict::Valid);
         assert!(matches!(check(&[operation(Outcome::Nonsense { what: String::new() })]), Verdict::Invalid(_)));
