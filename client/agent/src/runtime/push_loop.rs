@@ -199,7 +199,7 @@ fn may_be_better_later(error: &Error) -> bool {
 #[derive(Debug, Default)]
 struct Name {
     is_ours: bool,
-    /// When an attempt last found the lease held by another publisher.
+    /// The time of the last attempt to acquire the lease.
     tried_at: Option<Instant>,
     told: String,
 }
