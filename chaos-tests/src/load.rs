@@ -12,7 +12,7 @@ use unum_client::Client;
 use crate::counter::{counter, counter_with, publisher, read_counter};
 use crate::violation::Promise;
 
-/// What one writer or reader saw.
+/// The results of one or more writers and readers.
 #[derive(Debug, Default, Clone)]
 pub struct Tally {
     /// Acknowledged pushes.
@@ -41,8 +41,8 @@ pub struct Last {
 }
 
 impl Tally {
-    /// Nothing failed; and each writer's last push is what a replica has, at the revision it was acknowledged with: a
-    /// push that is applied twice would have a later one.
+    /// Checks that no request failed, and that each writer's last push is stored at its acknowledged revision. A push
+    /// applied twice would have a later one.
     pub async fn check(&self, client: &Client) -> anyhow::Result<()> {
         anyhow::ensure!(self.failures.is_empty(), "{}", self.failures.join("\n"));
         for Last { node, value, revision } in &self.last {
@@ -72,7 +72,7 @@ impl Load {
         Self::start_with(client, writers, readers, 0).await
     }
 
-    /// The same, with so many bytes of text beside each counter, in the same push.
+    /// Like `start`, with `payload` extra bytes of text in each push.
     pub async fn start_with(client: &Client, writers: usize, readers: usize, payload: usize) -> anyhow::Result<Self> {
         let acked: Arc<Vec<_>> = Arc::new((0..writers).map(|_| AtomicI64::new(0)).collect());
         let stop = Arc::new(AtomicBool::new(false));
@@ -94,13 +94,13 @@ impl Load {
         self.acked.iter().map(|acked| acked.load(Ordering::SeqCst)).sum()
     }
 
-    /// What each writer's node was last acknowledged with.
+    /// The last acknowledged value of each writer's node.
     pub fn acked_by_node(&self) -> Vec<(String, i64)> {
         let value = |(writer, acked): (usize, &AtomicI64)| (node(writer), acked.load(Ordering::SeqCst));
         self.acked.iter().enumerate().map(value).collect()
     }
 
-    /// Stops all and adds up what they saw.
+    /// Stops all tasks and sums their results.
     pub async fn stop(self) -> anyhow::Result<Tally> {
         self.stop.store(true, Ordering::SeqCst);
         let mut sum = Tally::default();

@@ -6,13 +6,14 @@ use unum_client::{Change, Client, Error, ReplicaId};
 
 use crate::harness::cluster::{Cluster, PATIENCE, until};
 
-/// One change may take so long: a raft snapshot, an election, or both.
+/// Timeout for one membership change, which may involve a Raft snapshot and an election.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A replica that is no member any more has so long to end by itself.
+/// How long a removed replica may take to exit.
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Asks for a change until it is there. One whose outcome is not known is looked for before it is asked for again.
+/// Retries a membership change until it takes effect. Checks before each attempt, because an earlier outcome may be
+/// unknown.
 pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?.with_timeout(CHANGE_TIMEOUT);
     let mut last = None;
@@ -84,7 +85,7 @@ pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A replica gives its vote to a new one in one step, and another new one at its place takes that back.
+/// Atomically replaces a voter with a temporary replica, then replaces that with a new replica at the original address.
 pub async fn give_vote(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     cluster.join_at_one_that_answers().await?;
     let guest = cluster.next_id();
@@ -101,7 +102,7 @@ pub async fn give_vote(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
 
 async fn replaced_by(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
     change(cluster, Change::ReplaceMember { old: old.into(), new: new.into(), force: false }).await?;
-    // It hears of it by itself; one that is held up by another fault does not.
+    // The replaced replica exits by itself, unless another fault keeps it from learning of its removal.
     match cluster.wait_until_ended_within(old, ENDS_WITHIN).await {
         Ok((code, log)) => {
             anyhow::ensure!(code == Some(78), "replica {old} was replaced and ended with {code:?}:\n{log}")
@@ -111,7 +112,7 @@ async fn replaced_by(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Resul
     Ok(())
 }
 
-/// The lead is handed to whoever is furthest. That nobody can take it is an answer, too: then with why.
+/// Transfers leadership to the most up-to-date voter. A rejection or unknown outcome is returned as the inner error.
 pub async fn transfer_lead(cluster: &Cluster) -> anyhow::Result<Result<(), String>> {
     let client = cluster.client_of_all()?.with_timeout(PATIENCE);
     match client.change(Change::TransferLeader { to: None }).await {

@@ -29,89 +29,90 @@ pub use target::Target;
 use crate::byzantine::Lies;
 use crate::harness::cluster::{Cluster, Filter, Frozen};
 
-/// What a slow sync takes more.
+/// The delay added to each slow sync.
 const SLOW_SYNC: Duration = Duration::from_millis(200);
 
-/// What is left on a scarce disk: half of the reserve that the scenarios have.
+/// Free space on a nearly full disk: half of the scenarios' reserve.
 const SCARCE_BYTES: u64 = 8 * 1024 * 1024;
 
-/// A fault after which clients find another cluster: they go on with it when they are told.
+/// The fault that recovers into a new cluster, to which clients must be switched explicitly.
 pub const BEGIN_ANEW: &str = "new group from what is left";
 
-/// What a fault is about.
+/// The subsystem that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
     /// Wall clocks.
     Clock,
-    /// What is between replicas.
+    /// The links between replicas.
     Network,
     /// A replica's process and its disk.
     Replica,
-    /// Who is a member, and who leads.
+    /// Membership and leadership.
     Members,
 }
 
 /// One kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// `kill -9`, and a start at the end.
+    /// SIGKILL, and a restart when the fault ends.
     Kill(Target),
     /// SIGSTOP, and SIGCONT at the end.
     Pause(Target),
-    /// SIGTERM, and a start when it has ended; one after the other.
+    /// A rolling restart with SIGTERM.
     Restart(Target),
-    /// Links between replicas, or to the clients, that carry nothing.
+    /// A partition between replicas, or between replicas and clients.
     Cut(Link),
     /// A partition that comes and goes every 50 to 500 ms.
     Flap(Link),
-    /// So many percent of all packets of a replica are lost.
+    /// Drops this percentage of a replica's packets.
     Loss(Target, u8),
-    /// Packets of a replica are late, by so many ms at most, and overtake each other.
+    /// Delays and reorders a replica's packets by up to this many milliseconds.
     Delay(Target, u16),
-    /// A replica sends no more than so many kbit/s.
+    /// Limits a replica's outbound bandwidth, in kbit/s.
     Narrow(Target, u32),
-    /// The power goes, and comes back: what no sync has brought to the disk is gone.
+    /// A power cut, which loses all unsynced writes.
     PowerCut(Target),
     /// The machine goes back to a snapshot that was taken when the fault began.
     RollBack(Target),
-    /// A sync fails once: the process has to end.
+    /// Syncs start failing, and the process must exit.
     SyncFails(Target),
     /// Each sync takes 200 ms more.
     SlowSync(Target),
     /// The disk is full to the last block.
     FullDisk(Target),
-    /// The disk has less room than its reserve: no push may be taken.
+    /// Free space drops below the reserve, so pushes must be rejected.
     ScarceDisk(Target),
-    /// The file system is frozen: whoever writes stands still.
+    /// The file system is frozen, so writes block.
     FrozenDisk(Target),
-    /// Bits of a stopped replica's store are flipped; it is replaced if it says so.
+    /// Flips bits in a stopped replica's store. The replica is replaced if it reports corruption.
     FlippedBits(Target),
-    /// The wall clock of a replica jumps by so many minutes, and back.
+    /// Shifts a replica's wall clock by this many minutes until the fault ends.
     Clock(Target, i32),
     /// A replica joins, is promoted, and leaves.
     JoinAndLeave,
     /// A replica is removed and wiped, and another one joins in its place under a new id.
     Replace(Target),
-    /// A replica gives its vote to a new one in one step, whether it runs or not.
+    /// A new replica atomically replaces a voter, which may be down.
     GiveVote(Target),
-    /// A replica comes back as itself without its directory, and is replaced.
+    /// A replica restarts with its old ID and an empty data directory, and is then replaced.
     ReturnEmpty(Target),
-    /// All die, one loses its directory, and a new group begins with what is left.
+    /// All replicas are killed, one loses its data, and a new cluster is recovered from the others.
     BeginAnew,
     /// A recovered cluster replaces the old one, whose majority then returns.
     OldMajorityReturns,
     /// Copies of running replicas are started at other addresses.
     Clone(Target),
-    /// A replica misses more than the log has, and gets it over a link of the leader that carries so many kbit/s.
+    /// A replica falls behind the retained log and catches up while the leader's bandwidth is limited to this many
+    /// kbit/s.
     CatchUp(Target, u32),
-    /// Another voter is asked to lead.
+    /// Transfers leadership to another voter.
     TransferLead,
-    /// A voter joins that lies to all others, and leaves.
+    /// A Byzantine voter joins, sends forged messages and leaves.
     Lie,
 }
 
 impl Fault {
-    /// Its kind, without what differs from run to run.
+    /// The fault's name without its parameters.
     pub fn kind(self) -> &'static str {
         match self {
             Self::Kill(_) => "kill",
@@ -143,7 +144,7 @@ impl Fault {
         }
     }
 
-    /// Faults of one group are never there at the same time; those of a later group come last.
+    /// Faults of the same group never overlap. Concurrent faults start in group order.
     pub fn group(self) -> Group {
         match self {
             Self::Cut(_) | Self::Flap(_) | Self::Loss(..) | Self::Delay(..) | Self::Narrow(..) | Self::CatchUp(..) => {
@@ -162,17 +163,17 @@ impl Fault {
         }
     }
 
-    /// Brings the fault about, beside others that cut these replicas off.
+    /// Injects the fault. `cut_off` lists the replicas that other active faults isolate.
     ///
     /// # Errors
-    /// When the cluster did not behave: a replica does not stop, start, join or leave.
+    /// Fails if a replica does not stop, start, join or leave as expected.
     pub async fn begin(
         self,
         cluster: &mut Cluster,
         cut_off: &[u64],
         random: &mut SmallRng,
     ) -> anyhow::Result<Installed> {
-        // Who comes in the place of one that is cut off is cut off, too, and cannot join.
+        // A replacement at an isolated replica's address would be isolated too, and could not join.
         let spared = if matches!(self, Self::Replace(_) | Self::GiveVote(_)) { cut_off } else { &[] };
         let Some(hit) = self.target().choose(cluster, spared, random).await else {
             return Ok(Installed::Skipped(format!("there was no {}", self.target())));
@@ -249,7 +250,6 @@ impl Fault {
         Ok(Installed::Yes(Active { undo, cut_off }))
     }
 
-    /// Whom it hits.
     fn target(self) -> Target {
         match self {
             Self::Kill(target)
@@ -279,51 +279,51 @@ impl Fault {
     }
 }
 
-/// What came of asking for a fault.
+/// The result of injecting a fault.
 #[derive(Debug)]
 pub enum Installed {
-    /// It is there.
+    /// The fault is active.
     Yes(Active),
-    /// It cannot be, for that reason.
+    /// The fault was not applicable, for this reason.
     Skipped(String),
 }
 
-/// A fault that is there. Dropping it undoes what outlives a process; ending it brings all processes back, too.
+/// An active fault. Dropping it undoes its changes to the host; `end` also restarts the replicas.
 #[derive(Debug)]
 pub struct Active {
     undo: Undo,
     cut_off: Vec<u64>,
 }
 
-/// What ends a fault.
+/// The action that ends a fault.
 #[derive(Debug)]
 pub enum Undo {
-    /// It is over.
+    /// No cleanup is needed.
     Nothing,
     /// Processes that have to be started.
     Start(Vec<u64>),
-    /// Machines that go back to what they were, with their disks of then.
+    /// Restart these replicas from earlier disk images.
     RollBack(Vec<(u64, PathBuf)>),
-    /// Tracers that let go of their replicas.
+    /// Detach these tracers.
     Tracers(Vec<disk::Tracer>),
-    /// Processes that go on.
+    /// Resume these processes.
     Continue(Vec<Paused>),
-    /// Rules that are removed.
+    /// Remove these packet filters.
     Filters(Vec<Filter>),
-    /// Something of the network that is set back.
+    /// Revert these network settings.
     Network(Vec<network::Setting>),
-    /// Files that take all room, and the replicas whose processes may have ended over it.
+    /// Delete the ballast files, and restart the replicas that exited on a full disk.
     Ballast(Vec<disk::Ballast>, Vec<u64>),
-    /// File systems that thaw.
+    /// Thaw these file systems.
     Thaw(Vec<Frozen>),
-    /// Clocks that are set right.
+    /// Reset the clocks of these replicas.
     Clocks(Vec<u64>),
-    /// Lies that end.
+    /// Stop sending forged messages.
     Lies(Lies),
 }
 
 impl Active {
-    /// Replicas that may answer nothing while it is there and no member comes or goes.
+    /// Replicas that must not answer during this fault, provided that membership does not change.
     pub fn cut_off(&self) -> &[u64] {
         &self.cut_off
     }
@@ -331,7 +331,7 @@ impl Active {
     /// Ends the fault.
     ///
     /// # Errors
-    /// When a replica does not come back, or the fault turns out not to have been there all the while.
+    /// Fails if a replica does not recover, or if the fault stopped early.
     pub async fn end(self, cluster: &mut Cluster) -> anyhow::Result<()> {
         match self.undo {
             Undo::Nothing => {}

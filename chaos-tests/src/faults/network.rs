@@ -16,7 +16,7 @@ use super::target::Target;
 use crate::harness::cluster::{Cluster, Filter, Host, Process, binary, filter_clients, until};
 use crate::harness::host::ToolFailed;
 
-/// Shortest and longest time of a link that flaps to be there, or away.
+/// The duration of each up or down phase of a flapping link.
 const FLAP_MS: std::ops::Range<u64> = 50..500;
 
 /// Which links are cut.
@@ -28,9 +28,9 @@ pub enum Link {
     FollowerAlone,
     /// The leader and one more from all others.
     LeaderWithOne,
-    /// What comes to the leader from other replicas.
+    /// Traffic from the other replicas to the leader.
     ToLeader,
-    /// What the leader sends to other replicas.
+    /// Traffic from the leader to the other replicas.
     FromLeader,
     /// All but the links of a ring in which each replica sees a majority.
     Ring,
@@ -39,7 +39,7 @@ pub enum Link {
 }
 
 impl Link {
-    /// Around whom it is cut.
+    /// The replica on which the partition is centered.
     pub fn around(self) -> Target {
         match self {
             Self::FollowerAlone | Self::ClientsAtOne => Target::Follower,
@@ -47,7 +47,7 @@ impl Link {
         }
     }
 
-    /// Who can hear no majority, or not be heard by one.
+    /// The replicas without two-way contact with a quorum.
     pub fn cut_off(self, cluster: &Cluster, around: u64) -> Vec<u64> {
         let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
         match self {
@@ -57,7 +57,7 @@ impl Link {
         }
     }
 
-    /// From whom to whom nothing comes, of replicas of these ids.
+    /// The blocked `(from, to)` pairs among `ids`.
     fn blocked(self, ids: &[u64], around: u64) -> Vec<(u64, u64)> {
         let after = |id: u64, steps: usize| after(ids, id, steps);
         let blocked = |from: u64, to: u64| match self {
@@ -77,7 +77,7 @@ impl Link {
     }
 }
 
-/// Who stands so many places after a replica, in a ring of all.
+/// The replica `steps` positions after `id`, wrapping around.
 fn after(ids: &[u64], id: u64, steps: usize) -> u64 {
     let place = ids.iter().position(|other| *other == id).unwrap_or_default();
     ids[(place + steps) % ids.len()]
@@ -97,7 +97,7 @@ impl fmt::Display for Link {
     }
 }
 
-/// The hosts that have to be told, each with its rules.
+/// The filter rules for each host. `None` is the clients' host.
 fn rules(cluster: &Cluster, link: Link, around: u64) -> anyhow::Result<Vec<(Option<Host>, Vec<String>)>> {
     let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
     if link == Link::ClientsAtOne {
@@ -187,7 +187,7 @@ pub async fn delay(cluster: &Cluster, hit: &[u64], max_ms: u16, seed: u64) -> an
     Ok(settings)
 }
 
-/// Narrows what the replicas can send.
+/// Limits the replicas' outbound bandwidth.
 pub fn narrow(cluster: &Cluster, hit: &[u64], kbit: u32) -> anyhow::Result<Vec<Setting>> {
     let mut settings = Vec::new();
     for id in hit {
@@ -201,34 +201,34 @@ pub fn narrow(cluster: &Cluster, hit: &[u64], kbit: u32) -> anyhow::Result<Vec<S
     Ok(settings)
 }
 
-/// Something of the network that is set back when it is dropped. Where the host is gone, so is what was set.
+/// A network impairment that is reverted on drop. Removing the host also removes it.
 #[derive(Debug)]
 pub enum Setting {
-    /// Links that come and go.
+    /// A flapping partition.
     Flapping {
-        /// Ends it.
+        /// Tells the thread to stop.
         stop: Arc<AtomicBool>,
-        /// Who does it.
+        /// The thread that toggles the filters.
         thread: Option<std::thread::JoinHandle<anyhow::Result<()>>>,
     },
-    /// Packets that a program holds.
+    /// Packets delayed by a userspace queue.
     Queued {
-        /// Whose.
+        /// The host whose packets are delayed.
         host: Host,
-        /// The rule that sends them there.
+        /// The iptables rule that diverts packets to the queue.
         rule: Vec<String>,
-        /// The program, ended with this.
+        /// The process that serves the queue, killed on drop.
         program: Process,
     },
-    /// A rate.
+    /// A bandwidth limit.
     Narrow(Host),
 }
 
 impl Setting {
-    /// Sets it back.
+    /// Reverts the impairment.
     ///
     /// # Errors
-    /// When it was not there all the while.
+    /// Fails if the impairment stopped early.
     pub fn end(mut self) -> anyhow::Result<()> {
         match &mut self {
             Self::Flapping { stop, thread } => {
@@ -252,7 +252,7 @@ impl Drop for Setting {
         match self {
             Self::Flapping { stop, thread } => {
                 stop.store(true, Ordering::SeqCst);
-                // Its error counts when it is ended; this is another one's end.
+                // Only `end` reports the thread's error. A plain drop is cleanup after another failure.
                 let _ = thread.take().map(std::thread::JoinHandle::join);
             }
             Self::Queued { host, rule, .. } => {

@@ -10,10 +10,10 @@ use nfq::{Message, Queue, Verdict};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-/// The queue that the rule names.
+/// The NFQUEUE number in the iptables rule.
 const QUEUE: u16 = 0;
 
-/// Between two looks when nothing came and nothing is due.
+/// Poll interval while idle.
 const NAP: Duration = Duration::from_micros(500);
 
 /// Packets that are held at most; more pass at once. The kernel's own queue, before this one, is of 1,024
@@ -40,7 +40,7 @@ impl PartialOrd for Held {
 }
 
 impl Ord for Held {
-    /// What is due first is the greatest.
+    /// Reversed, so that the max-heap yields the earliest deadline.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         other.due.cmp(&self.due)
     }

@@ -2,7 +2,7 @@
 
 use crate::harness::cluster::{Cluster, signal};
 
-/// SIGKILL to all, then they are waited for.
+/// Kills the replicas with SIGKILL and waits for them to exit.
 pub fn kill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     for id in hit {
         cluster.kill(*id)?;
@@ -21,7 +21,7 @@ pub fn pause(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<Paused>> {
     hit.iter().map(stop).collect()
 }
 
-/// SIGTERM and a start, one after the other.
+/// A rolling restart with SIGTERM.
 pub fn restart(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     for id in hit {
         let code = cluster.stop(*id)?;
@@ -31,7 +31,7 @@ pub fn restart(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A process that is stopped. Dropping it lets it go on, however the run ends.
+/// A process paused with SIGSTOP. Dropping this resumes it.
 #[derive(Debug)]
 pub struct Paused(u32);
 

@@ -11,34 +11,35 @@ use super::network::{self, Setting};
 use crate::counter::{counter_with, publisher};
 use crate::harness::cluster::{Cluster, Process, free_address, until};
 
-/// What a raft snapshot has at the least in its way over a narrow link: so many nodes with so many bytes.
+/// The node count and payload that make a Raft snapshot large enough to strain a slow link.
 const NODES: usize = 20;
 const PAYLOAD_BYTES: usize = 60_000;
 
-/// How long a group may take to refuse to be founded again. The SDK gives one replica two seconds at the least.
+/// Timeout for a bootstrap attempt that must be rejected. The SDK gives each replica at least two seconds.
 const INIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The groups that these replicas say to be in. One that has ended, or waits for its group, says none.
+/// The cluster IDs that the replicas report. Stopped and uninitialized replicas report none.
 async fn groups(client: &Client) -> Vec<ClusterId> {
     let statuses = client.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
     statuses.filter_map(|status| status.cluster_id).collect()
 }
 
-/// Asks a replica that has lost its directory to found a group. `running` is the one that the others are in: it hears of that and takes it
-/// for its own, until they tell it whose place it has.
+/// Checks that a wiped replica cannot bootstrap a second cluster. It may adopt `running`, the ID of the existing
+/// cluster, until its peers detect the wipe.
 async fn founds_nothing(cluster: &Cluster, id: u64, running: Option<ClusterId>) -> anyhow::Result<()> {
     let client = cluster.client(id)?.with_timeout(INIT_TIMEOUT);
     if let Ok(said) = client.init().await {
         anyhow::bail!("replica {id}, which lost its directory, founded a second group: {said}");
     }
-    // It may have done so without an answer.
+    // The bootstrap may have succeeded even though no response arrived.
     if let Some(second) = groups(&client).await.into_iter().find(|group| Some(*group) != running) {
         anyhow::bail!("replica {id}, which lost its directory, is in the group {second}, and not in {running:?}");
     }
     Ok(())
 }
 
-/// A replica comes back as itself without its directory, and is asked to found a group. The others refuse it, and it is replaced.
+/// Restarts a replica with an empty data directory and tries to bootstrap it. Its peers must reject it, after which it
+/// is replaced.
 pub async fn return_empty(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let running = groups(&cluster.client_of_all()?).await.first().copied();
     anyhow::ensure!(running.is_some(), "no replica says which group it is in");
@@ -51,15 +52,15 @@ pub async fn return_empty(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> 
     membership::replace(cluster, id).await
 }
 
-/// All die, one of them loses its directory, and a new group begins with the best of the others. The replicas have new ids then, at the old
-/// places.
+/// Kills all replicas, wipes one and recovers a new cluster from the most up-to-date survivor. The replicas get new IDs
+/// at their old addresses.
 pub async fn begin_anew(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow::Result<()> {
     for id in all {
         cluster.kill(*id)?;
     }
     cluster.wipe(lost)?;
     cluster.spawn(lost)?;
-    // Alone it is no group, whoever asks.
+    // The wiped replica must not bootstrap by itself.
     founds_nothing(cluster, lost, None).await?;
     cluster.kill(lost)?;
     let survivors: Vec<u64> = all.iter().copied().filter(|id| *id != lost).collect();
@@ -126,7 +127,7 @@ async fn replace_all(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A replica is away until the log does not have what it missed, and gets it over a narrow link of the leader.
+/// Keeps a replica down until it needs a Raft snapshot, then restarts it with the leader's bandwidth limited.
 pub async fn catch_up(cluster: &mut Cluster, id: u64, kbit: u32) -> anyhow::Result<Vec<Setting>> {
     let client = cluster.client_of_all()?;
     for node in 0..NODES {

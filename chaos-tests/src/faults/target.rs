@@ -9,26 +9,26 @@ use rand::seq::SliceRandom;
 
 use crate::harness::cluster::{Cluster, until_in};
 
-/// Nobody is hit if nobody leads for so long: another fault may be the cause.
+/// The fault is skipped if there is no leader for this long, which another fault may cause.
 const LEADER_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Whom a fault hits.
+/// The replicas that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// Whoever leads at that moment.
+    /// The current leader.
     Leader,
     /// A voter that does not lead.
     Follower,
     /// A replica without a vote.
     Learner,
-    /// As many voters as leave no majority.
+    /// Enough voters to lose quorum.
     Majority,
     /// All at once.
     All,
 }
 
 impl Target {
-    /// The replicas that it is now, of those that run and are not spared; None if there is none for some seconds.
+    /// Selects matching replicas that are running and not `spared`. Returns `None` if none is found in time.
     pub(super) async fn choose(self, cluster: &Cluster, spared: &[u64], random: &mut SmallRng) -> Option<Vec<u64>> {
         let running = cluster.members.iter().filter(|member| member.runs()).map(|member| member.id);
         let running: Vec<u64> = running.filter(|id| !spared.contains(id)).collect();
@@ -42,7 +42,7 @@ impl Target {
         until_in(LEADER_PATIENCE, "somebody can be hit", look).await.ok()
     }
 
-    /// Those of the running replicas that it is by their roles.
+    /// Selects among the running replicas by role.
     fn of(self, running: &[u64], roles: &[(u64, String)], random: &mut SmallRng) -> Vec<u64> {
         let with = |role: &str| {
             let ids = roles.iter().filter(|(id, is)| is == role && running.contains(id));
@@ -55,7 +55,7 @@ impl Target {
             Self::Learner => one(&with("learner"), random),
             Self::Majority => {
                 let mut voters: Vec<u64> = leaders.into_iter().chain(followers).collect();
-                // Now and then it is the leader that is left alone.
+                // Shuffle, so that the leader sometimes survives.
                 voters.shuffle(random);
                 let lost = voters.len().div_ceil(2);
                 voters.into_iter().take(lost).collect()

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use crate::harness::cluster::{Process, ports, until};
 use crate::harness::host;
 
-/// Who databases run as where the test is root: most refuse to be root's.
+/// The UID for databases when the test runs as root, which most of them refuse.
 const UNPRIVILEGED: &str = "65534";
 
 /// Which database.
@@ -40,7 +40,7 @@ pub struct Database {
 /// Where Debian has PostgreSQL's own programs.
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 
-/// Why there can be no such databases here, if there can be none.
+/// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
     let postgres = format!("{POSTGRES}/postgres");
     let programs =
@@ -48,7 +48,7 @@ pub fn unavailable() -> Option<String> {
     host::missing(false, &programs)
 }
 
-/// The command as somebody without rights, where this is root.
+/// The `setpriv` arguments that run `command` without root privileges.
 fn unprivileged(command: &[&str]) -> Vec<String> {
     let ids = [format!("--reuid={UNPRIVILEGED}"), format!("--regid={UNPRIVILEGED}"), "--clear-groups".to_owned()];
     let before = if host::is_root() { ids.to_vec() } else { Vec::new() };
@@ -64,7 +64,7 @@ impl Database {
         Ok(Self { kind, bin, port: ports::free()?, process: None, dir })
     }
 
-    /// Another one, that copies from this. A MariaDB needs `--log-bin` and a `--server-id` for that.
+    /// Starts a replica of this database. A MariaDB primary needs `--log-bin` and `--server-id`.
     pub async fn replica(&self) -> anyhow::Result<Self> {
         let port = self.port;
         match self.kind {
@@ -103,7 +103,7 @@ impl Database {
         }
     }
 
-    /// Makes one, with these arguments besides, and starts it.
+    /// Initializes and starts a database with the extra arguments `more`.
     pub async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Self> {
         Self::start_in(kind, if kind == Kind::Postgres { format!("{POSTGRES}/") } else { String::new() }, more).await
     }
@@ -146,7 +146,7 @@ impl Database {
                     "--skip-test-db",
                     "--auth-root-authentication-method=normal",
                 ];
-                // A server that starts removes the temporary tables of all others in its directory.
+                // Use a private directory, because a starting server deletes all temporary tables in it.
                 let tmpdir = format!("--tmpdir={}", database.dir.path().display());
                 run(&unprivileged(&[&install[..], &[&format!("--datadir={data}"), &tmpdir]].concat()))?;
             }
@@ -176,12 +176,12 @@ impl Database {
         Ok(database)
     }
 
-    /// Where something of it is.
+    /// The path of `name` in the database's directory.
     pub fn place(&self, name: &str) -> String {
         self.dir.path().join(name).to_string_lossy().into_owned()
     }
 
-    /// Starts it again, as it was left.
+    /// Starts the server on its existing data.
     pub async fn serve(&mut self, more: &[&str]) -> anyhow::Result<()> {
         let (port, data, socket) = (self.port.to_string(), self.place("data"), self.place("socket"));
         let own: Vec<String> = match self.kind {
@@ -234,12 +234,12 @@ impl Database {
         })
     }
 
-    /// Ends it at once.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         self.process.take().context("it runs")?.kill()
     }
 
-    /// What its own client says to a statement: a line a row, separated by tabs.
+    /// Runs a statement with the database's own CLI and returns tab-separated rows.
     pub fn ask(&self, statement: &str) -> anyhow::Result<String> {
         let output = self.client(statement).output()?;
         let (said, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -247,7 +247,7 @@ impl Database {
         Ok(said.trim_end().to_owned())
     }
 
-    /// Runs a statement that takes its time; dropping what this gives ends its client.
+    /// Starts a statement in the background. Dropping the result kills its client.
     pub fn begin(&self, statement: &str) -> anyhow::Result<Running> {
         let null = std::process::Stdio::null;
         Ok(Running(self.client(statement).stdout(null()).stderr(null()).spawn()?))
@@ -307,7 +307,7 @@ pub struct Running(std::process::Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Why this host cannot do what takes these programs, and root: the first thing that is missing.
+/// Names the first missing prerequisite: one of `programs`, or root privileges.
 pub fn missing(root: bool, programs: &[&str]) -> Option<String> {
     match programs.iter().find(|program| !is_there(program)) {
         Some(program) => Some(format!("{program} is not installed")),
@@ -15,9 +15,9 @@ pub fn missing(root: bool, programs: &[&str]) -> Option<String> {
     }
 }
 
-/// Says something on the terminal: not by `eprintln!`, which the test harness keeps to itself.
+/// Writes directly to stderr, because the test harness captures `eprintln!`.
 pub fn tell(line: &str) {
-    // There is nowhere to say that stderr is gone.
+    // A failed write to stderr cannot be reported.
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
@@ -66,16 +66,16 @@ pub fn is_root() -> bool {
     id.is_ok_and(|output| output.stdout.trim_ascii() == b"0")
 }
 
-/// Why this process cannot have so many files open, if it cannot. Its limit is raised as far as the host lets it.
+/// Raises the open file limit to its maximum, and returns a message if that is below `files`.
 pub fn too_few_files(files: u64) -> Option<String> {
     let limit = getrlimit(Resource::Nofile);
-    // Where that is refused, the limit is what it was.
+    // On failure, the old limit is checked instead.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
     let most = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     (most < files).then(|| format!("{most} files may be open, and it takes {files} (ulimit -n)"))
 }
 
-/// Runs a program of the host to its end; its error is ours.
+/// Runs a program to completion. A nonzero exit becomes a `ToolFailed` error.
 pub fn sh(program: &str, args: &[&str]) -> anyhow::Result<()> {
     let output = Command::new(program).args(args).output().with_context(|| format!("{program} does not start"))?;
     if !output.status.success() {
@@ -85,7 +85,7 @@ pub fn sh(program: &str, args: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A program of the host failed: it says nothing of what is tested.
+/// An external tool failed, which says nothing about the system under test.
 #[derive(Debug)]
 pub struct ToolFailed(pub String);
 
@@ -102,7 +102,7 @@ impl std::error::Error for ToolFailed {}
 pub struct Mount(PathBuf);
 
 impl Mount {
-    /// A tmpfs of so many MiB.
+    /// Mounts a tmpfs at `dir`.
     pub fn tmpfs(dir: &Path, size_mib: u64) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir)?;
         sh("mount", &["-t", "tmpfs", "-o", &format!("size={size_mib}m"), "tmpfs", &dir.to_string_lossy()])?;
@@ -128,12 +128,12 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // Lazily: a process that still holds it open is being ended.
+        // Unmount lazily, because a dying process may still use the mount.
         let _ = sh("umount", &["-l", &self.0.to_string_lossy()]);
     }
 }
 
-/// A new image file with an ext4 of so many MiB.
+/// Creates an ext4 image file.
 pub fn make_ext4(image: &Path, size_mib: u64) -> anyhow::Result<()> {
     std::fs::File::create(image)?.set_len(size_mib * 1024 * 1024)?;
     sh("mkfs.ext4", &["-q", "-F", &image.to_string_lossy()])

@@ -11,25 +11,25 @@ use anyhow::ensure;
 
 use crate::harness::namespace::Namespace;
 
-/// The request that a mount begins with, which is answered: without it nobody asks anything else.
+/// The `FUSE_INIT` opcode. It must be answered before the kernel sends other requests.
 const INIT: u32 = 26;
 
-/// Bytes of a request's head: length, opcode, unique, and what does not matter here.
+/// The size of a FUSE request header.
 const HEAD_BYTES: usize = 40;
 
-/// The kernel's least size of a buffer for requests, and more.
+/// Larger than the kernel's minimum request buffer.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
 /// Options of the mount: the connection is the standard input of `mount`.
 const OPTIONS: &str = "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other";
 
-/// What this host lacks for it.
+/// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
     let lacks = || (!Path::new("/dev/fuse").exists()).then(|| "there is no /dev/fuse".to_owned());
     Namespace::unavailable().or_else(lacks)
 }
 
-/// A mount that hangs. Dropping it lets go of whoever stands in it.
+/// A FUSE mount that never responds. Dropping it unblocks the waiting processes.
 #[derive(Debug)]
 pub struct HungMount {
     namespace: Namespace,
@@ -37,7 +37,7 @@ pub struct HungMount {
 }
 
 impl HungMount {
-    /// Mounts it on a directory, which is made.
+    /// Creates `path` and mounts the file system there.
     pub fn make(path: &Path) -> anyhow::Result<Self> {
         std::fs::create_dir_all(path)?;
         let device = File::options().read(true).write(true).open("/dev/fuse")?;
@@ -47,17 +47,17 @@ impl HungMount {
         let status = command.status()?;
         ensure!(status.success(), "mount ended with {status}");
         answer_init(&device)?;
-        // It ends with the mount.
+        // The thread exits on unmount.
         std::thread::spawn(move || take_all(device));
         Ok(mount)
     }
 
-    /// Where it is, in its namespace.
+    /// The mount point, visible only in the mount's namespace.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What a command line begins with that sees it.
+    /// The command prefix that enters the mount's namespace.
     pub fn enter(&self) -> Vec<String> {
         self.namespace.enter()
     }
@@ -66,13 +66,14 @@ impl HungMount {
 impl Drop for HungMount {
     fn drop(&mut self) {
         let path = self.path.to_string_lossy();
-        // By force: it fails the requests that were taken, too. What stood in them keeps the mount busy for a moment.
+        // A forced unmount fails the pending requests. Their callers keep the mount busy briefly, so detach it lazily
+        // too.
         let _ = self.namespace.sh(&["umount", "-f", &path]);
         let _ = self.namespace.sh(&["umount", "-l", &path]);
     }
 }
 
-/// The protocol of version 7.12 asks for no more than this.
+/// Sends the minimal `FUSE_INIT` reply of protocol version 7.12.
 fn answer_init(mut device: &File) -> anyhow::Result<()> {
     let mut request = vec![0; REQUEST_BYTES_MAX];
     let length = device.read(&mut request)?;

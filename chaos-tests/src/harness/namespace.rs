@@ -15,7 +15,7 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// What this host lacks for one.
+    /// Names the missing prerequisite, if any.
     pub fn unavailable() -> Option<String> {
         missing(true, &["unshare", "nsenter", "mount"])
     }
@@ -36,14 +36,14 @@ impl Namespace {
         Ok(namespace)
     }
 
-    /// What a command line begins with that runs in them.
+    /// The `nsenter` prefix for running a command here.
     pub fn enter(&self) -> Vec<String> {
         let target = ["--target".to_owned(), self.holder.id().to_string(), "--".to_owned()];
         let kinds = self.kinds.iter().map(|kind| format!("--{kind}"));
         std::iter::once("nsenter".to_owned()).chain(kinds).chain(target).collect()
     }
 
-    /// A command that runs in them.
+    /// Builds a command that runs in the namespaces.
     pub fn command(&self, program: &str) -> Command {
         let words = self.enter();
         let mut command = Command::new(&words[0]);
@@ -51,7 +51,7 @@ impl Namespace {
         command
     }
 
-    /// Runs a program in them to its end; its error is ours.
+    /// Runs a program in the namespaces, and fails if it does.
     pub fn sh(&self, words: &[&str]) -> anyhow::Result<()> {
         let enter = self.enter();
         let args: Vec<&str> = enter[1..].iter().map(String::as_str).chain(words.iter().copied()).collect();
@@ -61,7 +61,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // It sleeps, so it can be.
+        // The holder only sleeps, so it can always be killed.
         let _ = self.holder.kill();
         let _ = self.holder.wait();
     }

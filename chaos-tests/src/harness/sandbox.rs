@@ -9,13 +9,13 @@ use anyhow::Context;
 
 use crate::harness::host::{is_root, is_there, sh};
 
-/// Set in the environment of the run inside.
+/// The environment variable that marks a process inside the sandbox.
 const INSIDE: &str = "UNUM_CHAOS_SANDBOX";
 
-/// What the sandbox is made with.
+/// The programs needed to create the sandbox.
 const TOOLS: [&str; 6] = ["setpriv", "unshare", "nsenter", "mount", "ip", "nft"];
 
-/// Why there can be no sandbox here, if there can be none.
+/// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
     if !is_root() {
         return Some("it needs root".into());
@@ -44,7 +44,7 @@ pub fn run_inside() -> anyhow::Result<ExitCode> {
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
-/// Brings up what every sandbox has: loopback, and a place for the names of network namespaces.
+/// Brings up loopback and mounts a private `/run/netns`.
 pub fn prepare() -> anyhow::Result<()> {
     sh("ip", &["link", "set", "lo", "up"])?;
     std::fs::create_dir_all("/run/netns")?;

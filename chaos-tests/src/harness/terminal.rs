@@ -8,7 +8,7 @@ use anyhow::ensure;
 use crate::harness::cluster::until;
 use crate::harness::host::skip;
 
-/// A terminal of its own, ended with the test.
+/// A private tmux session, killed on drop.
 #[derive(Debug)]
 pub struct Terminal {
     socket: String,
@@ -16,7 +16,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Whether there can be none here, which it says.
+    /// Returns `true` and reports a skip if tmux is not installed.
     pub fn is_missing() -> bool {
         let is_missing = Command::new("tmux").arg("-V").output().is_err();
         if is_missing {
@@ -43,14 +43,14 @@ impl Terminal {
 
     /// Types a text and a key.
     pub fn send(&self, text: &str, key: &str) -> anyhow::Result<()> {
-        // For tmux a semicolon at the end is one of its own.
+        // tmux treats a trailing semicolon as its own command separator.
         self.tmux(&["send-keys", "-t", "p", "-l", &text.replace(';', "\\;")])?;
         self.tmux(&["send-keys", "-t", "p", key])?;
         Ok(())
     }
 
-    /// Types a text and a key, and waits until the screen shows, below where it was, what that leads to: another
-    /// prompt, unless the line goes on.
+    /// Types `text` and `key`, then waits for a new occurrence of `expected`. Also waits for the next prompt unless the
+    /// input continues.
     pub async fn type_in(&self, text: &str, key: &str, expected: &str) -> anyhow::Result<()> {
         let before = self.screen()?.matches(expected).count();
         self.send(text, key)?;
@@ -65,21 +65,21 @@ impl Terminal {
         Ok(())
     }
 
-    /// Waits until the screen has that text so many times.
+    /// Waits until `expected` appears at least `times` times.
     pub async fn shows(&self, expected: &str, times: usize) -> anyhow::Result<()> {
         let shown = async || (self.screen().ok()?.matches(expected).count() >= times).then_some(());
         let what = format!("the screen shows {expected:?}");
         until(&what, shown).await.map_err(|error| error.context(self.screen().unwrap_or_default()))
     }
 
-    /// All that was shown, without blank lines.
+    /// The screen and scrollback, without blank lines.
     pub fn screen(&self) -> anyhow::Result<String> {
-        // With lines that were wrapped as one.
+        // `-J` joins wrapped lines.
         let all = self.tmux(&["capture-pane", "-J", "-t", "p", "-p", "-S", "-"])?;
         Ok(all.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n"))
     }
 
-    /// Whether the program has.
+    /// Whether the program has exited.
     pub fn has_ended(&self) -> bool {
         self.tmux(&["has-session", "-t", "p"]).is_err()
     }
@@ -87,7 +87,7 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // It may have ended with what ran in it.
+        // The tmux server may have exited with its program.
         let _ = self.tmux(&["kill-server"]);
     }
 }

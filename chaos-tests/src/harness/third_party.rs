@@ -8,20 +8,20 @@ use anyhow::{Context, ensure};
 use crate::harness::cluster::{Cluster, Member, Process, binary, run, until, until_in};
 use crate::harness::host::{skip, skip_unless};
 
-/// A program may be compiled first, beside other tests.
+/// Allows for compiling a client program while other tests run.
 const SLOW_START: Duration = Duration::from_secs(90);
 
 /// A `java` option that disables the optimizing compiler, which takes a third of a short program's CPU time.
 pub const JAVA_QUICK_START: &str = "-XX:TieredStopAtLevel=1";
 
-/// One replica, which is a node in its own tables by now.
+/// Starts one replica and waits until it appears in `nodes`.
 pub async fn cluster_with_a_node() -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(1).await?;
     has_a_node(&cluster).await?;
     Ok(cluster)
 }
 
-/// Waits until it is one.
+/// Waits until `nodes` has a row.
 pub async fn has_a_node(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
     until("the replica has published itself", async || {
@@ -31,7 +31,7 @@ pub async fn has_a_node(cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs a script of Python, shows what it says of its parts, and fails with it. Clients that are not installed say so.
+/// Runs a Python script, prints its output and fails if it does. The script itself reports missing client libraries.
 pub fn python(script: &str, args: &[&str]) -> anyhow::Result<()> {
     if skip_unless(&["python3", "--version"]) {
         return Ok(());
@@ -68,8 +68,9 @@ pub fn show_output(output: &str) {
     output.lines().filter(|line| line.contains("not run: ")).for_each(|line| skip(&line.replace("not run: ", "")));
 }
 
-/// Kills the leader that a program asks, and returns what that one said: it was given HOST and PORT,PORT,…, the leader's first, says "asks" when it
-/// does, and ends when another replica has answered. The leader is there again then.
+/// Tests a client program's failover and returns its output. The program gets `HOST` and `PORT,PORT,…` with the leader
+/// first, prints "asks" once it is querying, and exits when another replica answers. The leader is killed in between,
+/// and restarted afterwards.
 pub async fn goes_on(
     cluster: &mut Cluster,
     command: &[String],
@@ -95,7 +96,7 @@ pub async fn goes_on(
     Ok(told)
 }
 
-/// What programs in other languages need besides their language, as `.ci/clients` gets it.
+/// The directory where `.ci/clients` installs the dependencies of third-party clients.
 pub fn clients_dir() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");

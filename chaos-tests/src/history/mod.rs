@@ -14,17 +14,17 @@ use serde::{Deserialize, Serialize};
 /// One operation of one client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// Which client.
+    /// The client's number.
     pub client: u32,
-    /// When it was asked for.
+    /// The invocation time.
     pub begin_us: u64,
-    /// What was asked for, and what was seen.
+    /// The request and the values that it observed.
     pub action: Action,
-    /// What came of it.
+    /// How the operation ended.
     pub outcome: Outcome,
 }
 
-/// What was asked for.
+/// The type and arguments of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -37,8 +37,8 @@ pub enum Action {
         /// The number of the node's epoch that pushed it, from 1.
         epoch: u32,
     },
-    /// A write that was acknowledged is sent again as it was: twice, late, or after others. Its outcome's revision is what
-    /// is answered.
+    /// A duplicate of an acknowledged write, possibly late or out of order. The outcome has the revision in the
+    /// response.
     Copy {
         /// The node.
         node: u32,
@@ -49,7 +49,7 @@ pub enum Action {
     Read {
         /// The replica that was asked.
         replica: u64,
-        /// What each node that was asked for had. Empty if there was no answer.
+        /// The observed state of each queried node. Empty if there was no response.
         seen: Vec<Seen>,
     },
     /// A batch of a watch over both register tables. It begins when the watch was opened, so the client and that time
@@ -63,8 +63,8 @@ pub enum Action {
         /// The node.
         node: u32,
     },
-    /// A change of configuration that is to happen only if there was no other since a revision. Its outcome's revision is
-    /// its own.
+    /// A configuration change conditional on no other change since a revision. The outcome has the change's own
+    /// revision.
     Change {
         /// The revision.
         since: u64,
@@ -74,13 +74,13 @@ pub enum Action {
         /// Its revision; 0 if there was none, or no answer.
         newest: u64,
     },
-    /// A fault was there. Its outcome's end is when it ended.
+    /// A period with an active fault. The outcome has its end time.
     Fault {
-        /// Which.
+        /// The fault's description.
         name: String,
-        /// Whether so few replicas were left, or so far apart, that nothing may be answered.
+        /// Whether quorum was lost, so that no operation may succeed.
         no_majority: bool,
-        /// Replicas that were so cut off that they may answer nothing, whatever the others do.
+        /// Isolated replicas, which must not answer even if the others have a quorum.
         cut_off: Vec<u64>,
     },
 }
@@ -107,7 +107,7 @@ pub struct Seen {
     pub other: u64,
     /// The node that the pushed row itself names.
     pub owner: u32,
-    /// The revision that the row says it is of.
+    /// The row's `revision` column.
     pub revision: u64,
 }
 
@@ -118,42 +118,42 @@ impl Seen {
     }
 }
 
-/// What came of an operation.
+/// How the operation ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// It was acknowledged or answered, with this revision.
     Done {
-        /// When.
+        /// The completion time.
         end_us: u64,
-        /// At which revision.
+        /// The revision in the response.
         revision: u64,
     },
-    /// It was refused for what it is: the same would be refused at any time.
+    /// The request was rejected, and a retry would be too.
     Refused {
-        /// When.
+        /// The completion time.
         end_us: u64,
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// It certainly has no effect.
+    /// The operation definitely had no effect.
     Failed {
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// It may have an effect.
+    /// The operation may have taken effect.
     Unknown {
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// It was answered with what no replica should say. It may have an effect.
+    /// The response was malformed. The operation may have taken effect.
     Nonsense {
-        /// What.
+        /// A description of the response.
         what: String,
     },
 }
 
-/// A history that is being made. Clients share it.
+/// Records the operations of all clients.
 #[derive(Debug)]
 pub struct Recorder {
     started: Instant,
@@ -172,12 +172,12 @@ impl Recorder {
         self.started.elapsed().as_micros() as u64
     }
 
-    /// Takes down an operation that is over for its client.
+    /// Records a completed operation.
     pub fn add(&self, operation: Operation) {
         self.operations.lock().push(operation);
     }
 
-    /// The least of what `look` finds in the operations so far.
+    /// The minimum of `look` over the recorded operations.
     pub fn least<T: Ord>(&self, look: impl FnMut(&Operation) -> Option<T>) -> Option<T> {
         self.operations.lock().iter().filter_map(look).min()
     }
@@ -208,7 +208,7 @@ impl Operation {
     }
 }
 
-/// Writes a history, a line an operation.
+/// Writes a history as NDJSON.
 pub fn save(path: &Path, history: &[Operation]) -> anyhow::Result<()> {
     let mut file = BufWriter::new(std::fs::File::create(path)?);
     for operation in history {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
-/// Counts.
+/// Counts of the events that a run exercised.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Covered {
     /// Acknowledged writes.
@@ -16,7 +16,7 @@ pub struct Covered {
     pub unknown: u64,
     /// Answered reads.
     pub reads: u64,
-    /// … of which a fault was there.
+    /// Reads answered while a fault was active.
     pub reads_during_faults: u64,
     /// Watch batches with changes.
     #[serde(default)]
@@ -25,21 +25,21 @@ pub struct Covered {
     pub failed: u64,
     /// Removals that were acknowledged.
     pub removed: u64,
-    /// Copies of pushes that were answered like the first.
+    /// Duplicate pushes that got the same response as the original.
     pub copies: u64,
-    /// … and that were refused because a later push may have been taken in.
+    /// Duplicate pushes that were rejected because a later push may have been applied.
     pub copies_refused: u64,
-    /// Changes of configuration that happened.
+    /// Configuration changes that were applied.
     pub changed: u64,
-    /// … and that did not.
+    /// Configuration changes that were not applied.
     pub not_changed: u64,
     /// Pushes that were refused after a newer epoch of their agent had begun.
     pub old_epochs_refused: u64,
-    /// The longest between two acknowledged writes, ms.
+    /// The longest gap between acknowledged writes.
     pub longest_without_write_ms: u64,
-    /// The longest between two answered reads, ms.
+    /// The longest gap between successful reads.
     pub longest_without_read_ms: u64,
-    /// Terms that began, as the replicas say.
+    /// The number of new Raft terms.
     pub lead_changes: u64,
     /// Raft snapshots that were installed, by replicas that have not been restarted since.
     pub snapshots_installed: u64,
@@ -91,7 +91,7 @@ impl Covered {
     }
 }
 
-/// The longest between the ends of two operations that were acknowledged or answered, ms.
+/// The longest gap between successful matching operations, in milliseconds.
 fn longest_without(history: &[Operation], is: impl Fn(&Action) -> bool) -> u64 {
     let mut ends: Vec<u64> =
         history.iter().filter(|operation| is(&operation.action)).filter_map(|o| Some(o.done()?.0)).collect();

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 /// One run of one scenario.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Report {
-    /// Which scenario.
+    /// The scenario's name.
     pub scenario: String,
-    /// With which seed.
+    /// The random seed for faults and traffic.
     pub seed: u64,
     /// How long it took.
     pub seconds: u64,
@@ -21,19 +21,19 @@ pub struct Report {
     pub covered: Covered,
     /// How often each fault happened.
     pub faults: BTreeMap<String, u64>,
-    /// The same by kind.
+    /// Fault counts by kind.
     pub kinds: BTreeMap<String, u64>,
-    /// Faults that could not be, with why, and how often.
+    /// Counts of skipped faults, by fault and reason.
     pub skipped: BTreeMap<String, u64>,
     /// From the end of each episode to an acknowledged write, ms.
     pub healed_ms: Vec<u64>,
-    /// Whether the run is good.
+    /// Whether the run passed.
     pub valid: bool,
-    /// The judgement in words.
+    /// The verdict as text.
     pub verdict: String,
 }
 
-/// All runs as Markdown: a line a scenario, the faults by kind, those that could not be, what is not good.
+/// Summarizes runs in Markdown: one row per scenario, then fault counts, skipped faults and failures.
 pub fn markdown(reports: &[Report]) -> String {
     let mut scenarios: BTreeMap<&str, Vec<&Report>> = BTreeMap::new();
     for report in reports {

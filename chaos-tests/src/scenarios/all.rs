@@ -10,7 +10,7 @@ use crate::workload::Workload;
 /// Bounds so small that raft snapshots, purges and followers that need one are part of every run.
 const SMALL_LOG: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n";
 
-/// Small disks: less room than the reserve of a machine, and some that is free. Stores are written anew all the time.
+/// Settings for small disks: a reduced reserve, and constant compaction.
 const SMALL_DISK: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n\
                           [storage]\ndisk_reserve_bytes = 16777216\ndisk_spare_bytes = 0\n";
 
@@ -73,7 +73,7 @@ const INSTALL: Must = Must::InstallSnapshots;
 const REPLACE: Must = Must::Happen("replace");
 const JOIN: Must = Must::Happen("join, promote, leave");
 
-/// All of them.
+/// Every scenario.
 pub const ALL: &[Scenario] = &[
     scenario(
         "calm",

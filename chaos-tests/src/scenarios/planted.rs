@@ -13,25 +13,25 @@ use crate::violation::BROKEN;
 /// The server binary that contains the bugs.
 pub const UNUMD: &str = if cfg!(debug_assertions) { "unumd" } else { "unumd-planted" };
 
-/// The variable that names the bug to the server.
+/// The environment variable that selects the server's planted bug.
 pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
-/// One try. A bug may need several until its moment comes.
+/// The length of one attempt. A bug may need several to trigger.
 const TRY: Duration = Duration::from_secs(8);
 
-/// How much is shown of what stands before the words that a bug is found by.
+/// Characters of context shown before the matching text.
 const CHARS_BEFORE: usize = 60;
 
-/// A bug.
+/// A deliberate server bug that a scenario must detect.
 #[derive(Debug)]
 pub struct Planted {
     /// Its name in the server.
     pub bug: &'static str,
     /// Which scenario has to find it.
     pub scenario: &'static str,
-    /// By one of these words: what else is found is not this bug.
+    /// The verdict must contain one of these strings. Other failures do not count.
     pub by: &'static [&'static str],
-    /// In which time at most, with the start of the cluster and the judgement.
+    /// The time limit, including cluster startup and checking.
     pub within: Duration,
 }
 
@@ -39,13 +39,13 @@ const fn planted(bug: &'static str, scenario: &'static str, by: &'static [&'stat
     Planted { bug, scenario, by, within: Duration::from_secs(within_s) }
 }
 
-/// Of a read that did not see what was acknowledged before, as each of the two checks that see it says it.
+/// The messages of the two checkers that detect stale reads.
 const STALE: &[&str] = &["have no order", "was known before"];
 
-/// Of something acknowledged that is gone: a replica sees it when it starts, or a client.
+/// Messages that indicate lost acknowledged data, from a starting replica or a checker.
 const LOST: &[&str] = &["the log ends before", "is missing", "was used", "have no order", "was known before"];
 
-/// All of them.
+/// Every planted bug.
 pub const PLANTED: &[Planted] = &[
     planted("skip-barrier", "calm", STALE, 60),
     planted("reuse-round", "calm", STALE, 60),
@@ -70,9 +70,9 @@ pub const PLANTED: &[Planted] = &[
 /// How a bug was found.
 #[derive(Debug)]
 pub struct Caught {
-    /// After so long, with the start of the cluster and the judgement.
+    /// The time to detection, including cluster startup and checking.
     pub after: Duration,
-    /// By what.
+    /// The matching part of the verdict.
     pub by: String,
 }
 
@@ -87,7 +87,7 @@ impl Planted {
         Scenario::named(self.scenario).expect("a scenario of that name")
     }
 
-    /// Why it cannot be looked for here, if it cannot.
+    /// Names the missing prerequisite, if any.
     pub fn unavailable(&self) -> Option<String> {
         if binary(UNUMD).is_err() {
             let build = "cargo build --release --workspace --features unum-server/planted-bugs --bin unumd-planted";
@@ -96,10 +96,10 @@ impl Planted {
         self.scenario().unavailable()
     }
 
-    /// Looks for it; None if it was not found in time.
+    /// Runs the scenario with the bug enabled. Returns `None` if it is not detected in time.
     ///
     /// # Errors
-    /// When there was no run: that is not the bug.
+    /// Fails if the scenario cannot run, which does not count as detection.
     pub async fn hunt(&self, seed: u64) -> anyhow::Result<Option<Caught>> {
         let started = Instant::now();
         for seed in seed.. {
@@ -115,7 +115,7 @@ impl Planted {
             }
             let found = report.verdict.starts_with(INVALID);
             if found && let Some(by) = self.by.iter().find_map(|words| report.verdict.find(words)) {
-                // From the finding on, for others may stand before it; or, where it has a log, from near the words on.
+                // Skip earlier findings. If this one includes a long log, start near the match.
                 let before = &report.verdict[..by];
                 let from = before.rfind("; ").map_or(0, |end| end + 2);
                 let near = before.char_indices().nth_back(CHARS_BEFORE).map_or(0, |(at, _)| at);
@@ -127,10 +127,10 @@ impl Planted {
     }
 }
 
-/// A run of the build without a bug has to be good: whatever is found otherwise was not the bug.
+/// Runs the same build with no bug enabled, so that later failures can be attributed to the bug.
 ///
 /// # Errors
-/// When it is not.
+/// Fails if that run is not valid.
 pub async fn control(scenario: &Scenario, seed: u64) -> anyhow::Result<()> {
     let options = Options { unumd: UNUMD.to_owned(), ..Options::new(TRY, seed) };
     let (report, _) = scenario.run(&options).await?;

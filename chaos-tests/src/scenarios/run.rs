@@ -19,57 +19,56 @@ use crate::history::{Action, Operation, Outcome};
 use crate::report::{Covered, Report};
 use crate::workload::{Traffic, User};
 
-/// Writes must succeed again so long after the last fault is over (invariant I10).
+/// Writes must resume within this time after the last fault ends (invariant I10).
 const HEALED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Between two episodes, at most: healing and quiet are part of what is tried.
+/// Maximum pause between episodes. Recovery and quiet periods are part of the test.
 const QUIET_MAX: Duration = Duration::from_millis(1500);
 
-/// Between two faults of an episode, at most.
+/// Maximum pause between the faults of an episode.
 const GAP_MAX: Duration = Duration::from_millis(700);
 
-/// Traffic goes on so long when all is whole again, so that the end is looked at, too.
+/// How long traffic continues after the final recovery, so that the final state is checked too.
 const LAST_LOOK: Duration = Duration::from_millis(500);
 
 /// How a scenario is run.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// For how long.
+    /// The length of the run.
     pub time: Duration,
-    /// What decides faults and traffic.
+    /// The random seed for faults and traffic.
     pub seed: u64,
     /// The server: `unumd`, or a build of it with planted bugs.
     pub unumd: String,
     /// Environment of the server.
     pub env: Vec<(String, String)>,
-    /// Everybody shows who he is, clients by a password, and what replicas keep is encrypted.
+    /// Enables authentication, with passwords for clients, and encryption at rest.
     pub secured: bool,
-    /// Where the logs of the replicas go if the run is not good.
+    /// Where to save the replicas' logs if the run fails.
     pub logs: Option<PathBuf>,
 }
 
 impl Options {
-    /// The server as it is.
+    /// Default options, with the regular `unumd`.
     pub fn new(time: Duration, seed: u64) -> Self {
         Self { time, seed, unumd: "unumd".to_owned(), env: Vec::new(), secured: false, logs: None }
     }
 }
 
 impl Scenario {
-    /// Runs it on a cluster of its own, and judges what came of it. A cluster that does not come back is a finding like
-    /// any other.
+    /// Runs the scenario on a new cluster and checks its history. A failure to recover is reported as a finding.
     ///
     /// # Errors
-    /// When there was no run: the cluster could not be set up.
+    /// Fails if the cluster cannot be set up.
     pub async fn run(&self, options: &Options) -> anyhow::Result<(Report, Vec<Operation>)> {
         let mut run = self.start(options).await?;
-        // One with a planted bug may answer before it knows of any replica.
+        // A server with a planted bug may answer before it knows any replica.
         let term_before = until("a term is known", async || run.cluster.term().await.ok()).await?;
         let started = Instant::now();
         if let Err(error) = run.whole(options.time).await {
             run.found.broke_off(&error);
         }
-        // Where a replica did not come back, nobody need say more.
+        // Skip the final checks if the run has already failed.
         let whole = run.found.wrong.is_empty() && !run.found.tool_failed;
         let lead_changes = if whole { run.last_look(term_before).await } else { 0 };
         let seconds = started.elapsed().as_secs();
@@ -100,7 +99,7 @@ impl Scenario {
         Ok((report, history))
     }
 
-    /// A cluster that answers, and its traffic.
+    /// Starts the cluster and its workload.
     async fn start(&self, options: &Options) -> anyhow::Result<Run<'_>> {
         let rig = &self.rig;
         let mut cluster = Cluster::prepare_with(Setup {
@@ -127,7 +126,7 @@ impl Scenario {
         Ok(Run { scenario: self, cluster, traffic, random, found: Found::default() })
     }
 
-    /// What clients saw, what the run found beside that, and whether it was enough to count.
+    /// Combines the history's verdict, the run's other findings and the coverage requirements.
     fn judge(&self, history: &[Operation], covered: &Covered, found: &mut Found) -> Verdict {
         let mut verdict = checker::check(history);
         if !found.wrong.is_empty() {
@@ -144,7 +143,7 @@ impl Scenario {
     }
 }
 
-/// A user of a cluster that asks who one is, who may do everything.
+/// Creates an admin user if the cluster requires authentication.
 pub(crate) async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
     let Some(authority) = &cluster.authority else { return Ok(None) };
     let (name, password) = ("chaos".to_owned(), "horse battery staple".to_owned());
@@ -165,7 +164,7 @@ struct Run<'a> {
     found: Found,
 }
 
-/// What happened beside the history.
+/// Observations that are not part of the history.
 #[derive(Debug, Default)]
 struct Found {
     faults: BTreeMap<String, u64>,
@@ -174,14 +173,14 @@ struct Found {
     /// From the end of each episode to the next acknowledged write.
     healed_ms: Vec<u64>,
     wrong: Vec<String>,
-    /// Why it cannot be told.
+    /// Reasons why the run is inconclusive.
     indeterminate: Vec<String>,
-    /// A fault may still be there: the cluster need not be whole.
+    /// If set, a fault may still be active, so the cluster need not have recovered.
     tool_failed: bool,
 }
 
 impl Found {
-    /// The run ended early. A tool that does not do its work says nothing of the cluster.
+    /// Records an aborted run. A tool failure makes it inconclusive rather than invalid.
     fn broke_off(&mut self, error: &anyhow::Error) {
         self.tool_failed = error.chain().any(|cause| cause.is::<ToolFailed>());
         let findings = if self.tool_failed { &mut self.indeterminate } else { &mut self.wrong };
@@ -190,17 +189,17 @@ impl Found {
 }
 
 impl Run<'_> {
-    /// Episodes, and a cluster that is whole after them.
+    /// Runs fault episodes for `time`, then waits for full recovery.
     async fn whole(&mut self, time: Duration) -> anyhow::Result<()> {
         self.episodes(time).await?;
         self.come_back().await
     }
 
-    /// How many terms began.
+    /// Returns the number of new terms, and records a violation if the term decreased.
     async fn last_look(&mut self, term_before: u64) -> u64 {
         match self.cluster.term().await {
             Ok(term) if term >= term_before => return term - term_before,
-            // Another group counts its own.
+            // A recovered cluster starts its own term count.
             Ok(_) if self.found.kinds.contains_key(BEGIN_ANEW) => {}
             Ok(term) => self.found.wrong.push(format!("the term went back from {term_before} to {term}")),
             Err(error) => self.found.wrong.push(format!("nobody says the term: {error:#}")),
@@ -237,14 +236,14 @@ impl Run<'_> {
                     steps.push(turns.swap_remove(place));
                 }
             }
-            // Members change while the others are there.
+            // Start membership changes last, so that they run under the other faults.
             steps.sort_by_key(|step| step.fault.group());
             self.episode(&steps).await?;
         }
         Ok(())
     }
 
-    /// Brings faults about one after the other, ends them, and waits until writes succeed.
+    /// Injects the faults in order, ends them and waits until writes succeed.
     async fn episode(&mut self, steps: &[Step]) -> anyhow::Result<()> {
         let mut active: Vec<(Step, u64, Active)> = Vec::new();
         for step in steps {
@@ -264,7 +263,8 @@ impl Run<'_> {
                 Installed::Yes(fault) => {
                     *self.found.faults.entry(step.fault.to_string()).or_default() += 1;
                     *self.found.kinds.entry(step.fault.kind().to_owned()).or_default() += 1;
-                    // Who may answer nothing may not from when the fault is whole; else it counts from its start.
+                    // A fault that forbids answers counts only from when it is fully installed. Others count from their
+                    // start.
                     let silent = step.no_majority || !fault.cut_off().is_empty();
                     let since_us = if silent { self.traffic.recorder().now_us() } else { asked_us };
                     active.push((*step, since_us, fault));
@@ -295,7 +295,7 @@ impl Run<'_> {
         self.heal(&names.join(" with "), end_us).await
     }
 
-    /// Waits until writes succeed again, from when the last fault began to end, and all replicas answer.
+    /// Waits until writes succeed and all replicas answer. Recovery time is measured from `end_us`.
     async fn heal(&mut self, after: &str, end_us: u64) -> anyhow::Result<()> {
         let written = until_written(&self.traffic, end_us).await;
         let healed_ms = written.map_err(|error| self.with_those_that_ended(error).context(after.to_owned()))?;
@@ -310,7 +310,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// An error, with what was said by replicas that have ended by themselves.
+    /// Adds the exit codes and logs of exited replicas to `error`.
     fn with_those_that_ended(&mut self, error: anyhow::Error) -> anyhow::Error {
         let ids: Vec<u64> = self.cluster.members.iter().map(|member| member.id).collect();
         ids.into_iter().fold(error, |error, id| match self.cluster.ended(id) {
@@ -319,7 +319,7 @@ impl Run<'_> {
         })
     }
 
-    /// Waits until every replica answers, and lets the traffic look at that.
+    /// Waits until every replica answers, then lets the workload run briefly.
     async fn come_back(&mut self) -> anyhow::Result<()> {
         for id in self.cluster.members.iter().map(|member| member.id).collect::<Vec<_>>() {
             self.cluster.wait_until_answers(id).await?;
@@ -329,7 +329,7 @@ impl Run<'_> {
     }
 }
 
-/// Waits for a write that began after that moment and was acknowledged; returns how long after the first one was.
+/// Waits for an acknowledged write that began after `after_us`. Returns the delay in milliseconds.
 pub(crate) async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::Result<u64> {
     let written = |operation: &Operation| match (&operation.action, operation.done()) {
         (Action::Write { .. }, Some((end_us, _))) if operation.begin_us >= after_us => Some(end_us),
@@ -343,6 +343,6 @@ pub(crate) async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::R
 /// How many raft snapshots the replicas have installed since they were started.
 fn snapshots_installed(cluster: &Cluster) -> u64 {
     let of_one = |id: u64| cluster.metric(id, "unum_raft_snapshots_installed_total");
-    // One that none was sent to has no such line.
+    // The metric is absent on replicas that never received a snapshot.
     cluster.members.iter().filter_map(|member| of_one(member.id)).sum::<f64>() as u64
 }

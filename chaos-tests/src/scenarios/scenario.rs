@@ -13,39 +13,39 @@ use crate::workload::Workload;
 /// A named run.
 #[derive(Debug)]
 pub struct Scenario {
-    /// Its name.
+    /// The scenario's name.
     pub name: &'static str,
-    /// What it is about.
+    /// A one-line description.
     pub about: &'static str,
-    /// What it runs on.
+    /// The cluster, tools and workload of a scenario.
     pub rig: Rig,
-    /// One of these at a time, or several of different groups.
+    /// The faults to choose from. Concurrent faults come from different groups.
     pub steps: &'static [Step],
-    /// How many at a time, at most.
+    /// The maximum number of concurrent faults.
     pub at_once: usize,
-    /// What it must have seen.
+    /// The required coverage.
     pub must: &'static [Must],
 }
 
-/// A fault, and how long it is there.
+/// A fault and its duration.
 #[derive(Debug, Clone, Copy)]
 pub struct Step {
     /// The fault.
     pub fault: Fault,
-    /// How long.
+    /// How long the fault stays active.
     pub hold: Duration,
-    /// Whether no majority is left meanwhile.
+    /// Whether the fault causes quorum loss.
     pub no_majority: bool,
 }
 
-/// What a scenario runs on.
+/// The cluster, tools and workload of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Rig {
     /// Voters.
     pub voters: u64,
     /// Replicas without a vote.
     pub learners: u64,
-    /// Whether each has a host of its own.
+    /// Whether each replica has its own network namespace. Requires the sandbox.
     pub hosts: bool,
     /// Whether each has a disk of its own.
     pub disks: bool,
@@ -55,16 +55,16 @@ pub struct Rig {
     pub tools: &'static [&'static str],
     /// TOML of their `--config`.
     pub config: &'static str,
-    /// Who loads it.
+    /// The clients that generate load.
     pub workload: Workload,
 }
 
-/// What a run must have seen, or it counts for nothing.
+/// An event that a run must exercise to be conclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Must {
-    /// Reads that were answered while a fault was there.
+    /// A read answered during a fault.
     ReadDuringFaults,
-    /// The lead moved.
+    /// A leadership change.
     MoveTheLead,
     /// A replica caught up by a raft snapshot.
     InstallSnapshots,
@@ -74,14 +74,14 @@ pub enum Must {
     RaceChanges,
     /// A node that was removed and looked for afterwards.
     RemoveNodes,
-    /// Copies of pushes that were sent beside them, or late.
+    /// Duplicate pushes, sent concurrently or late.
     CopyPushes,
     /// A fault of this kind.
     Happen(&'static str),
 }
 
 impl Must {
-    /// What a run lacks that did not see it; `kinds` are the faults that happened, by kind.
+    /// Describes this requirement if it was not met. `kinds` counts the injected faults.
     pub(super) fn missing(self, covered: &Covered, kinds: &BTreeMap<String, u64>) -> Option<String> {
         let (there, without) = match self {
             Self::Happen(kind) => return (!kinds.contains_key(kind)).then(|| format!("there was no {kind}")),
@@ -100,19 +100,19 @@ impl Must {
 }
 
 impl Scenario {
-    /// Why it cannot run where everybody shows who he is, if it cannot.
+    /// Why the scenario cannot run with authentication, if it cannot.
     pub fn unavailable_secured(&self) -> Option<String> {
         let lies = self.steps.iter().any(|step| matches!(step.fault, Fault::Lie));
         lies.then(|| "the liar shows no certificate".to_owned())
     }
 
-    /// Why it cannot run here, if it cannot.
+    /// Names the missing prerequisite, if any.
     pub fn unavailable(&self) -> Option<String> {
         let rig = &self.rig;
         if rig.hosts && !sandbox::is_inside() {
             return Some(sandbox::unavailable().unwrap_or_else(|| "it runs in a sandbox only".into()));
         }
-        // A tracer of a process that is not its child needs root, too.
+        // Attaching strace to a process that is not its child also needs root.
         if (rig.disks || rig.tools.contains(&"strace")) && !is_root() {
             return Some("it needs root".into());
         }

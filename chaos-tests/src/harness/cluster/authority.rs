@@ -6,15 +6,15 @@ use unum_client::Certificates;
 
 use super::{binary, run};
 
-/// Whose certificates the tests' own clients have.
+/// The identity of the harness's clients.
 const OPERATOR: &str = "user/root";
 
-/// Who signs. It is a directory.
+/// A test CA, stored in a directory.
 #[derive(Debug, Clone)]
 pub struct Authority(PathBuf);
 
 impl Authority {
-    /// A new one.
+    /// Creates a CA in `dir`.
     pub fn make(dir: &Path) -> anyhow::Result<Self> {
         let this = Self(dir.to_owned());
         this.unum(&["init"])?;
@@ -29,17 +29,17 @@ impl Authority {
         Ok(out)
     }
 
-    /// The same, made anew for so many days.
+    /// Issues a certificate that is valid for `days` days.
     pub fn issue_for(&self, who: &str, days: u16) -> anyhow::Result<()> {
         self.unum(&["issue", who, "--out", &self.dir_of(who).to_string_lossy(), "--days", &days.to_string()])
     }
 
-    /// Where they are.
+    /// The directory of the certificates of `who`.
     pub fn dir_of(&self, who: &str) -> PathBuf {
         self.0.join(who.replace('/', "-"))
     }
 
-    /// The certificates of somebody, made if there are none yet.
+    /// Loads the certificates of `who`, issuing them if needed.
     pub fn certificates(&self, who: &str) -> anyhow::Result<Certificates> {
         let dir = self.dir_of(who);
         if !dir.exists() {
@@ -48,7 +48,7 @@ impl Authority {
         Ok(Certificates::read(&dir)?)
     }
 
-    /// What somebody has who shows who he is by a password: whom he believes.
+    /// Only the trusted CA, for clients that authenticate with a password.
     pub fn believed(&self) -> anyhow::Result<Certificates> {
         let dir = self.0.join("believed");
         std::fs::create_dir_all(&dir)?;
@@ -56,7 +56,7 @@ impl Authority {
         Ok(Certificates::read(&dir)?)
     }
 
-    /// Those of the tests' own clients.
+    /// The certificates of the harness's clients.
     pub fn operator(&self) -> anyhow::Result<Certificates> {
         self.certificates(OPERATOR)
     }

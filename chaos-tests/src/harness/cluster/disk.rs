@@ -7,7 +7,7 @@ use anyhow::Context;
 use super::Process;
 use crate::harness::host::{Mount, make_ext4, sh};
 
-/// A frozen file system thaws by itself after so many seconds, should the run hang.
+/// A watchdog thaws a frozen file system after this time, in case the run hangs.
 const WATCHDOG_S: u32 = 15;
 
 /// A mounted image. Dropping it unmounts it.
@@ -19,7 +19,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// A new disk of so many MiB, mounted at `dir`.
+    /// Creates an ext4 image and mounts it at `dir`.
     pub fn make(image: PathBuf, dir: &Path, size_mib: u64) -> anyhow::Result<Self> {
         make_ext4(&image, size_mib)?;
         let mount = Some(Mount::image(&image, dir)?);
@@ -31,14 +31,14 @@ impl Disk {
         &self.dir
     }
 
-    /// What the device has at this moment, in a file: nothing of the page cache above it.
+    /// Copies the device's contents, which exclude writes still in the file system's page cache.
     pub fn copy(&self) -> anyhow::Result<PathBuf> {
         let copy = self.image.with_extension("cut");
         sh("cp", &["--sparse=always", &self.image.to_string_lossy(), &copy.to_string_lossy()])?;
         Ok(copy)
     }
 
-    /// Goes on with what was copied. Nothing may use the disk.
+    /// Remounts the disk from `copy`. The disk must not be in use.
     pub fn replace_by(&mut self, copy: PathBuf) -> anyhow::Result<()> {
         self.mount.take().context("the disk is mounted")?.unmount()?;
         std::fs::rename(copy, &self.image)?;
@@ -46,7 +46,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Freezes the file system until what is returned is dropped.
+    /// Freezes the file system until the returned guard is dropped.
     pub fn freeze(&self) -> anyhow::Result<Frozen> {
         let dir = self.dir.to_string_lossy().into_owned();
         let thaw = format!("sleep {WATCHDOG_S}; fsfreeze -u '{dir}'");

@@ -17,14 +17,14 @@ const SUBNET: &str = "10.213.77";
 /// The clients' own address on the bridge.
 const CLIENTS: &str = "10.213.77.254";
 
-/// A network namespace with an address on the bridge. It goes with the sandbox, or when another one takes its number.
+/// A network namespace attached to the bridge. It lasts until the sandbox ends or its number is reused.
 #[derive(Debug, Clone)]
 pub struct Host {
     number: u64,
 }
 
 impl Host {
-    /// Makes the host of that number, from 1; the bridge, too, if this is the first.
+    /// Creates host `number`, counting from 1, and the bridge if needed.
     pub fn make(number: u64) -> anyhow::Result<Self> {
         anyhow::ensure!((1..=200).contains(&number), "host {number} is not between 1 and 200");
         if sh("ip", &["link", "show", BRIDGE]).is_err() {
@@ -35,17 +35,17 @@ impl Host {
         let host = Self { number };
         let (name, outside) = (host.name(), format!("veth-{number}"));
         if sh("ip", &["netns", "pids", &name]).is_ok() {
-            // Of the run before: with it go its rules, and its interfaces some time later.
+            // Delete the previous run's namespace and rules. Its interfaces disappear asynchronously.
             sh("ip", &["netns", "del", &name])?;
             if sh("ip", &["link", "show", &outside]).is_ok() {
-                // It may go by itself in between.
+                // The interface may have disappeared since the check.
                 let _ = sh("ip", &["link", "del", &outside]);
             }
         }
         sh("ip", &["netns", "add", &name])?;
         sh("ip", &["link", "add", &outside, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
         sh("ip", &["link", "set", &outside, "master", BRIDGE, "up"])?;
-        // Always the same: the clients' cache of such addresses outlives the host.
+        // Use a fixed MAC address, because the clients' ARP cache outlives the host.
         sh("ip", &["-n", &name, "link", "set", "eth0", "address", &format!("02:00:00:00:00:{number:02x}")])?;
         sh("ip", &["-n", &name, "addr", "add", &format!("{}/24", host.ip()), "dev", "eth0"])?;
         sh("ip", &["-n", &name, "link", "set", "eth0", "up"])?;
@@ -57,12 +57,12 @@ impl Host {
         format!("replica-{}", self.number)
     }
 
-    /// Its address.
+    /// The host's IP address on the bridge.
     pub fn ip(&self) -> String {
         format!("{SUBNET}.{}", self.number)
     }
 
-    /// What a command line begins with that runs on this host.
+    /// The `nsenter` prefix for running a command here.
     pub fn enter(&self) -> Vec<String> {
         vec!["nsenter".into(), format!("--net=/run/netns/{}", self.name())]
     }
@@ -74,26 +74,26 @@ impl Host {
         sh(&enter[0], &all)
     }
 
-    /// Drops what comes to this host as `rules` say, until the filter is dropped.
+    /// Applies `rules` to inbound packets until the filter is dropped.
     pub fn filter(&self, rules: &[String]) -> anyhow::Result<Filter> {
         Filter::install(Some(self.clone()), "input", rules)
     }
 
-    /// Drops what this host sends as `rules` say, until the filter is dropped.
+    /// Applies `rules` to outbound packets until the filter is dropped.
     pub fn filter_sent(&self, rules: &[String]) -> anyhow::Result<Filter> {
         Filter::install(Some(self.clone()), "output", rules)
     }
 }
 
-/// Drops what clients send as `rules` say, until the filter is dropped.
+/// Applies `rules` to the clients' outbound packets until the filter is dropped.
 pub fn filter_clients(rules: &[String]) -> anyhow::Result<Filter> {
     Filter::install(None, "output", rules)
 }
 
-/// Rules of nftables on a host, or where the clients are. Dropping it removes them.
+/// Installed nftables rules, which are removed on drop.
 #[derive(Debug)]
 pub struct Filter {
-    /// None: where the clients are.
+    /// `None` for the clients' namespace.
     host: Option<Host>,
     table: String,
 }
@@ -131,7 +131,7 @@ impl Filter {
 
 impl Drop for Filter {
     fn drop(&mut self) {
-        // A host that is gone has taken its rules along.
+        // This fails if the host, and with it the rules, is already gone.
         let _ = self.nft(&format!("delete table inet {}\n", self.table));
     }
 }

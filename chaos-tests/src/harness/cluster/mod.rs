@@ -27,19 +27,19 @@ pub use process::{Finished, Process, run, signal};
 pub use setup::{Member, Setup};
 use unum_client::{Change, Client};
 
-/// How long anything may take that should happen at once, on a machine that does much besides.
+/// The default timeout for events that should be immediate. It is generous to allow for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// How long a test's client waits for an answer that has to come.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long one look at the group may take, before the next one.
+/// Timeout for one poll of the cluster's state.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A replica that has come up answers in that time.
+/// Timeout for probing a running replica.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Under which the directories are encrypted, if they are.
+/// The key file for encryption at rest.
 const KEY_FILE: &str = "unum.key";
 
 /// The range of pauses between two checks of a condition.
@@ -55,13 +55,13 @@ pub struct Cluster {
     config: PathBuf,
     initial_cluster: String,
     is_founded: bool,
-    /// Whether replicas say where they are.
+    /// Whether replicas advertise their peer addresses.
     advertises: bool,
     newest_id: u64,
     joins_at: Option<u64>,
-    /// The replica that a new group began with, after the majority of the old one was gone.
+    /// The initial member of a cluster that was recovered after quorum loss.
     began_anew: Option<u64>,
-    /// Who signs the certificates, if there are any.
+    /// The CA, if authentication is enabled.
     pub authority: Option<Authority>,
     dir: tempfile::TempDir,
 }
@@ -79,7 +79,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts `size` replicas in a group that asks everybody who he is, and waits until each answers; returns also who signs there.
+    /// Starts `size` replicas with authentication and waits until each answers. Also returns the CA.
     pub async fn start_secured(size: u64) -> anyhow::Result<(Self, Authority)> {
         let mut cluster = Self::prepare_with(Setup { certificates: true, ..Setup::plain(size, "") })?;
         cluster.start_all().await?;
@@ -87,7 +87,7 @@ impl Cluster {
         Ok((cluster, authority))
     }
 
-    /// Starts all replicas, founds the group the first time, and waits until each answers.
+    /// Starts all replicas, bootstraps the cluster if needed, and waits until each answers.
     pub async fn start_all(&mut self) -> anyhow::Result<()> {
         let ids: Vec<u64> = self.members.iter().map(|member| member.id).collect();
         for id in &ids {
@@ -100,7 +100,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Founds the group whose replicas were started for the first time. One that is alone does it by itself.
+    /// Bootstraps the cluster, once. A single replica bootstraps itself.
     pub async fn found(&mut self) -> anyhow::Result<()> {
         if !std::mem::replace(&mut self.is_founded, true) {
             let founded = self.client_of_all()?.with_timeout(PATIENCE).init().await;
@@ -109,12 +109,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// A cluster of which nothing runs yet.
+    /// Prepares a cluster's files and addresses without starting it.
     pub fn prepare(size: u64, config: &str) -> anyhow::Result<Self> {
         Self::prepare_with(Setup::plain(size, config))
     }
 
-    /// A cluster of which nothing runs yet.
+    /// Prepares a cluster's files and addresses without starting it.
     pub fn prepare_with(setup: Setup) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("unum-test-").tempdir()?;
         let config = dir.path().join("unum.toml");
@@ -141,7 +141,7 @@ impl Cluster {
         })
     }
 
-    /// What opens the directories, if they are encrypted.
+    /// The key file, if encryption at rest is enabled.
     pub fn key_file(&self) -> Option<PathBuf> {
         self.setup.encrypted.then(|| self.dir.path().join(KEY_FILE))
     }
@@ -150,7 +150,7 @@ impl Cluster {
         self.members.iter().position(|member| member.id == id).expect("a member of the cluster")
     }
 
-    /// Gives all replicas, none of which runs, other addresses for each other, which they are told and say from now on.
+    /// Assigns new peer addresses to all replicas, which must be stopped.
     pub fn move_all(&mut self) -> anyhow::Result<()> {
         for member in &mut self.members {
             member.peer_addr = free_address()?;
@@ -159,7 +159,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// From their next start on replicas are told where all are, and say so themselves.
+    /// From their next start, replicas get the current peer addresses and advertise their own.
     pub fn name_places(&mut self) {
         self.route_peers_through(&self.peers());
         self.advertises = true;
@@ -172,19 +172,19 @@ impl Cluster {
         self.initial_cluster = all.join(",");
     }
 
-    /// Gives a replica that does not run another address for the others; returns it.
+    /// Assigns a new peer address to a stopped replica and returns it.
     pub fn move_one(&mut self, id: u64) -> anyhow::Result<String> {
         let (position, addr) = (self.position(id), free_address()?);
         self.members[position].peer_addr.clone_from(&addr);
         Ok(addr)
     }
 
-    /// Those of these that were not removed or replaced.
+    /// Filters out the IDs of removed and replaced replicas.
     pub fn still_members(&self, ids: &[u64]) -> Vec<u64> {
         ids.iter().copied().filter(|id| self.members.iter().any(|member| member.id == *id)).collect()
     }
 
-    /// A replica.
+    /// The member with this ID, which must exist.
     pub fn member(&self, id: u64) -> &Member {
         &self.members[self.position(id)]
     }
@@ -194,17 +194,17 @@ impl Cluster {
         self.dir.path()
     }
 
-    /// Where the replicas reach each other.
+    /// The replicas' peer addresses.
     pub fn peers(&self) -> Vec<String> {
         self.members.iter().map(|member| member.peer_addr.clone()).collect()
     }
 
-    /// Where clients reach them.
+    /// The replicas' client addresses.
     pub fn endpoints(&self) -> Vec<String> {
         self.members.iter().map(|member| member.addr.clone()).collect()
     }
 
-    /// What `--initial-cluster` is.
+    /// The value of `--initial-cluster`.
     pub fn initial_cluster(&self) -> String {
         self.initial_cluster.clone()
     }
@@ -217,7 +217,7 @@ impl Cluster {
             true => vec!["--initial-cluster".to_owned(), self.initial_cluster()],
             false if self.began_anew == Some(id) => vec![],
             false => {
-                // Any other one that runs, for the first may be gone for good.
+                // Join through any running replica, because the first may be permanently lost.
                 let others = || self.members.iter().filter(|other| other.id != id && other.runs());
                 let other = others().find(|other| Some(other.id) == self.joins_at).or_else(|| others().next());
                 vec!["--join".to_owned(), other.unwrap_or(&self.members[0]).addr.clone()]
@@ -243,7 +243,7 @@ impl Cluster {
         let secured = match &self.authority {
             Some(authority) => {
                 let certs = authority.dir_of(&format!("replica/{id}")).to_string_lossy().into_owned();
-                // The tests are another host than the replica.
+                // The tests scrape metrics from outside the replica's network namespace.
                 let read = member.host.as_ref().map(|_| "--metrics-from=0.0.0.0/0".to_owned());
                 ["--certs".to_owned(), certs].into_iter().chain(read).collect()
             }
@@ -256,18 +256,18 @@ impl Cluster {
         args.map(str::to_owned).into_iter().chain(entry).chain(secured).chain(advertise.into_iter().flatten()).collect()
     }
 
-    /// An id that no replica ever had.
+    /// The next unused replica ID, without reserving it.
     pub fn next_id(&self) -> u64 {
         self.newest_id + 1
     }
 
-    /// An id that no replica ever had, and that is taken with this.
+    /// Reserves an unused replica ID.
     pub fn new_id(&mut self) -> u64 {
         self.newest_id += 1;
         self.newest_id
     }
 
-    /// From now on replicas join at one that answers, as an operator would choose it.
+    /// Selects a responsive replica as the target of later joins.
     pub async fn join_at_one_that_answers(&mut self) -> anyhow::Result<()> {
         let ids: Vec<u64> = self.members.iter().filter(|member| member.runs()).map(|member| member.id).collect();
         let one = async || {
@@ -328,7 +328,7 @@ impl Cluster {
         self.spawn_under(id, &[])
     }
 
-    /// Starts the process of a replica under a program that replaces itself by it, as `strace -D` does.
+    /// Starts a replica through a wrapper that execs it, such as `strace -D`.
     pub fn spawn_under(&mut self, id: u64, wrapper: &[&str]) -> anyhow::Result<()> {
         let log = self.dir.path().join(format!("{id}.log"));
         if let Some(authority) = &self.authority {
@@ -350,12 +350,12 @@ impl Cluster {
         self.members[position].process.take().context("the replica runs")?.kill()
     }
 
-    /// Waits until the process of a replica ends by itself; returns its exit code and its log.
+    /// Waits for a replica to exit, and returns its exit code and log.
     pub async fn wait_until_ended(&mut self, id: u64) -> anyhow::Result<(Option<i32>, String)> {
         self.wait_until_ended_within(id, PATIENCE).await
     }
 
-    /// Waits that long until the process of a replica ends by itself; returns its exit code and its log.
+    /// Waits up to `patience` for a replica to exit, and returns its exit code and log.
     pub async fn wait_until_ended_within(
         &mut self,
         id: u64,
@@ -372,7 +372,7 @@ impl Cluster {
         self.member(id).process.as_ref().context("the replica runs")?.signal(name)
     }
 
-    /// Copies what all replicas have logged, also those that are gone, into a directory, which is made.
+    /// Copies the logs of all current and former replicas into `dir`, creating it if needed.
     pub fn keep_logs(&self, dir: &Path) -> anyhow::Result<()> {
         std::fs::create_dir_all(dir)?;
         for file in std::fs::read_dir(self.dir.path())? {
@@ -414,12 +414,12 @@ impl Cluster {
         self.members[position].disk.as_mut().context("the replicas have no disks of their own")
     }
 
-    /// Moves the wall clock of a replica so many minutes away from the true one.
+    /// Sets the replica's wall clock offset in minutes.
     pub fn set_clock(&self, id: u64, minutes: i32) -> anyhow::Result<()> {
         self.member(id).set_clock(minutes)
     }
 
-    /// All replicas with their roles, as any says that can answer.
+    /// The ID and role of every replica.
     pub async fn roles(&self) -> anyhow::Result<Vec<(u64, String)>> {
         let result =
             self.client_of_all()?.with_timeout(LOOK_TIMEOUT).query("SELECT id, role FROM replicas ORDER BY id").await?;
@@ -473,7 +473,7 @@ impl Cluster {
         }
     }
 
-    /// What a replica's HTTP port answers, status line and headers included.
+    /// Returns the raw HTTP response, including the status line and headers.
     pub fn http_get(&self, id: u64, path: &str) -> anyhow::Result<String> {
         let addr = self.member(id).http_addr.parse().context("an address")?;
         let mut stream = TcpStream::connect_timeout(&addr, ANSWER_TIMEOUT)?;
@@ -484,15 +484,14 @@ impl Cluster {
         Ok(reply)
     }
 
-    /// A metric of a replica, by the name of its line; None if it does not answer or has no such line, as of something
-    /// that never happened.
+    /// Reads a metric. Returns `None` if the replica is unreachable or has not recorded it yet.
     pub fn metric(&self, id: u64, name: &str) -> Option<f64> {
         let metrics = self.http_get(id, "/metrics").ok()?;
         let line = metrics.lines().find(|line| line.split([' ', '{']).next() == Some(name))?;
         line.rsplit(' ').next()?.parse().ok()
     }
 
-    /// The term of now.
+    /// The current Raft term.
     pub async fn term(&self) -> anyhow::Result<u64> {
         let result =
             self.client_of_all()?.with_timeout(LOOK_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
@@ -509,7 +508,7 @@ impl Cluster {
         .await
     }
 
-    /// Who leads, as `of` sees it.
+    /// Waits until replica `of` knows a leader, and returns its ID.
     pub async fn leader(&self, of: u64) -> anyhow::Result<u64> {
         let client = self.client(of)?.with_timeout(LOOK_TIMEOUT);
         let leader = async || -> anyhow::Result<Option<u64>> {
@@ -520,28 +519,28 @@ impl Cluster {
     }
 }
 
-/// An address on loopback where nobody listens.
+/// An unused loopback address.
 pub fn free_address() -> anyhow::Result<String> {
     Ok(format!("127.0.0.1:{}", ports::free()?))
 }
 
-/// Writes a new key, and behind it those that were there.
+/// Writes a key file with a new random key, followed by the `former` keys.
 ///
 /// # Errors
-/// When the disk refuses.
+/// Fails if the file cannot be written.
 pub fn write_key_file(path: &Path, former: &str) -> std::io::Result<()> {
     let digits = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    // 42 digits of six bits, and one whose last two are 0.
+    // 32 bytes in base64: 42 random digits, and a final one whose low two bits must be zero.
     let key: String = (0..42).map(|_| char::from(digits[rand::random_range(0..64)])).collect();
     std::fs::write(path, format!("{key}A=\n{former}"))
 }
 
-/// Waits until `look` finds something.
+/// Polls `look` until it returns `Some`, with the default timeout.
 pub async fn until<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
     until_in(PATIENCE, what, look).await
 }
 
-/// Waits that long until `look` finds something.
+/// Polls `look` until it returns `Some` or `patience` elapses.
 pub async fn until_in<T>(
     patience: Duration,
     what: &str,

@@ -11,10 +11,9 @@ use anyhow::{Context, bail};
 
 use crate::harness::host::ToolFailed;
 
-/// Where the `unum` command keeps what it needs over restarts.
+/// The environment variable for the state directory of `unum`.
 const STATE_DIRECTORY: &str = "UNUM_STATE_DIR";
 
-/// Its number, everywhere.
 const SIGKILL: i32 = 9;
 
 /// A running child. Dropping it kills it.
@@ -25,8 +24,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program; standard output and error go to the end of `log`. A publisher keeps its instance beside it, so that one
-    /// that is started again is the same.
+    /// Starts a program, appending its output to `log`. The state directory is next to `log`, so a restarted publisher
+    /// keeps its instance ID.
     pub fn spawn(program: &Path, args: &[String], log: &Path) -> anyhow::Result<Self> {
         let out = File::options().create(true).append(true).open(log)?;
         let child = Command::new(program)
@@ -60,10 +59,10 @@ impl Process {
         signal(self.child.id(), name)
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits.
     ///
     /// # Errors
-    /// When the process had ended before by itself.
+    /// Fails if the process had already exited.
     pub fn kill(mut self) -> anyhow::Result<()> {
         self.child.kill()?;
         let status = self.child.wait()?;
@@ -71,7 +70,7 @@ impl Process {
         Ok(())
     }
 
-    /// SIGTERM, and the exit code.
+    /// Sends SIGTERM and waits for the exit code.
     pub fn terminate(mut self, patience: Duration) -> anyhow::Result<Option<i32>> {
         self.signal("TERM")?;
         let started = Instant::now();
@@ -89,7 +88,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -124,7 +123,7 @@ fn wait_until_stopped(process: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a program left behind.
+/// The exit code and output of a finished program.
 #[derive(Debug, Clone)]
 pub struct Finished {
     /// Its exit code.
@@ -135,7 +134,7 @@ pub struct Finished {
     pub stderr: String,
 }
 
-/// Runs a program to its end with `input` on its standard input. A publisher is another instance each time.
+/// Runs a program to completion with `input` on stdin. Each run gets a new publisher instance ID.
 pub fn run(program: &Path, args: &[&str], input: &str) -> anyhow::Result<Finished> {
     let state = tempfile::tempdir()?;
     let mut child = Command::new(program)

@@ -22,22 +22,22 @@ impl Cluster {
         sh("sh", &["-ec", script, "sh", &copy.to_string_lossy(), &self.member(id).data_dir.to_string_lossy()])
     }
 
-    /// Removes all that a replica has, which does not run.
+    /// Deletes the data of a stopped replica.
     pub fn wipe(&mut self, id: u64) -> anyhow::Result<()> {
-        // It would have to join again.
+        // A wiped initial member has to join like any other replica.
         self.began_anew = self.began_anew.filter(|first| *first != id);
         self.member(id).wipe()
     }
 
-    /// Runs `unumd` for directories of replicas that do not run, which may be encrypted.
+    /// Runs an offline `unumd` command, passing the key file if there is one.
     pub fn of_directories(&self, args: &[&str]) -> anyhow::Result<Finished> {
         let key_file = self.key_file().map(|path| path.to_string_lossy().into_owned());
         let opened = key_file.iter().flat_map(|path| ["--key-file", path]);
         run(&self.program()?, &args.iter().copied().chain(opened).collect::<Vec<_>>(), "")
     }
 
-    /// Founds a new group with the best of these directories, at the place of the first, as `unumd recover` does it. No replica runs.
-    /// Returns the id of its only one.
+    /// Runs `unumd recover` on the survivors' directories to create a one-member cluster at the first survivor's
+    /// address. All replicas must be stopped. Returns the new ID.
     pub fn begin_anew(&mut self, survivors: &[u64]) -> anyhow::Result<u64> {
         let first = *survivors.first().context("a directory is left")?;
         let (new, place) = (self.new_id(), self.member(first).peer_addr.clone());

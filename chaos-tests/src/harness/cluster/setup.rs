@@ -15,7 +15,7 @@ const HTTP_PORT: u16 = 7401;
 const PEER_PORT: u16 = 7402;
 const MYSQL_PORT: u16 = 7406;
 
-/// Moves the clocks that a program reads, but for the monotonic one.
+/// Shifts a program's wall clock, leaving the monotonic clock alone.
 const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 /// How a cluster is set up.
@@ -25,13 +25,13 @@ pub struct Setup {
     pub size: u64,
     /// TOML of their `--config`.
     pub config: String,
-    /// Whether each has a host of its own. Only inside a sandbox.
+    /// Whether each replica has its own network namespace. Requires the sandbox.
     pub hosts: bool,
-    /// Whether each has a disk of its own, and of how many MiB.
+    /// The size of each replica's own disk image, if any.
     pub disk_mib: Option<u64>,
-    /// Whether both sides of each connection show who they are.
+    /// Whether connections use mutual TLS.
     pub certificates: bool,
-    /// Whether their directories are encrypted.
+    /// Whether encryption at rest is enabled.
     pub encrypted: bool,
     /// Whether their wall clocks can be moved.
     pub clocks: bool,
@@ -63,20 +63,20 @@ impl Setup {
     }
 }
 
-/// One replica: where it is, and its process while it runs.
+/// A replica's addresses and files, and its process while it runs.
 #[derive(Debug)]
 pub struct Member {
     /// Its id.
     pub id: u64,
-    /// The id that the first replica at this address had: clients know it by that.
+    /// The ID of the first replica at this address, by which workload clients identify it.
     pub place: u64,
-    /// Where clients reach it.
+    /// The gRPC address for clients.
     pub addr: String,
-    /// Where the other replicas reach it.
+    /// The address for peer traffic.
     pub peer_addr: String,
     /// Its HTTP address.
     pub http_addr: String,
-    /// Where MySQL's clients reach it.
+    /// The address for MySQL clients.
     pub mysql_addr: String,
     /// Its directory.
     pub data_dir: PathBuf,
@@ -92,7 +92,7 @@ impl Member {
     pub(super) fn new(id: u64, dir: &Path, setup: &Setup) -> anyhow::Result<Self> {
         let data_dir = dir.join(id.to_string());
         let host = setup.hosts.then(|| Host::make(id)).transpose()?;
-        // As far from each other as they are where nobody names them.
+        // Keep the default offsets between the ports.
         let (ip, first) = match &host {
             Some(host) => (host.ip().to_string(), PORT),
             None => ("127.0.0.1".to_owned(), ports::free_in_a_row(MYSQL_PORT - PORT + 1)?),
@@ -115,16 +115,16 @@ impl Member {
         self.process.is_some()
     }
 
-    /// Moves its wall clock away from the true one.
+    /// Sets the replica's wall clock offset in minutes.
     pub(super) fn set_clock(&self, minutes: i32) -> anyhow::Result<()> {
         let clock = self.clock.as_ref().context("the replica's clock cannot be moved")?;
-        // Renamed, so that nobody reads half of it.
+        // Rename into place, so that readers never see a partial file.
         let new = clock.with_extension("new");
         std::fs::write(&new, format!("{minutes:+}m\n"))?;
         Ok(std::fs::rename(new, clock)?)
     }
 
-    /// The words of the command line before those of the program: where it runs, and with which environment.
+    /// The command prefix that sets the replica's namespace and environment.
     pub(super) fn prefix(&self, env: &[(String, String)]) -> Vec<String> {
         let mut words = self.host.as_ref().map(Host::enter).unwrap_or_default();
         let mut env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -140,7 +140,7 @@ impl Member {
         words
     }
 
-    /// Removes all that it has on disk.
+    /// Empties the data directory.
     pub(super) fn wipe(&self) -> anyhow::Result<()> {
         for entry in std::fs::read_dir(&self.data_dir)? {
             let path = entry?.path();

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Cluster, until};
 
 impl Cluster {
-    /// Whether all replicas have the same state at the same entry. What is known of a replica is as old as its last
-    /// report, so it is looked at until each was seen at an entry where another one was seen, too, and all hang together.
+    /// Checks that all replicas have equal state hashes at equal log indexes. Reports lag, so this polls until common
+    /// indexes link every replica to the others.
     pub async fn equal_states(&self) -> anyhow::Result<()> {
         let client = self.client_of_all()?;
         let states = async || -> anyhow::Result<Vec<(u64, u64, String)>> {
@@ -29,7 +29,7 @@ impl Cluster {
     }
 }
 
-/// The replicas that hang together with the first of the largest group, by entries at which several were seen.
+/// The replicas that are transitively linked by a common log index, starting from the largest such set.
 fn linked(seen: &BTreeMap<u64, BTreeMap<u64, String>>) -> BTreeSet<u64> {
     let groups: Vec<BTreeSet<u64>> =
         seen.values().filter(|at| at.len() > 1).map(|at| at.keys().copied().collect()).collect();
