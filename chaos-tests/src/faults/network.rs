@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn one_way_is_one_way() {
+    fn partitions_block_the_expected_directions() {
         assert_eq!(Link::ToLeader.blocked(&[1, 2, 3], 2), [(1, 2), (3, 2)]);
         assert_eq!(Link::FromLeader.blocked(&[1, 2, 3], 2), [(2, 1), (2, 3)]);
         assert_eq!(Link::LeaderWithOne.blocked(&[1, 2, 3, 4, 5], 5).len(), 12);
