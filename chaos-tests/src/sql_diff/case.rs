@@ -5,49 +5,49 @@ use std::borrow::Cow;
 use super::tables;
 use super::tree::{Dialect, Tree};
 
-/// The construct that tells the order of a statement's rows: without it, they come in any.
+/// The construct that determines row order. Without it, any order is valid.
 pub const ORDER_BY: &str = "ORDER BY";
 
-/// What stands around an expression.
+/// The query in which an expression is evaluated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Frame {
-    /// It is the condition of the rows.
+    /// As the `WHERE` condition.
     Condition,
-    /// One value a group.
+    /// Once per group.
     Groups,
-    /// One value a row.
+    /// Once per row.
     Rows,
-    /// One value of the whole table.
+    /// As an aggregate over the whole table.
     All,
     /// The value of one row, by its key.
     Row,
-    /// It names no column.
+    /// Without a table, for constant expressions.
     Nothing,
 }
 
-/// A case.
+/// A generated test case.
 #[derive(Debug, Clone)]
 pub enum Case {
     /// An expression over `cluster_v`.
     Expression {
         /// The expression.
         tree: Tree,
-        /// What stands around it.
+        /// The enclosing query.
         frame: Frame,
         /// The key of [`Frame::Row`].
         key: Option<i64>,
     },
-    /// A whole statement; `ordered` if the order of its rows is told by it wholly.
+    /// A complete statement.
     Query {
         /// The statement.
         tree: Tree,
-        /// Whether the order of rows counts.
+        /// Whether the statement fully determines the row order.
         ordered: bool,
     },
 }
 
 impl Case {
-    /// What a database is asked.
+    /// Renders the case as SQL.
     pub fn statement(&self, dialect: Dialect) -> String {
         match self {
             Self::Query { tree, .. } => tree.render(dialect),
@@ -65,7 +65,7 @@ impl Case {
         }
     }
 
-    /// What Unum is asked where no plan that it keeps may answer: the same, with a name in it that no other statement has.
+    /// Renders the case for Unum with a uniquely named, unused CTE, which bypasses the plan cache.
     pub fn statement_for_a_fresh_plan(&self, number: usize) -> String {
         let sql = self.statement(Dialect::Unum);
         let unused = format!("fresh{number} AS (SELECT 1 AS x)");
@@ -85,7 +85,7 @@ impl Case {
         }
     }
 
-    /// The same around another tree.
+    /// A copy with the tree replaced.
     #[must_use]
     pub fn with_tree(&self, tree: Tree) -> Self {
         match self {
@@ -94,22 +94,22 @@ impl Case {
         }
     }
 
-    /// The same with another literal in the place of each.
+    /// A copy with each literal replaced by the result of `other`.
     #[must_use]
     pub fn with_literals(&self, other: &mut impl FnMut(&str, char) -> Cow<'static, str>) -> Self {
         self.with_tree(self.tree().with_literals(other))
     }
 
-    /// Whether the order of rows is told by it.
+    /// Whether the statement fully determines the row order.
     pub fn ordered(&self) -> bool {
         match self {
-            // Where an aggregate was cut away, there is a row a row.
+            // If shrinking removed the aggregate, `Frame::All` returns many unordered rows.
             Self::Expression { frame, .. } => *frame != Frame::All,
             Self::Query { tree, ordered } => *ordered && tree.constructs().contains(&ORDER_BY),
         }
     }
 
-    /// How much there is to read.
+    /// The size measure that shrinking minimizes.
     pub fn weight(&self) -> usize {
         let frame = match self {
             Self::Query { .. } => 0,
@@ -125,7 +125,7 @@ impl Case {
         self.tree().weight() + frame
     }
 
-    /// The same in a smaller frame, given the key of the row that differs.
+    /// Variants with simpler frames. `differing` is the key of the mismatched row.
     pub fn framed_smaller(&self, differing: Option<i64>) -> Vec<Self> {
         let Self::Expression { tree, frame, key } = self else { return Vec::new() };
         let framed = |frame, key| Self::Expression { tree: tree.clone(), frame, key };
@@ -151,7 +151,7 @@ impl Case {
     }
 }
 
-/// A tree with what stands in a row in the place of its columns.
+/// Replaces column references with literals.
 fn substituted(tree: &Tree, literal: &impl Fn(&str) -> Option<String>) -> Tree {
     match tree {
         Tree::Column(_, name) => literal(name).map_or_else(|| tree.clone(), |text| Tree::Literal(text.into(), 'x')),

@@ -1,20 +1,20 @@
 //! Query results as rows of cells, with the type information needed to compare them.
 
-/// What a database says to a statement.
+/// A database's response to a statement.
 #[derive(Debug, Clone)]
 pub enum Answer {
     /// Rows.
     Rows(Vec<Vec<Cell>>),
-    /// It does not take the statement.
+    /// The database rejected the statement.
     Refused(String),
-    /// It did not answer as it should: it took too long, or something inside broke.
+    /// An internal error or another abnormal failure.
     Broken(String),
-    /// It took longer than the judge waits.
+    /// The statement timed out.
     Late,
 }
 
 impl Answer {
-    /// As a reader sees it: the first rows, or why there are none.
+    /// Formats the first rows, or the error.
     pub fn shown(&self) -> String {
         const ROWS_MAX: usize = 12;
         match self {
@@ -35,7 +35,7 @@ impl Answer {
 pub enum Type {
     /// Within a relative error.
     Double,
-    /// The same, shown with so many digits behind the point.
+    /// A double displayed with this many decimals.
     Fixed(u8),
     /// By its digits.
     Decimal,
@@ -52,7 +52,7 @@ pub enum Type {
 pub struct Cell {
     /// Its type.
     pub of: Type,
-    /// What is shown, or none for NULL.
+    /// The value in the text protocol. `None` for NULL.
     pub bytes: Option<Vec<u8>>,
 }
 
@@ -65,19 +65,19 @@ impl Cell {
         Self { of, bytes: Some(bytes.into()) }
     }
 
-    /// The number that it is, if it looks like one.
+    /// Parses the value as a number.
     pub fn number(&self) -> Option<f64> {
         let text = std::str::from_utf8(self.bytes.as_deref()?).ok()?;
         let is_number = text.bytes().next_back().is_some_and(|last| last.is_ascii_digit());
         text.parse().ok().filter(|_| is_number)
     }
 
-    /// What is shown of it, nothing for NULL.
+    /// The value as text. Empty for NULL.
     pub fn text(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(self.bytes.as_deref().unwrap_or_default())
     }
 
-    /// As a report shows it.
+    /// Formats the value for a report.
     pub fn shown(&self) -> String {
         let Some(bytes) = &self.bytes else { return "NULL".to_owned() };
         match (self.of, std::str::from_utf8(bytes)) {

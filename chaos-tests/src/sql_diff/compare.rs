@@ -8,24 +8,24 @@ use super::cell::{Answer, Cell, Type};
 /// How far two doubles may be apart, relative to the larger one.
 const RELATIVE_ERROR: f64 = 1e-12;
 
-/// What comes of a statement.
+/// The result of comparing two databases' responses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// Both give the same rows.
     Same,
     /// Both refuse it.
     BothRefuse,
-    /// MariaDB answers something else, and the witness as Unum does.
+    /// Unum differs from MariaDB but agrees with MySQL.
     Upheld,
     /// Only Unum refuses it, and says why.
     UnumRefuses(String),
     /// Only MariaDB refuses it, and says why.
     UnumOnly(String),
-    /// The same values in another shape.
+    /// Equal values in a different type or format.
     Shape(Gap),
-    /// Other rows.
+    /// The results differ.
     Wrong(Gap),
-    /// Unum did not answer as a server should.
+    /// Unum failed abnormally.
     Broken(String),
     /// Unum took too long, and MariaDB did not.
     Late,
@@ -34,20 +34,20 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Whether there is nothing to look at.
+    /// Whether the verdict needs no investigation.
     pub fn is_fine(&self) -> bool {
         matches!(self, Self::Same | Self::BothRefuse | Self::Upheld | Self::Undecided)
     }
 }
 
-/// Where two answers part.
+/// The point at which two results differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
-    /// What MariaDB has there.
+    /// MariaDB's side of the mismatch.
     pub mariadb: String,
-    /// What Unum has there.
+    /// Unum's side of the mismatch.
     pub unum: String,
-    /// The first value of MariaDB's row: the key, where that is one.
+    /// The first value of MariaDB's row, which is usually the key.
     pub key: Option<String>,
     /// The two cells that differ most, MariaDB's first; none where one of them has no such row.
     pub cells: Option<(Cell, Cell)>,
@@ -60,7 +60,7 @@ enum Match {
     Wrong,
 }
 
-/// Judges two answers to one statement; `ordered` if the order of rows is told by it wholly.
+/// Compares two responses. Row order matters only if `ordered` is set.
 pub fn judge(mariadb: Answer, unum: Answer, ordered: bool) -> Verdict {
     match (mariadb, unum) {
         (_, Answer::Broken(why)) => Verdict::Broken(why),
@@ -141,14 +141,14 @@ fn numbers(mariadb: &Cell, unum: &Cell, x: f64, y: f64) -> Match {
         (Type::Double | Type::Fixed(_), Type::Double | Type::Integer | Type::Decimal) if close => Match::Same,
         (Type::Fixed(_), Type::Double) if (x - y).abs() <= half_of_last_digit(mariadb) => Match::Same,
         (Type::Double, Type::Double) => Match::Wrong,
-        // Other digits behind the point, of one number.
+        // The same number with a different scale.
         _ if close && is_in_doubles_reach(mariadb, unum) => Match::Shape,
         (Type::Decimal, Type::Double) if (x - y).abs() <= half_of_last_digit(mariadb) => Match::Shape,
         _ => Match::Wrong,
     }
 }
 
-/// Whether numbers that are close as doubles are close indeed: not two whole numbers that differ in their last digits.
+/// Whether an approximate match is acceptable. Exact numbers must agree in every digit.
 fn is_in_doubles_reach(mariadb: &Cell, unum: &Cell) -> bool {
     let has_double = matches!(mariadb.of, Type::Double | Type::Fixed(_)) || unum.of == Type::Double;
     has_double || significant(mariadb) == significant(unum)
@@ -187,16 +187,16 @@ fn midnight(text: &str) -> &str {
     text.strip_suffix(" 00:00:00").unwrap_or(text)
 }
 
-/// Rows in any order are compared in this one: numbers by their first digits, so that two that are close stay together.
+/// The sort key for unordered results. Numbers are rounded so that nearly equal ones sort together.
 fn sort_key(row: &[Cell]) -> Vec<Vec<u8>> {
     let text = |bytes: &[u8]| [b"'", bytes].concat();
     let key = |cell: &Cell| match (&cell.bytes, cell.number()) {
-        // Before all texts, the empty one included.
+        // NULL sorts before every string, including the empty one.
         (None, _) => Vec::new(),
         (Some(bytes), Some(number)) => {
             let rounded = format!("{:.6e}", if number == 0.0 { 0.0 } else { number });
             let rounded: f64 = rounded.parse().unwrap_or(number);
-            // Bits in the order of the numbers; texts of one number by their letters.
+            // Make the bits sort numerically. Break ties between numeric strings by their bytes.
             let bits = rounded.to_bits();
             let ordered = if bits >> 63 == 1 { !bits } else { bits | 1 << 63 };
             let letters = if cell.of == Type::Text { bytes.as_slice() } else { b"" };

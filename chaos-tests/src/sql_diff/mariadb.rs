@@ -15,25 +15,25 @@ use super::tables::{self, Table};
 use crate::harness::cluster::{Process, until};
 use crate::harness::host;
 
-/// Who MariaDB runs as where the judge is root: it refuses to run as root.
+/// The UID for MariaDB when the test runs as root, which MariaDB refuses.
 const UNPRIVILEGED: &str = "65534";
 
-/// A derived table that it merges into the SELECT around it has constants where an outer join finds no row, and its columns
-/// are not those that GROUP BY names.
+/// Avoids MariaDB's bugs with merged derived tables: constants survive in unmatched outer join rows, and `GROUP BY`
+/// does not recognize the columns.
 const MERGES_NOTHING: &str = "SET optimizer_switch = 'derived_merge=off'";
 
-/// MariaDB's own limit of one statement.
+/// The server-side statement timeout.
 const STATEMENT_TIMEOUT_S: u32 = 10;
 
-/// How long an answer may take all the same: some statements it does not end (set operations with ROLLUP among them), so
-/// it is ended itself and started anew.
+/// The client-side timeout, after which the server is restarted. Some statements, such as set operations with ROLLUP,
+/// ignore the server's own.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// How often a statement is asked again that others have ended the server under.
+/// Maximum attempts for a statement that is interrupted by a server restart.
 const TRIES_MAX: usize = 5;
 
-/// No answer, and no refusal either: a statement took too long, or the judge's collation meets that of MariaDB's own JSON
-/// functions, or bytes do not become text, or it cannot delete a file of its own.
+/// Errors that make a case inconclusive: a timeout, a collation conflict with MariaDB's JSON functions, invalid
+/// character data, or a failure to delete an internal file.
 const UNDECIDED: [u16; 6] = [1011, 1969, 1267, 1270, 1271, 1300];
 
 /// The server. Dropping it ends it and removes its directory.
@@ -41,7 +41,7 @@ const UNDECIDED: [u16; 6] = [1011, 1969, 1267, 1270, 1271, 1300];
 pub struct MariaDb {
     pool: Pool,
     running: Mutex<Running>,
-    /// How often it was started, as those know who wait for an answer.
+    /// The start count, readable without locking `running`.
     starts: AtomicUsize,
     dir: tempfile::TempDir,
 }
@@ -52,13 +52,13 @@ struct Running {
     starts: usize,
 }
 
-/// Why there can be no MariaDB here, if there can be none.
+/// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
     host::missing(false, &["mariadbd", "mariadb-install-db", "setpriv"])
 }
 
 impl MariaDb {
-    /// Makes a database and starts its server, for that many statements at a time.
+    /// Initializes a database and starts its server, with a pool of `connections`.
     pub async fn start(connections: usize) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("unum-judge-").tempdir()?;
         if host::is_root() {
@@ -86,13 +86,13 @@ impl MariaDb {
         Ok(Self { pool: Pool::new(options), running, starts: AtomicUsize::new(0), dir })
     }
 
-    /// Ends the server and starts it anew, if nobody has done so since it was started that often.
+    /// Restarts the server, unless another task has done so since the start count was `starts`.
     async fn restart(&self, starts: usize) -> anyhow::Result<()> {
         let mut running = self.running.lock().await;
         if running.starts != starts {
             return Ok(());
         }
-        // Some statements end it: it asserts.
+        // Some statements crash the server with an assertion failure.
         if let Some(mut process) = running.process.take()
             && process.ended()?.is_none()
         {
@@ -105,7 +105,7 @@ impl MariaDb {
         Ok(())
     }
 
-    /// Makes the tables, their rows spread over that many nodes as they are pushed.
+    /// Creates the tables, assigning rows to `nodes` nodes in the same way as the pushes to Unum.
     pub async fn create(&self, tables: &[Table], nodes: usize) -> anyhow::Result<()> {
         Ok(fill(&mut self.pool.get_conn().await?, tables, nodes).await?)
     }
@@ -113,7 +113,7 @@ impl MariaDb {
     /// Runs a statement.
     ///
     /// # Errors
-    /// When MariaDB itself is gone; a refused statement is an answer.
+    /// Fails if MariaDB is unavailable. A rejected statement is not an error.
     pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
         let mut tries = 0;
         loop {
@@ -154,7 +154,7 @@ async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
         "--sql-mode=ONLY_FULL_GROUP_BY,PIPES_AS_CONCAT",
         "--default-time-zone=+00:00",
         "--innodb-buffer-pool-size=32M",
-        // What was committed outlives the server, not the machine.
+        // Commits need to survive only a server crash, not a power cut.
         "--innodb-flush-log-at-trx-commit=2",
         &format!("--max-statement-time={STATEMENT_TIMEOUT_S}"),
         &format!("--datadir={}", place("data")),
@@ -173,9 +173,9 @@ async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
     Ok(process)
 }
 
-/// What the corpus needs: its tables stand beside those of [`tables`], under names of their own.
+/// Corpus support. Corpus tables share the database with those of [`tables`], under different names.
 impl MariaDb {
-    /// Removes all that a file of the corpus has made.
+    /// Drops the tables and views that a corpus file created.
     pub async fn forget_corpus(&self) -> anyhow::Result<()> {
         let mut connection = self.pool.get_conn().await?;
         let made = "SELECT table_type, table_name FROM information_schema.tables \
@@ -210,7 +210,7 @@ impl MariaDb {
         Ok((columns, rows))
     }
 
-    /// The MD5 of bytes: MariaDB has it.
+    /// Computes an MD5 hash on the server.
     pub async fn md5(&self, bytes: &[u8]) -> anyhow::Result<String> {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let found: Option<String> = self.pool.get_conn().await?.query_first(format!("SELECT MD5(x'{hex}')")).await?;
@@ -218,7 +218,7 @@ impl MariaDb {
     }
 }
 
-/// Makes the tables, their rows spread over that many nodes as they are pushed.
+/// Creates the tables, assigning rows to `nodes` nodes in the same way as the pushes to Unum.
 pub async fn fill(connection: &mut Conn, tables: &[Table], nodes: usize) -> mysql_async::Result<()> {
     for table in tables {
         let columns: Vec<String> =
@@ -252,7 +252,7 @@ fn cell(value: mysql_async::Value, of: Type) -> Cell {
     }
 }
 
-/// As many digits behind the point as a value has: what MariaDB says of a double that is shown in full.
+/// The scale that MariaDB reports for a double without fixed decimals.
 const NOT_FIXED: u8 = 31;
 
 fn type_from(of: ColumnType, decimals: u8) -> Type {
@@ -300,7 +300,7 @@ fn options(socket: PathBuf, connections: usize) -> Opts {
         .into()
 }
 
-/// The arguments of `setpriv` for a program that ends with us, and is nobody's where we are root.
+/// The `setpriv` arguments that drop root privileges and kill the program when this process exits.
 fn unprivileged<'a>(program: &[&'a str]) -> Vec<&'a str> {
     let mut words = vec!["--pdeathsig", "KILL"];
     if host::is_root() {

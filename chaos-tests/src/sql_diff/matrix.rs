@@ -12,12 +12,12 @@ use super::generate::matrix::{Cell, cells};
 use super::generate::slots::{self, TYPES};
 use super::runner::{IN_FLIGHT, Runner};
 
-/// What came of the matrix.
+/// The results of the function-by-type matrix.
 #[derive(Debug)]
 pub struct Matrix {
-    /// All lines: one an argument, with a sign for each type.
+    /// One line per argument, with a symbol for each type.
     pub text: String,
-    /// How many cells there are of each sign.
+    /// Cell counts by symbol.
     pub counts: BTreeMap<char, usize>,
 }
 
@@ -42,7 +42,7 @@ fn sign(cell: &Cell, verdict: &Verdict) -> char {
     }
 }
 
-/// Judges every cell.
+/// Runs every cell on both databases.
 pub async fn run(court: &Runner, seed: u64) -> anyhow::Result<Matrix> {
     let judged = |cell: Cell| async move {
         let verdict = court.judge(&cell.case).await?;
@@ -76,7 +76,7 @@ pub async fn run(court: &Runner, seed: u64) -> anyhow::Result<Matrix> {
         };
         let _ = writeln!(text, "{shown:width$}  {line}", width = TYPES.len());
     }
-    // The cells that are not the same, as a report has them.
+    // Append a detailed report of the mismatched cells.
     let is_same = |sign: &char| matches!(sign, '=' | '2');
     let failing = judged.into_iter().filter(|(sign, _)| !is_same(sign)).map(|(_, cell)| vec![cell.case]).collect();
     let report = super::judge_all(court, failing).await?;
@@ -91,7 +91,7 @@ pub async fn run(court: &Runner, seed: u64) -> anyhow::Result<Matrix> {
 }
 
 impl Matrix {
-    /// One line that counts.
+    /// A one-line summary of the counts.
     pub fn summary(&self) -> String {
         let total: usize = self.counts.values().sum();
         let each: Vec<String> = self.counts.iter().map(|(sign, count)| format!("{count} {sign}")).collect();

@@ -40,21 +40,21 @@ use tree::Dialect;
 
 use crate::harness::host::tell;
 
-/// How many failures are made smaller; the others are counted only.
+/// Maximum number of failures to shrink. The rest are only counted.
 const SHRUNK_MAX: usize = 1500;
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// How many statements, or a few more.
+    /// The minimum number of statements.
     pub cases: usize,
-    /// What they come from.
+    /// The generator's seed.
     pub seed: u64,
-    /// What they are.
+    /// The kind of case to generate.
     pub kind: Kind,
 }
 
-/// Runs cases and says what came of them.
+/// Generates and runs cases.
 pub async fn run(court: &Runner, options: &Options) -> anyhow::Result<Report> {
     let mut made = Vec::new();
     let mut statements = 0;
@@ -69,7 +69,7 @@ pub async fn run(court: &Runner, options: &Options) -> anyhow::Result<Report> {
     judge_all(court, made).await
 }
 
-/// Judges groups of cases, those of a group in turn, and makes what fails smaller.
+/// Runs the groups concurrently and each group's cases in order, then shrinks the failures.
 pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result<Report> {
     let started = Instant::now();
     let judged: Vec<Vec<Judged>> =
@@ -112,10 +112,10 @@ pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result
     Ok(report)
 }
 
-/// What comes of a case before it is made smaller.
+/// A case and its verdict, before shrinking.
 type Judged = Failure;
 
-/// Judges the cases of a group in turn: a later one that fails where a fresh plan does not, fails by the kept one.
+/// Runs a group's cases in order. If a later case passes only with a fresh plan, blames the cached plan.
 async fn in_turn(court: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged>> {
     let mut judged = Vec::with_capacity(cases.len());
     let mut before: Option<String> = None;
@@ -132,7 +132,7 @@ async fn in_turn(court: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged>
     Ok(judged)
 }
 
-/// The failure as small as it becomes, if it is to be made smaller, and is none of a kept plan nor of patience.
+/// Shrinks a failure if `wanted`, except for plan cache failures and timeouts.
 async fn smaller(court: &Runner, failure: Failure, wanted: bool) -> anyhow::Result<Failure> {
     if !wanted || failure.kept_from.is_some() || failure.verdict == Verdict::Late {
         return Ok(failure);
@@ -141,7 +141,7 @@ async fn smaller(court: &Runner, failure: Failure, wanted: bool) -> anyhow::Resu
     Ok(Failure { case, verdict, kept_from: None })
 }
 
-/// Groups what only one of them takes by its error, and makes the shortest of each group smaller.
+/// Groups the statements that only one database rejects by error, and shrinks the shortest of each group.
 async fn refusals(court: &Runner, mut all: Vec<Judged>, report: &mut Report) -> anyhow::Result<()> {
     all.sort_by_key(|judged| judged.case.weight());
     for judged in all {

@@ -14,17 +14,17 @@ use super::mariadb::{fill, read};
 use super::tables::Table;
 use crate::harness::cluster::until;
 
-/// As MariaDB's `utf8mb4_nopad_bin`: by the code points, spaces at the end included.
+/// Matches MariaDB's `utf8mb4_nopad_bin`: compares code points, including trailing spaces.
 const COLLATION: &str = "SET NAMES utf8mb4 COLLATE utf8mb4_0900_bin";
 
-/// As the judge's MariaDB is started with.
+/// Matches the settings of the MariaDB server.
 const MODES: &str =
     "SET sql_mode = 'ONLY_FULL_GROUP_BY,PIPES_AS_CONCAT', time_zone = '+00:00', max_execution_time = 10000";
 
-/// A statement took too long (3024), or two collations meet that the judge's own functions have (1267, 1270, 1271).
+/// Errors that make a case inconclusive: a timeout (3024) or a collation conflict (1267, 1270, 1271).
 const UNDECIDED: [u16; 4] = [3024, 1267, 1270, 1271];
 
-/// How often a statement is asked.
+/// Maximum attempts for a statement that is interrupted by a server restart.
 const TRIES_MAX: usize = 3;
 
 /// The server.
@@ -34,7 +34,7 @@ pub struct MySql {
 }
 
 impl MySql {
-    /// Makes the database anew in the server at a socket, as `root` without a password, for that many statements at a time.
+    /// Connects to `socket` as `root` without a password, and recreates the test database.
     pub async fn connect(socket: &Path, connections: usize, tables: &[Table], nodes: usize) -> anyhow::Result<Self> {
         let constraints = PoolConstraints::new(1, connections).unwrap_or_default();
         let options: Opts = OptsBuilder::default()
@@ -55,12 +55,12 @@ impl MySql {
         Ok(Self { pool })
     }
 
-    /// Runs a statement. Some end MySQL 9.7; who started it is expected to start it anew.
+    /// Runs a statement. Some crash MySQL 9.7, which must be restarted externally.
     ///
     /// # Errors
-    /// When MySQL does not come back; a refused statement is an answer.
+    /// Fails if MySQL stays unavailable. A rejected statement is not an error.
     pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
-        // Another statement may have ended it under this one.
+        // Retry, because a concurrent statement may have crashed the server.
         for _ in 0..TRIES_MAX {
             let asked = async {
                 let mut connection = self.pool.get_conn().await?;

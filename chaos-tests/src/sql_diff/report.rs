@@ -12,14 +12,14 @@ use super::tree::Dialect;
 /// How many statements of one group are shown.
 const SHOWN_MAX: usize = 4;
 
-/// How many cases came to what.
+/// Case counts by verdict.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Both gave the same rows.
     pub same: usize,
     /// Both refused.
     pub both_refuse: usize,
-    /// Only MariaDB said otherwise, and the witness as Unum did.
+    /// Unum differs from MariaDB but agrees with MySQL.
     pub upheld: usize,
     /// Only Unum refused.
     pub unum_refuses: usize,
@@ -27,11 +27,11 @@ pub struct Counts {
     pub unum_only: usize,
     /// A listed difference.
     pub listed: usize,
-    /// The same values in another shape.
+    /// Equal values in a different type or format.
     pub shape: usize,
-    /// Other rows.
+    /// The results differ.
     pub wrong: usize,
-    /// Unum broke.
+    /// Unum failed abnormally.
     pub broken: usize,
     /// Unum took too long, and MariaDB did not.
     pub late: usize,
@@ -39,29 +39,29 @@ pub struct Counts {
     pub undecided: usize,
 }
 
-/// A failure, as small as it became.
+/// A failure after shrinking.
 #[derive(Debug, Clone)]
 pub struct Failure {
     /// The smallest case.
     pub case: Case,
-    /// What comes of it.
+    /// The verdict for that case.
     pub verdict: Verdict,
-    /// The statement whose plan was kept, where another plan does not fail: this one is as it was asked.
+    /// If the case fails only with a cached plan, the statement that cached it. Such cases are not shrunk.
     pub kept_from: Option<String>,
 }
 
-/// What came of a run.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// The counts.
+    /// Case counts by verdict.
     pub counts: Counts,
-    /// Wrong, broken, or of another shape: shrunk, and not listed.
+    /// Shrunk failures that match no known difference.
     pub failures: Vec<Failure>,
-    /// Those that a listed difference excuses: what a difference hides is found by reading them.
+    /// Failures that match a known difference. Review these for bugs that it hides.
     pub listed: Vec<Failure>,
-    /// Refused by Unum only, by the error's text: how many, and one shrunk.
+    /// Statements that only Unum rejects, by error: the count and a shrunk example.
     pub refused: BTreeMap<String, (usize, Option<Failure>)>,
-    /// Taken by Unum only, by MariaDB's error: how many, and one shrunk.
+    /// Statements that only MariaDB rejects, by error: the count and a shrunk example.
     pub taken: BTreeMap<String, (usize, Option<Failure>)>,
 }
 
@@ -69,7 +69,7 @@ pub struct Report {
 pub fn group_of(error: &str) -> String {
     let mut out = String::new();
     let mut quote = None;
-    // The cause says more than what it came through.
+    // Group by the root cause rather than its wrappers.
     let cause = error.rsplit("caused by\n").next().unwrap_or_default();
     let cause = cause.split(" is not a valid call: ").last().unwrap_or_default();
     for c in cause.lines().next().unwrap_or_default().chars() {
@@ -77,7 +77,7 @@ pub fn group_of(error: &str) -> String {
             Some(open) if c == open => quote = None,
             Some(_) => {}
             None if matches!(c, '\'' | '"' | '`') => {
-                // An apostrophe is none.
+                // An apostrophe within a word does not open a quote.
                 let is_word = out.chars().next_back().is_some_and(char::is_alphanumeric);
                 if is_word && c == '\'' {
                     out.push(c);
@@ -137,7 +137,7 @@ impl std::fmt::Display for Counts {
 }
 
 impl Failure {
-    /// The constructs that are left of it.
+    /// The constructs that remain after shrinking.
     pub fn constructs(&self) -> Vec<&'static str> {
         self.case.tree().constructs()
     }
@@ -196,7 +196,7 @@ impl Report {
     }
 }
 
-/// Failures by what is left of them, most frequent first.
+/// Writes the failures grouped by their remaining constructs, most frequent first.
 fn section<'a>(out: &mut String, title: &str, failures: impl Iterator<Item = &'a Failure>) {
     let mut by_construct: BTreeMap<String, Vec<&Failure>> = BTreeMap::new();
     for failure in failures {

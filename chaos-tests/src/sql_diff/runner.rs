@@ -12,30 +12,30 @@ use super::tables;
 use super::tree::Dialect;
 use super::unum::Unum;
 
-/// How many cases are before the court at a time.
+/// The number of cases that run concurrently.
 pub const IN_FLIGHT: usize = 8;
 
-/// Whose word counts.
+/// Which database is the reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Word {
-    /// MariaDB's, but that what MySQL answers is right.
+    /// MariaDB, but a result that agrees with MySQL is also accepted.
     MariaDb,
-    /// MySQL's alone.
+    /// Only MySQL.
     MySql,
 }
 
-/// Both of them.
+/// Runs cases on Unum and the reference databases.
 #[derive(Debug)]
 pub struct Runner {
     pub(super) mariadb: MariaDb,
     pub(super) unum: Unum,
     witness: Option<(MySql, Word)>,
-    /// How many fresh plans were asked for.
+    /// A counter that makes statements unique, to bypass the plan cache.
     fresh: AtomicUsize,
 }
 
 impl Runner {
-    /// Starts both and gives them the tables, the rows spread over so many nodes.
+    /// Starts MariaDB and Unum, and loads the tables with their rows spread over `nodes` nodes.
     pub async fn open(unumd: &str, nodes: usize) -> anyhow::Result<Self> {
         let court = Self {
             mariadb: MariaDb::start(IN_FLIGHT).await?,
@@ -49,20 +49,20 @@ impl Runner {
         Ok(court)
     }
 
-    /// Calls the MySQL at a socket as a witness, with the same tables.
+    /// Adds the MySQL server at `socket` as a reference, and loads the same tables.
     pub async fn call(&mut self, socket: &Path, word: Word, nodes: usize) -> anyhow::Result<()> {
         let mysql = MySql::connect(socket, IN_FLIGHT, &tables::all(), nodes).await?;
         self.witness = Some((mysql, word));
         Ok(())
     }
 
-    /// Asks both, Unum in words for which it keeps no plan.
+    /// Like `judge`, but bypasses Unum's plan cache.
     pub async fn judge_with_a_fresh_plan(&self, case: &Case) -> anyhow::Result<Verdict> {
         let number = self.fresh.fetch_add(1, Ordering::Relaxed);
         self.judged(case, &case.statement_for_a_fresh_plan(number)).await
     }
 
-    /// Asks both.
+    /// Runs a case and compares the results.
     pub async fn judge(&self, case: &Case) -> anyhow::Result<Verdict> {
         self.judged(case, &case.statement(Dialect::Unum)).await
     }
@@ -97,7 +97,7 @@ impl Runner {
         }
     }
 
-    /// What all say to a statement, for a reader.
+    /// Formats every database's response to `sql`.
     pub async fn both(&self, sql: &str) -> anyhow::Result<String> {
         let (mariadb, unum) = tokio::join!(self.mariadb.ask(sql), self.unum.ask(sql));
         let (mariadb, unum) = (mariadb?.shown(), unum?.shown());

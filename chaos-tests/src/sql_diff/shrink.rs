@@ -7,16 +7,16 @@ use super::report::group_of;
 use super::runner::Runner;
 use super::tree::{Dialect, Sort, Tree};
 
-/// How many smaller statements are tried of one.
+/// Maximum number of candidates tried per failure.
 const TRIES_MAX: usize = 150;
 
-/// The smallest statement that was found, and what comes of it.
+/// Shrinks a failing case. Returns the smallest one found and its verdict.
 pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
     let (mut smallest, mut found) = whatever_the_order(court, case, verdict).await?;
     let mut tries = 0;
     let is_listed = |case: &Case, verdict: &Verdict| differences::listed(case, verdict).is_some();
     'smaller: loop {
-        // One construct that is excused: other values in it say no more.
+        // Stop at a single construct with a known difference, because other values would add no information.
         if smallest.tree().constructs().len() <= 1 && is_listed(&smallest, &found) {
             break;
         }
@@ -26,7 +26,8 @@ pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Res
                 break 'smaller;
             }
             let verdict = court.judge(&candidate).await?;
-            // What no difference excuses is not to become what one does, unless that was a part of it.
+            // Do not shrink an unexplained failure into a known difference, unless it already contained that
+            // difference.
             let slips =
                 is_listed(&candidate, &verdict) && !is_listed(&smallest, &found) && !is_part(&candidate, &smallest);
             if is_same_failure(&found, &verdict) && !slips {
@@ -39,8 +40,8 @@ pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Res
     Ok((smallest, found))
 }
 
-/// The case without an order, if it fails then, too: where the order counts, another SELECT may not stand in a SELECT's
-/// place, for it may have columns that the order does not tell.
+/// Ignores row order if the case still fails without it. Ordered cases shrink less, because substituting a subquery
+/// could leave the order underdetermined.
 async fn whatever_the_order(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
     if let Case::Query { tree, ordered: true } = &case {
         let unordered = Case::Query { tree: tree.clone(), ordered: false };
@@ -58,7 +59,7 @@ fn is_part(candidate: &Case, of: &Case) -> bool {
     candidate.tree().constructs() == of.tree().constructs() || text(of).contains(&text(candidate))
 }
 
-/// Whether two statements fail in one way.
+/// Whether two verdicts are the same kind of failure.
 fn is_same_failure(one: &Verdict, other: &Verdict) -> bool {
     match (one, other) {
         (Verdict::UnumRefuses(one), Verdict::UnumRefuses(other)) | (Verdict::Broken(one), Verdict::Broken(other)) => {
@@ -69,7 +70,7 @@ fn is_same_failure(one: &Verdict, other: &Verdict) -> bool {
     }
 }
 
-/// All that is one step smaller, the smallest first.
+/// All one-step reductions, smallest first.
 fn candidates(case: &Case, verdict: &Verdict) -> Vec<Case> {
     let differing = match verdict {
         Verdict::Wrong(gap) | Verdict::Shape(gap) => gap.key.as_ref().and_then(|key| key.parse().ok()),
@@ -83,7 +84,7 @@ fn candidates(case: &Case, verdict: &Verdict) -> Vec<Case> {
     candidates
 }
 
-/// All trees with one cut; `keeps_queries` if no SELECT may stand in another one's place.
+/// All one-step reductions of `tree`. `keeps_queries` forbids replacing a SELECT with a subquery.
 fn cuts(tree: &Tree, keeps_queries: bool) -> Vec<Tree> {
     let mut cut = Vec::new();
     if tree.is_value() {
@@ -114,7 +115,7 @@ fn cuts(tree: &Tree, keeps_queries: bool) -> Vec<Tree> {
     cut
 }
 
-/// The trees of a kind that no other one of that kind is around.
+/// The outermost subtrees that match `wanted`.
 fn nearest(parts: &[Tree], wanted: &impl Fn(&Tree) -> bool) -> Vec<Tree> {
     let mut found = Vec::new();
     for part in parts {

@@ -21,10 +21,10 @@ use super::report::group_of;
 use super::runner::{IN_FLIGHT, Runner};
 use super::tables::literal_name;
 
-/// How many failures are told of a file.
+/// Maximum number of failures reported per file.
 const TOLD_MAX: usize = 5;
 
-/// What came of files.
+/// The accumulated results of corpus files.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// Unum answers as the file expects.
@@ -35,7 +35,7 @@ pub struct Tally {
     pub refused: usize,
     /// MariaDB does not answer as the file expects either.
     pub undecided: usize,
-    /// Failures, some of each file.
+    /// A sample of each file's failures.
     pub told: Vec<String>,
     /// Refusals, by the error's text.
     pub refusals: BTreeMap<String, usize>,
@@ -52,7 +52,7 @@ impl std::fmt::Display for Tally {
     }
 }
 
-/// All files of the corpus at a path, which may be one.
+/// The corpus files under `path`, which may itself be a file.
 pub fn files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     if path.is_file() {
         return Ok(vec![path.to_owned()]);
@@ -71,14 +71,14 @@ pub fn files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// What a table of the file is to Unum.
+/// The name and columns under which a corpus table was pushed to Unum.
 #[derive(Debug, Clone)]
 struct Seen {
     pushed_as: String,
     columns: Vec<String>,
 }
 
-/// Runs a file, at most so many of its queries, and adds what came of it. `number` is the file's own.
+/// Runs up to `queries_max` queries of a file and updates `tally`. `number` must be unique to the file.
 pub async fn run(
     court: &Runner,
     file: &Path,
@@ -106,7 +106,7 @@ pub async fn run(
                     let body = sql.split_once(" AS ").or_else(|| sql.split_once(" as ")).map_or("", |(_, body)| body);
                     views.insert(name.to_lowercase(), body.trim().to_owned());
                 }
-                // What MySQL has no word for fails, as the file says or does not: the tables tell.
+                // Ignore rejected writes. Only the resulting tables matter.
                 let _ = court.mariadb.ask(&sql).await?;
             }
             Record::Query(query) if queries < queries_max => {
@@ -215,7 +215,7 @@ async fn is_expected(court: &Runner, query: &Query, rows: Vec<Vec<Cell>>) -> any
     }
 }
 
-/// A value as the corpus has it, of a column of that letter.
+/// Formats a value as the corpus does for the column type `of`.
 fn shown(cell: &Cell, of: char) -> String {
     let Some(bytes) = &cell.bytes else { return "NULL".to_owned() };
     let text = String::from_utf8_lossy(bytes);
@@ -230,7 +230,7 @@ fn shown(cell: &Cell, of: char) -> String {
     }
 }
 
-/// The common table expressions through which a statement sees what it names.
+/// The CTEs that define the corpus tables and views that `sql` references.
 fn prefix(sql: &str, seen: &BTreeMap<String, Seen>, views: &BTreeMap<String, String>) -> String {
     let lower = sql.to_lowercase();
     let names = |text: &str, name: &str| {
@@ -247,7 +247,7 @@ fn prefix(sql: &str, seen: &BTreeMap<String, Seen>, views: &BTreeMap<String, Str
     if parts.is_empty() { String::new() } else { format!("WITH {} ", parts.join(", ")) }
 }
 
-/// Pushes all tables of the file as they are in MariaDB now, under names of their own: types never narrow.
+/// Copies the file's tables from MariaDB to Unum. Uses fresh names, because a pushed table's types never narrow.
 async fn push(court: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
     forget(court, seen).await?;
     let mut pushed = Vec::new();
@@ -267,7 +267,7 @@ async fn push(court: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) ->
     court.unum.push_corpus(pushed).await
 }
 
-/// Drops the tables that were pushed: there are more files than a catalog has room for.
+/// Drops the pushed tables, because the whole corpus would not fit in the catalog.
 async fn forget(court: &Runner, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
     for (_, Seen { pushed_as, .. }) in std::mem::take(seen) {
         let drop = format!("DROP TABLE cluster_{pushed_as}");

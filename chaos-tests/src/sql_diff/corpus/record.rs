@@ -1,42 +1,38 @@
 //! Parser for the sqllogictest records that apply to MySQL.
 
-/// The database that files are read for.
+/// The engine name matched by `skipif` and `onlyif`.
 const DATABASE: &str = "mysql";
 
-/// One record.
 #[derive(Debug, Clone)]
 pub(super) enum Record {
     /// A statement that writes.
     Write(String),
-    /// A query, with what it gives.
+    /// A query and its expected result.
     Query(Query),
 }
 
-/// A query, with what it gives.
+/// A query and its expected result.
 #[derive(Debug, Clone)]
 pub(super) struct Query {
-    /// Where it begins.
+    /// The line number in the file.
     pub line: usize,
-    /// What is asked.
     pub sql: String,
     /// A letter a column: `I`, `R` or `T`.
     pub types: String,
     /// `nosort`, `rowsort` or `valuesort`.
     pub sort: String,
-    /// What comes.
     pub expected: Expected,
 }
 
-/// What a query gives.
+/// A query's expected result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Expected {
     /// These values.
     Values(Vec<String>),
-    /// So many values, of this hash.
+    /// The number of values and their hash.
     Hash {
-        /// How many.
         count: usize,
-        /// Of all of them, a line each.
+        /// The MD5 of all values, one per line.
         md5: String,
     },
 }
@@ -58,7 +54,7 @@ pub(super) fn parse(text: &str) -> Vec<Record> {
     records
 }
 
-/// Reads one record; says whether the file ends here, or nothing if it is none of MySQL's.
+/// Parses one record. Returns whether it is `halt`, or `None` if it does not apply to MySQL.
 fn record(line: usize, lines: &[&str], records: &mut Vec<Record>) -> Option<bool> {
     let mut rest = lines.iter().copied().enumerate().skip_while(|(_, line)| line.starts_with('#')).peekable();
     loop {

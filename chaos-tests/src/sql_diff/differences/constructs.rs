@@ -1,6 +1,6 @@
 //! Groups of related SQL constructs for the list of known differences.
 
-/// Two lists as one of `N`.
+/// Concatenates two lists at compile time.
 const fn joined<const N: usize>(one: &[&'static str], other: &[&'static str]) -> [&'static str; N] {
     assert!(one.len() + other.len() == N);
     let mut all = [""; N];
@@ -12,17 +12,17 @@ const fn joined<const N: usize>(one: &[&'static str], other: &[&'static str]) ->
     all
 }
 
-/// What adds a count of a unit to a time.
+/// Constructs that add an interval to a time.
 const INTERVALS: &[&str] =
     &["INTERVAL +", "INTERVAL composite", "ADDDATE", "DATE_ADD", "SUBDATE", "DATE_SUB", "TIMESTAMPADD"];
 
-/// What moves a time.
+/// Date and time arithmetic.
 pub(super) const MOVES: &[&str] = &joined::<9>(INTERVALS, &["ADDTIME", "SUBTIME"]);
 
-/// What has digits of a second.
+/// Constructs that produce fractional seconds.
 pub(super) const SECONDS: &[&str] = &joined::<12>(MOVES, &["FROM_UNIXTIME", "MAKETIME", "SEC_TO_TIME"]);
 
-/// What reads a text as a time of day.
+/// Constructs that parse a string as a time of day.
 pub(super) const TEXT_CLOCKS: &[&str] = &[
     "HOUR",
     "MINUTE",
@@ -38,7 +38,7 @@ pub(super) const TEXT_CLOCKS: &[&str] = &[
     "TIMESTAMP",
 ];
 
-/// What compares.
+/// Comparisons.
 pub(super) const COMPARES: &[&str] = &[
     "=",
     "<>",
@@ -57,11 +57,11 @@ pub(super) const COMPARES: &[&str] = &[
     "CASE",
 ];
 
-/// What gives a time of day.
+/// Constructs that return a time of day.
 pub(super) const TIMES: &[&str] =
     &["TIME", "MAKETIME", "TIMEDIFF", "ADDTIME", "SUBTIME", "SEC_TO_TIME", "CAST", "STR_TO_DATE"];
 
-/// What reads or gives a date.
+/// Constructs that take or return a date.
 pub(super) const DATES: &[&str] = &[
     "DATE",
     "DATE_FORMAT",
@@ -93,7 +93,7 @@ pub(super) const DATES: &[&str] = &[
     "UNIX_TIMESTAMP",
 ];
 
-/// What works on bits or whole numbers.
+/// Bitwise and integer operations.
 pub(super) const BITS: &[&str] = &[
     "&",
     "|",
@@ -113,7 +113,7 @@ pub(super) const BITS: &[&str] = &[
     "hexadecimal literal",
 ];
 
-/// What takes a count of something.
+/// Constructs with a count argument.
 pub(super) const COUNTED: &[&str] =
     &joined::<14>(INTERVALS, &["LEFT", "RIGHT", "LOCATE", "SUBSTRING", "SUBSTRING_INDEX", "TRUNCATE", "ROUND"]);
 
@@ -151,7 +151,7 @@ pub(super) const SUBQUERIES: &[&str] = &[
 /// Any JSON.
 pub(super) const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
 
-/// Whether a construct is of that name, or begins as one that ends in `*`.
+/// Whether `construct` matches `name`, in which a trailing `*` is a wildcard.
 pub(super) fn is_of(construct: &str, name: &str) -> bool {
     match name.strip_suffix('*') {
         Some(beginning) if !beginning.is_empty() && name != "JSON path **" => construct.starts_with(beginning),

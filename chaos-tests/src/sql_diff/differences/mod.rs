@@ -13,7 +13,7 @@ use when::When;
 use super::case::Case;
 use super::compare::Verdict;
 
-/// How many there may be.
+/// The maximum number of known differences.
 pub const MAX: usize = 40;
 
 /// In which way a construct differs.
@@ -25,17 +25,16 @@ pub enum Way {
     Differs,
 }
 
-/// One difference.
+/// A known and accepted difference from MariaDB.
 #[derive(Debug)]
 pub struct Difference {
-    /// The constructs: of each of these groups, one has to be in the smallest failing statement. A name that ends in `*`
-    /// stands for all that begin so.
+    /// The shrunk statement must contain a construct from each group. A trailing `*` is a wildcard.
     pub constructs: &'static [&'static [&'static str]],
-    /// In which way.
+    /// Whether Unum rejects the statement or returns a different result.
     pub way: Way,
     /// Which failures it excuses.
     pub when: When,
-    /// Why that is right.
+    /// Why Unum's behavior is acceptable.
     pub reason: &'static str,
 }
 
@@ -47,7 +46,7 @@ const fn refused(constructs: &'static [&'static [&'static str]], reason: &'stati
     Difference { constructs, way: Way::Refused, when: When::Always, reason }
 }
 
-/// All of them.
+/// Every known difference.
 #[rustfmt::skip]
 pub const DIFFERENCES: &[Difference] = &[
     // JSON.
@@ -124,7 +123,7 @@ mod tests {
     use crate::sql_diff::generate;
     use crate::sql_diff::generate::Kind;
 
-    /// Constructs are those of generated cases: what is not made excuses nothing.
+    /// A difference is useless unless the generator produces its constructs.
     #[test]
     fn there_are_few_and_each_is_of_a_construct() {
         const CASES: u64 = 4000;

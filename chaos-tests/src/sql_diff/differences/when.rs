@@ -9,77 +9,77 @@ use crate::sql_diff::compare::Gap;
 use crate::sql_diff::tables;
 use crate::sql_diff::tree::Dialect;
 
-/// Which failures of a construct a difference excuses.
+/// The condition under which a known difference accounts for a mismatch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
-    /// All.
+    /// Any mismatch.
     Always,
-    /// Those with a NULL in the statement.
+    /// The statement contains a NULL.
     NullIsIn,
-    /// Those with a text in the statement.
+    /// The statement contains a string.
     TextIsIn,
-    /// Those with a text in the statement, or a number that no BIGINT is.
+    /// The statement contains a string, or a number that is not a valid BIGINT.
     NoBigintIsIn,
-    /// Those with a value in the statement that is no JSON.
+    /// The statement contains invalid JSON.
     NoJsonIsIn,
-    /// Those with bytes in the statement.
+    /// The statement contains a binary value.
     BytesAreIn,
-    /// Those with a literal of a time in the statement, beside what is no text of one.
+    /// The statement mixes a temporal literal with a value that is not a temporal string.
     TimeBesideOther,
-    /// Those with a literal of a time in the statement, or with all digits that there can be in Unum's answer.
+    /// The statement contains a temporal literal, or Unum's result has the maximum number of digits.
     TimeOrManyDigits,
-    /// Those with a text in the statement that looks like a date, and is none.
+    /// The statement contains an invalid date string.
     NoDateIsIn,
-    /// Those with a -0 in the statement or in an answer.
+    /// The statement or a result contains negative zero.
     MinusZeroIsIn,
-    /// Those where the construct stands in another one.
+    /// The construct is nested in another.
     Inside,
-    /// Those where the construct, of texts, stands in another one, or where MariaDB has the date of Unum's time.
+    /// The construct takes strings and is nested, or MariaDB returns only the date part of Unum's result.
     WithinOrDate,
-    /// Those with a text in the statement, or a number of many digits.
+    /// The statement contains a string or a number with many digits.
     NoClockIsIn,
-    /// Those with a count that no BIGINT is, or an empty text.
+    /// The statement contains a count outside the BIGINT range, or an empty string.
     HugeIsIn,
-    /// Those of the columns with the largest and the smallest doubles.
+    /// The statement uses a column with extreme doubles.
     ExtremesAreIn,
-    /// Those where the construct, of such a column, stands in another one.
+    /// The construct is nested and uses a column with extreme doubles.
     ExtremesInside,
-    /// Those where MariaDB answers with NULL, or of times past 2038.
+    /// MariaDB returns NULL, or the time is after 2038.
     PastTimestamps,
-    /// Those where MariaDB answers with no rows.
+    /// MariaDB returns no rows.
     MariaDbHasNoRows,
-    /// Those where MariaDB answers with NULL, and Unum does not.
+    /// Only MariaDB returns NULL.
     MariaDbHasNull,
-    /// Those where MariaDB answers with 0.
+    /// MariaDB returns 0.
     MariaDbHasZero,
-    /// Those where Unum answers with NULL, and MariaDB does not, and those where the construct stands in a condition about NULL.
+    /// Only Unum returns NULL, or the construct is inside a NULL test.
     UnumHasNull,
-    /// Those where Unum answers with NULL, and those with a number in the statement that is nearly 0.
+    /// Unum returns NULL, or the statement contains a number close to 0.
     UnumHasNullOrTinyIsIn,
-    /// Those where Unum answers with NULL to a statement with a time of day.
+    /// Unum returns NULL for a statement with a time of day.
     TimeOfDay,
-    /// Those where Unum has NULL, and MariaDB a date with zeros, or 0 or 1 for what follows from one.
+    /// Unum returns NULL, and MariaDB a zero date or a 0 or 1 derived from one.
     ZeroDate,
-    /// Those where one of them answers with the longest TIME.
+    /// Either result is the maximum TIME.
     LongestTime,
-    /// Those where both are one time, with other zeros at its end, or where one with a fraction stands in another construct.
+    /// The times differ only in trailing zeros, or a fractional time is nested in another construct.
     SameTimeOrInside,
-    /// Those where both are one time or one number, shown with more digits or less.
+    /// The results are the same time or number at different precisions.
     SameShown,
-    /// Those where both are times, at most a second apart.
+    /// The results are times at most a second apart.
     WithinASecond,
-    /// Those where both are one JSON document, but for spaces, the order of keys, `.0` of a double, and digits of a second.
+    /// The JSON results differ only in whitespace, key order, a trailing `.0` or fractional seconds.
     SameJson,
-    /// Those where both are JSON arrays of the same elements in another order.
+    /// The JSON arrays differ only in element order.
     SameElements,
-    /// Those where MariaDB has the bytes of Unum's text, each as a letter.
+    /// MariaDB's result is Unum's UTF-8 string decoded as Latin-1.
     BytesAsLetters,
 }
 
 impl When {
-    /// Whether it excuses a failure of these constructs.
+    /// Whether this condition holds for the mismatch.
     pub fn is_true_of(self, groups: &[&[&str]], case: &Case, gap: &Gap) -> bool {
-        // Where one has no such row, what is in the statement decides.
+        // If a row is missing on one side, only the statement can be examined.
         let none = (Cell::NULL, Cell::NULL);
         let (mariadb, unum) = gap.cells.as_ref().unwrap_or(&none);
         let of_statement = matches!(
@@ -115,7 +115,7 @@ impl When {
             Self::HugeIsIn => {
                 let is_made = case.tree().constructs().len() > 1 && *unum == Cell::NULL;
                 let is_far = |text: &str| is_huge(text.trim_matches('\'')) || text == "''";
-                // A row of that column is an empty text, which MariaDB finds behind one whose letters are of several bytes.
+                // Column `t` has an empty string, which MariaDB finds past the end of a multibyte string.
                 let is_empty = is_in("LOCATE") && names(&["t"]) && unum.number() == Some(0.0);
                 case.tree().any_literal(&is_far) || names(&["i", "u", "d", "n"]) || is_made || is_empty
             }
@@ -145,7 +145,7 @@ impl When {
                 let has_time = case.tree().any_literal(&is_time);
                 let is_clock =
                     case.tree().any_literal(&|text| text.starts_with("TIME'")) || TIMES.iter().any(|time| is_in(time));
-                // Three values and more are of one type.
+                // With three or more operands, all are converted to one type.
                 let of_many = ["BETWEEN", "NOT BETWEEN", "LEAST", "GREATEST"].iter().any(|many| is_in(many));
                 let beside = has_other || names(NO_TIMES);
                 let is_past = names(&["ts"]) && (case.tree().any_literal(&is_huge) || names(&["i", "u", "d"]));
@@ -174,13 +174,13 @@ impl When {
             }
             Self::NoJsonIsIn => {
                 let is_inner = case.tree().constructs().len() > 1;
-                // What a function makes is seldom JSON.
+                // A nested function rarely returns valid JSON.
                 let is_made = is_inner && *unum == Cell::NULL;
                 is_made
                     || (*unum == Cell::NULL || is_inner)
                         && (case.tree().any_literal(&is_no_json) || case.tree().has_columns())
             }
-            // In a document it is `null`.
+            // Within a document, NULL appears as `null`.
             Self::MariaDbHasNull => {
                 *mariadb == Cell::NULL || (is_inside(groups, case) && mariadb.text().contains("null"))
             }
@@ -209,16 +209,16 @@ impl When {
                 };
                 let has_zero = case.tree().any_literal(&is_zero) || names(&[NO_DATES]) || names(NO_TIMES);
                 let has_zeros = mariadb.bytes.as_deref().is_some_and(is_of_zeros) || case.tree().any_literal(&is_small);
-                // The column that has such a date, in the row that has it.
+                // The statement reads the zero date stored in the mismatched row.
                 let row = gap.key.as_deref().and_then(|key| key.parse().ok()).and_then(tables::main_row);
                 let is_of_row = row.is_some_and(|row| row.contains(&Value::from("0000-00-00"))) && names(&[NO_DATES]);
-                // What another function makes of it can be anything.
-                // The first days of FROM_DAYS, and what of a number is no date.
+                // An enclosing function can turn a zero date into any value. Zero dates also come from small
+                // `FROM_DAYS` arguments and from numbers that are not dates.
                 let is_early = is_in("FROM_DAYS") || names(&["b", "s", "d", "f"]) || case.tree().any_literal(&is_huge);
-                // A clock that is read as a date, and digits that another function made.
+                // A time of day, or the digits from `BIN` or `OCT`, parsed as a date.
                 let is_clock = case.tree().any_literal(&|text| text.contains("00:00")) || is_in("BIN") || is_in("OCT");
                 let is_null = gap.cells.is_some() && *unum == Cell::NULL;
-                // The year 0 has days in MySQL, and in MariaDB only what a date is read from.
+                // MySQL computes dates in year 0, while MariaDB only parses them.
                 let is_year_0 = is_in("FROM_DAYS") && has_zeros && unum.text().contains("0000-");
                 (is_null && (has_zeros || is_of_row || is_early || is_clock))
                     || is_year_0
@@ -235,21 +235,21 @@ impl When {
             Self::SameShown => {
                 const NEARLY: f64 = 1e-9;
                 let is_near = |(one, other): (f64, f64)| (one - other).abs() <= NEARLY * one.abs();
-                // Rows that are sorted by texts with other digits are other rows.
+                // Sorting by differently formatted times can select different rows.
                 let has_time = [&gap.mariadb, &gap.unum].iter().any(|row| row.contains(':'));
                 let are_times = has_time && case.tree().any_literal(&is_time);
                 is_same_time(&mariadb.text(), &unum.text())
                     || mariadb.number().zip(unum.number()).is_some_and(is_near)
                     || are_times
             }
-            // Rounded up, microseconds are those of the next second.
+            // Rounding microseconds up can carry into the next second.
             Self::WithinASecond => {
                 let is_next = *mariadb == Cell::NULL && (is_in("EXTRACT") || is_in("MICROSECOND"));
                 is_within_a_second(&mariadb.text(), &unum.text()) || is_next
             }
             Self::SameElements => elements(&mariadb.text()).is_some_and(|one| Some(one) == elements(&unum.text())),
             Self::BytesAsLetters => {
-                // Its latin1 has other signs from 0x80 to 0x9f.
+                // MariaDB's latin1 maps 0x80 to 0x9f to other characters.
                 let (text, letters) = (unum.text(), mariadb.text());
                 let is_byte = |(byte, letter): (u8, char)| char::from(byte) == letter || (0x80..0xa0).contains(&byte);
                 !text.is_ascii()
@@ -261,39 +261,39 @@ impl When {
     }
 }
 
-/// Whether a construct of the groups stands in another one, which may be of them, too.
+/// Whether a construct from `groups` is nested in any other construct.
 fn is_inside(groups: &[&[&str]], case: &Case) -> bool {
     let is_of_groups = |construct: &str| groups.iter().any(|group| group.iter().any(|name| is_of(construct, name)));
     let is_outside = case.tree().constructs().first().is_some_and(|outside| !is_of_groups(outside));
     is_outside || case.tree().count(&is_of_groups) > 1
 }
 
-/// What makes bytes.
+/// Constructs that return binary strings.
 const MAKES_BYTES: &[&str] =
     &["UNHEX", "INET6_ATON", "FROM_BASE64", "UUID_TO_BIN", "CHAR", "BINARY", "CAST", "CONVERT"];
 
-/// Letters of a date.
+/// The length of `YYYY-MM-DD`.
 const DATE_LETTERS: usize = 10;
 
 /// A number that may be read as a date.
 const LONG: f64 = 1e6;
 
-/// What gives a date, beside what gives a time of day.
+/// Constructs that return a date, in addition to those that return a time of day.
 const GIVE_TIME: &[&str] = &["CONVERT_TZ", "FROM_DAYS", "FROM_UNIXTIME", "LAST_DAY", "MAKEDATE", "TIMESTAMP"];
 
 /// A number that is nearly 0.
 const TINY: f64 = 1e-300;
 
-/// What asks whether a value is NULL.
+/// Constructs that test for NULL.
 const NULL_READERS: &[&str] = &["IS NULL", "IS NOT NULL", "ISNULL"];
 
-/// Columns that are no times.
+/// The non-temporal columns.
 const NO_TIMES: &[&str] = &["b", "s", "i", "u", "f", "d", "t", "n", "j", "bl"];
 
-/// The column that has texts of dates, some of which are none.
+/// The column of date strings, some of them invalid.
 const NO_DATES: &str = "dt";
 
-/// The digits behind the point that there can be.
+/// The maximum decimal scale.
 const DIGITS_MAX: usize = 30;
 
 fn is_time(literal: &str) -> bool {
@@ -317,7 +317,7 @@ fn is_no_json(literal: &str) -> bool {
     serde_json::from_str::<serde_json::Value>(&text).is_err()
 }
 
-/// Whether a literal is a text that begins as a date does, of a day or of an hour that there is not.
+/// Whether a literal is a date-like string with an impossible day or hour.
 fn is_no_date(literal: &str) -> bool {
     let Some(text) = literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) else { return false };
     let (date, clock) = text.split_once([' ', 'T']).unwrap_or((text, "0"));
@@ -334,7 +334,7 @@ fn is_no_date(literal: &str) -> bool {
     *day == 0 || *day > days || hour > 23
 }
 
-/// Whether two times are one to the second, or follow each other.
+/// Whether two times are at most a second apart.
 fn is_within_a_second(one: &str, other: &str) -> bool {
     const DAY: f64 = 86_400.0;
     let parts = |text: &str| -> Option<(String, f64)> {
@@ -354,7 +354,7 @@ fn is_within_a_second(one: &str, other: &str) -> bool {
     apart <= 1.0 || (one_day != other_day && apart >= DAY - 1.0)
 }
 
-/// The elements of a JSON array, in one order.
+/// The sorted elements of a JSON array.
 fn elements(document: &str) -> Option<Vec<String>> {
     let serde_json::Value::Array(elements) = serde_json::from_str(document).ok()? else { return None };
     let mut elements: Vec<String> = elements.iter().map(ToString::to_string).collect();
@@ -378,7 +378,7 @@ fn is_same_json(one: &str, other: &str) -> bool {
     use serde_json::Value;
     fn same(one: &Value, other: &Value) -> bool {
         match (one, other) {
-            // A condition is true or false; in MariaDB only those that are no literals.
+            // MariaDB encodes literal conditions as numbers rather than JSON booleans.
             (Value::Bool(one), Value::Number(other)) | (Value::Number(other), Value::Bool(one)) => {
                 other.as_i64() == Some(i64::from(*one))
             }

@@ -9,25 +9,25 @@ use super::slots;
 use crate::sql_diff::tables::Column;
 use crate::sql_diff::tree::{Sort, Tree};
 
-/// How often an argument is of a type that the function is not for.
+/// The probability that an argument has an arbitrary type.
 const WILD: f64 = 0.12;
 
-/// How often a value is a column where there is one.
+/// The probability that a leaf is a column, if one fits.
 const COLUMN: f64 = 0.55;
 
-/// How often a value is made by a function, while there is depth left.
+/// The probability that a value is a nested call, while depth remains.
 const NESTED: f64 = 0.4;
 
-/// A column that can be named.
+/// A column in scope.
 #[derive(Debug, Clone)]
 pub struct Named {
-    /// As the statement names it.
+    /// The column reference as written in SQL.
     pub text: String,
-    /// What it is.
+    /// The column's definition.
     pub column: Column,
 }
 
-/// What can be named.
+/// The columns that an expression may reference.
 #[derive(Debug, Clone, Default)]
 pub struct Scope(pub Vec<Named>);
 
@@ -41,7 +41,7 @@ impl Scope {
         Self(columns.iter().map(named).collect())
     }
 
-    /// Both scopes.
+    /// The union of two scopes.
     #[must_use]
     pub fn and(&self, other: &Self) -> Self {
         Self(self.0.iter().chain(&other.0).cloned().collect())
@@ -54,12 +54,12 @@ impl Scope {
     }
 }
 
-/// The letter of a slot, or one of those that `x` stands for.
+/// Resolves the wildcard slot `x` to a random type.
 fn any(letter: char, random: &mut StdRng) -> char {
     if letter == 'x' { *slots::ANY.choose(random).expect("some letters") } else { letter }
 }
 
-/// A value for a slot, with functions nested so deep in it.
+/// Generates a value for a slot, with calls nested up to `depth`.
 pub fn value(letter: char, scope: &Scope, depth: usize, random: &mut StdRng) -> Tree {
     let letter = any(letter, random);
     let slot = slots::of(letter);
@@ -115,7 +115,7 @@ pub fn filled(construct: &'static str, form: &'static str, values: Vec<Tree>) ->
             parts.extend(values.next());
         }
     } else {
-        // The arguments are the same in another order: both texts as they are.
+        // The dialects order the arguments differently, so render each to fixed text.
         let text = |words: Vec<&str>, values: Vec<&Tree>, dialect| {
             let mut out = String::new();
             for (position, word) in words.iter().enumerate() {

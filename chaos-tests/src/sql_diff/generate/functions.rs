@@ -3,7 +3,7 @@
 //! A form is an SQL template with a [slot](super::slots) letter for each argument. If MariaDB's syntax differs, it
 //! follows ` => `, with the same arguments in the same order.
 
-/// Where a function can stand.
+/// The context in which a function is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
     /// Anywhere.
@@ -12,22 +12,22 @@ pub enum Class {
     Aggregate,
     /// Over a window.
     Window,
-    /// Only in what `select` makes.
+    /// Only in statements from the `select` generator.
     Statement,
-    /// It is not judged, for this reason.
+    /// Excluded from testing, for this reason.
     Out(&'static str),
 }
 
-/// One of them.
+/// A MySQL function or operator.
 #[derive(Debug)]
 pub struct Function {
     /// Its name in the manual.
     pub name: &'static str,
-    /// Where it can stand.
+    /// The context in which a function is valid.
     pub class: Class,
     /// The letter of the slot that its result fits into.
     pub gives: char,
-    /// How it is written.
+    /// SQL templates with `{slot}` placeholders. MariaDB's variant, if any, follows `=>`.
     pub forms: &'static [&'static str],
 }
 
@@ -51,7 +51,7 @@ const fn statement(name: &'static str) -> Function {
     Function { name, class: Class::Statement, gives: 'x', forms: &[] }
 }
 
-/// The list.
+/// The functions and operators that the generator knows.
 #[rustfmt::skip]
 pub const FUNCTIONS: &[Function] = &[
     // Operators.
@@ -288,7 +288,7 @@ pub const FUNCTIONS: &[Function] = &[
     f("JSON_UNQUOTE", 't', &["JSON_UNQUOTE({j})", "JSON_UNQUOTE(JSON_EXTRACT({j}, {p}))"]),
     f("JSON_VALID", 'b', &["JSON_VALID({j})", "JSON_VALID({t})"]),
     f("JSON_VALUE", 't', &["JSON_VALUE({j}, {s}) => NULLIF(JSON_UNQUOTE(JSON_EXTRACT({j}, {s})), 'null')"]),
-    // Addresses, ids and what else is plain.
+    // Network addresses, IDs and miscellaneous functions.
     f("INET_ATON", 'n', &["INET_ATON({a})"]),
     f("INET_NTOA", 't', &["INET_NTOA({n})", "INET_NTOA(INET_ATON({a}))"]),
     f("INET6_ATON", 'y', &["HEX(INET6_ATON({a}))"]),
@@ -349,7 +349,7 @@ pub const FUNCTIONS: &[Function] = &[
     statement("NOT EXISTS"),
     statement("IN (subquery)"),
     statement("ANY and ALL"),
-    // Not judged, by group.
+    // Excluded from testing, by category.
     out("AES_DECRYPT, AES_ENCRYPT, COMPRESS, UNCOMPRESS, UNCOMPRESSED_LENGTH, RANDOM_BYTES, VALIDATE_PASSWORD_STRENGTH", "encryption and compression"),
     out("STATEMENT_DIGEST, STATEMENT_DIGEST_TEXT", "digests of MySQL's own parser"),
     out("GTID_SUBSET, GTID_SUBTRACT, SOURCE_POS_WAIT, WAIT_FOR_EXECUTED_GTID_SET, asynchronous_connection_failover_*, group_replication_*", "replication"),

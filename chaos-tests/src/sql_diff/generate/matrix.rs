@@ -9,18 +9,18 @@ use super::slots;
 use crate::sql_diff::case::{Case, Frame};
 use crate::sql_diff::tables;
 
-/// A cell: a function, one of its arguments, and a type in its place.
+/// One combination of function, argument position and argument type.
 #[derive(Debug)]
 pub struct Cell {
     /// The function.
     pub function: &'static Function,
-    /// Which of its forms.
+    /// The index of the function's form.
     pub form: usize,
     /// Which of the form's arguments; none for a form without arguments.
     pub argument: Option<usize>,
     /// The letter of the type.
     pub letter: char,
-    /// What is judged.
+    /// The generated case.
     pub case: Case,
 }
 

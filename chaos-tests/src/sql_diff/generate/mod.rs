@@ -19,7 +19,8 @@ use rand::{Rng, SeedableRng};
 use super::case::{Case, Frame};
 use super::tables;
 
-/// How often a statement comes a second time, with other literals: its plan is kept. To plan a SELECT takes longest.
+/// The probability of repeating a statement with other literals, to test the plan cache. Higher for whole SELECTs,
+/// which take longest to plan.
 const KEPT_EXPRESSIONS: f64 = 0.3;
 const KEPT_SELECTS: f64 = 0.7;
 
@@ -32,7 +33,7 @@ pub enum Kind {
     Select,
 }
 
-/// The cases of one number, to be run in turn: one, or one and the same with other literals.
+/// Generates case `number`, sometimes followed by a copy with other literals. Run them in order.
 pub fn cases(kind: Kind, seed: u64, number: u64) -> Vec<Case> {
     let mut random = StdRng::seed_from_u64(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ number);
     let case = match kind {

@@ -19,7 +19,7 @@ pub struct Slot {
     pub literals: &'static [&'static str],
 }
 
-/// All of them.
+/// Every slot.
 pub const SLOTS: &[Slot] = &[
     slot(
         'n',
@@ -178,10 +178,10 @@ pub const SLOTS: &[Slot] = &[
     slot('v', "locale", "", &["'en_US'", "'de_DE'", "'xx'"]),
 ];
 
-/// The letters that stand for types: what the matrix puts everywhere.
+/// The types that the matrix tries in every argument position.
 pub const TYPES: &[char] = &['n', 'i', 'd', 'm', 't', 'c', 'b', 'T', 'D', 'H', 'j', 'y', '0'];
 
-/// What `x` stands for: any of them.
+/// The types that the wildcard slot `x` can become.
 pub const ANY: &[char] = &['n', 'n', 'd', 't', 't', 'c', 'b', 'T', 'j', '0'];
 
 const fn slot(letter: char, name: &'static str, takes: &'static str, literals: &'static [&'static str]) -> Slot {
@@ -194,9 +194,9 @@ pub fn of(letter: char) -> &'static Slot {
 }
 
 impl Slot {
-    /// A literal.
+    /// Picks a random literal.
     pub fn literal(&self, random: &mut StdRng) -> Cow<'static, str> {
-        // A whole number in a literal is any: kept plans have parameters in their places.
+        // Vary the integers, because cached plans turn them into parameters.
         if matches!(self.letter, 'i' | 'k') && random.random_bool(0.2) {
             return random.random_range(0..30).to_string().into();
         }

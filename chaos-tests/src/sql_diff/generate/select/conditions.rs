@@ -130,7 +130,7 @@ impl Maker<'_> {
         (words(format!("{name} {alias}")), Scope::of(columns, Some(&alias)), alias)
     }
 
-    /// What ties a subquery to the rows around it, and more.
+    /// Generates a subquery's conditions, usually including a correlation with the outer query.
     pub(super) fn correlated(&mut self, inner: &Scope, outer: &Scope) -> Tree {
         let mut conditions = Vec::new();
         if !outer.0.is_empty() && self.chance(0.75) {
@@ -164,7 +164,7 @@ impl Maker<'_> {
                 let item = self.column_or_literal(letter, &scope);
                 let direction = self.pick(&["", " DESC"]);
                 let offset = self.pick(&["", "", " OFFSET 1"]);
-                // Keys can be doubled in cluster_x; the item makes the rest equal.
+                // `cluster_x` has duplicate keys, so break ties by the selected value.
                 let order = words(format!(" ORDER BY {alias}.k{direction}, 1"));
                 let limit = words(format!(" LIMIT 1{offset})"));
                 value(

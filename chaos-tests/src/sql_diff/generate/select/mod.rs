@@ -18,10 +18,10 @@ use crate::sql_diff::tree::{Dialect, Sort, Tree};
 /// What a result column can be: keys, small integers, tame doubles, texts and times.
 const ITEM_LETTERS: &[char] = &['k', 'k', 'i', 'i', 'g', 't', 't', 'S', 'B'];
 
-/// The columns of what has no table: by position.
+/// Positional names for result columns.
 const OUTPUT_NAMES: [&str; 6] = ["c1", "c2", "c3", "c4", "c5", "c6"];
 
-/// A construct, a statement without its order, and MariaDB's words for it where they differ; `#` is some digit.
+/// Fixed cases: the construct, the SQL without `ORDER BY`, and MariaDB's variant if any. `#` becomes a random digit.
 const FIXED: &[(&str, &str, &str)] = &[
     (
         "JSON_TABLE",
@@ -59,7 +59,7 @@ const FIXED: &[(&str, &str, &str)] = &[
     ("user variables", "SELECT @a IS NULL, #", ""),
 ];
 
-/// A statement.
+/// Generates a random statement.
 pub fn case(random: &mut StdRng) -> Case {
     let mut maker = Maker { random, aliases: 0 };
     let (tree, ordered) = maker.statement();
@@ -121,7 +121,7 @@ impl Maker<'_> {
         }
     }
 
-    /// A SELECT with an ORDER BY over all of its columns and a LIMIT, or without both.
+    /// Optionally adds an `ORDER BY` over all columns, and a `LIMIT`.
     fn finished(&mut self, body: Body, count: usize, order_by: &'static str) -> (Tree, bool) {
         if !self.chance(0.6) || body.is_rollup {
             return (body.tree, false);
@@ -144,7 +144,7 @@ impl Maker<'_> {
             let key = self.sort_key(&body);
             keys.insert(0, key);
         }
-        // Without the order there is no limit: which rows it leaves would be by chance.
+        // A `LIMIT` needs the order to be deterministic.
         let mut order = vec![words(" ORDER BY "), Tree::Node("", Sort::List(", ", count), keys)];
         if self.chance(0.5) {
             let (limit, offset) = (self.random.random_range(0..12), self.random.random_range(0..6));
@@ -158,7 +158,7 @@ impl Maker<'_> {
         (node("", vec![body.tree, optional(order_by, order)]), true)
     }
 
-    /// What a SELECT has as a value, or an expression of it: rows that are distinct have only the first.
+    /// A selected value or an expression over one. With `DISTINCT`, only the value itself.
     fn sort_key(&mut self, body: &Body) -> Tree {
         let position = self.random.random_range(0..body.sorted_by.len());
         let item = body.sorted_by[position].clone();
@@ -211,7 +211,7 @@ impl Maker<'_> {
         (node("", vec![with, finished]), ordered)
     }
 
-    /// What is about one construct, and as it is.
+    /// Picks a case from `FIXED`.
     fn fixed(&mut self) -> (Tree, bool) {
         let (construct, unum, mariadb) = self.pick(FIXED);
         let number = self.random.random_range(0..9).to_string();
@@ -232,7 +232,7 @@ impl Maker<'_> {
         (node("WITH RECURSIVE", vec![words(with), node(ORDER_BY, vec![words(" ORDER BY 1, 2")])]), true)
     }
 
-    /// A SELECT of values for these letters.
+    /// Generates a SELECT whose columns have the given slot types.
     fn body(&mut self, columns: &[char], depth: usize, outer: &Scope) -> Body {
         let (from, scope) = self.from(depth, outer);
         self.select_from(columns, from, scope, depth)
@@ -307,7 +307,7 @@ impl Maker<'_> {
 
 struct Body {
     tree: Tree,
-    /// The values of its SELECT, if it is one.
+    /// The select list, from which sort keys are drawn.
     sorted_by: Vec<Tree>,
     is_rollup: bool,
     is_distinct: bool,
@@ -323,7 +323,7 @@ fn query(parts: Vec<Tree>) -> Tree {
     Tree::Node("", Sort::Query, parts)
 }
 
-/// Items with names by their position.
+/// Aliases the items by position.
 fn named(items: Vec<Tree>) -> Tree {
     let named = |(position, item)| node("", vec![item, words(format!(" AS {}", OUTPUT_NAMES[position]))]);
     Tree::Node("", Sort::List(", ", 1), items.into_iter().enumerate().map(named).collect())

@@ -69,7 +69,7 @@ impl Maker<'_> {
         value("GROUP BY expression", vec![words(before), column, words(after)])
     }
 
-    /// A window whose result no order of equal rows can change.
+    /// Generates a window function whose result does not depend on the order of ties.
     pub(super) fn window(&mut self, scope: &Scope) -> Tree {
         let (by, order, of) = (self.window_key('i', scope), self.window_key('k', scope), self.key('k', scope));
         let partition = optional("PARTITION BY", vec![words("PARTITION BY "), by]);
@@ -91,7 +91,7 @@ impl Maker<'_> {
         }
     }
 
-    /// What the rows of a window are parted or ordered by.
+    /// Generates a window's partition or sort key.
     fn window_key(&mut self, letter: char, scope: &Scope) -> Tree {
         match self.random.random_range(0..100) {
             0..15 => self.simple_condition(scope),
