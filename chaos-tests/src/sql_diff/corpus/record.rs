@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_for_mysql_is_read() {
+    fn only_records_for_mysql_are_parsed() {
         let text = "# why\nonlyif mssql\nhalt\n\nstatement ok\nCREATE TABLE t(a INTEGER)\n\nskipif mysql # not so\nquery I nosort\n\
                     SELECT 1\n----\n1\n\nonlyif mysql # DIV\nquery II rowsort label-3\nSELECT 1,\n 2\n----\n1\n2\n\n\
                     query I nosort\nSELECT 3\n----\n30 values hashing to abc\n\nhalt\n\nstatement ok\nnever";

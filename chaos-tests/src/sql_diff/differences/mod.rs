@@ -125,7 +125,7 @@ mod tests {
 
     /// A difference is useless unless the generator produces its constructs.
     #[test]
-    fn there_are_few_and_each_is_of_a_construct() {
+    fn differences_are_bounded_and_name_generated_constructs() {
         const CASES: u64 = 4000;
         assert!(DIFFERENCES.len() <= MAX);
         let kinds = [Kind::Expression, Kind::Select].into_iter();

@@ -405,7 +405,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_and_times_are_the_same_but_for_their_shape() {
+    fn json_and_time_comparison_ignores_formatting() {
         assert!(is_same_json(r#"{"a":1,"b":[1, 2.0]}"#, r#"{"b": [1.0, 2], "a": 1}"#));
         assert!(!is_same_json("[1, 2]", "[2, 1]"));
         assert!(!is_same_json("x", "x"));

@@ -152,7 +152,7 @@ mod tests {
     use crate::sql_diff::tree::Dialect;
 
     #[test]
-    fn a_form_is_filled_for_both() {
+    fn form_renders_in_both_dialects() {
         let values = || vec![Tree::words("j"), Tree::words("'$.a'")];
         let tree = filled("->", "({j} -> {p}) => JSON_EXTRACT({j}, {p})", values());
         assert_eq!(tree.render(Dialect::Unum), "(j -> '$.a')");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_has_slots_that_there_are() {
+    fn forms_use_only_known_slots() {
         for form in FUNCTIONS.iter().flat_map(|function| function.forms) {
             for letter in letters(form) {
                 let known = letter == 'x' || slots::SLOTS.iter().any(|slot| slot.letter == letter);
