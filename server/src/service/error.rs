@@ -8,48 +8,48 @@ use unum_raft::BarrierError;
 use crate::service::auth::principal::Ungranted;
 use crate::service::query_log::TooMany;
 
-/// Why a query has no answer.
+/// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No fresh state in time.
+    /// The read barrier failed.
     #[error(transparent)]
     Barrier(#[from] BarrierError),
-    /// The statement.
+    /// The SQL engine returned an error.
     #[error(transparent)]
     Sql(#[from] unum_sql::Error),
-    /// A fresh state, but no time left.
+    /// The deadline expired after the read barrier.
     #[error(
         "the query did not finish within {} ms; narrow the query or raise the timeout (--timeout, \
          max_execution_time)",
         .0.as_millis()
     )]
     Deadline(Duration),
-    /// Its session gave it less time than its caller has.
+    /// The session's `max_execution_time` expired before the caller's deadline.
     #[error("the query did not finish within its max_execution_time of {} ms; narrow the query or raise max_execution_time", .0.as_millis())]
     Interrupted(Duration),
-    /// KILL.
+    /// The query was cancelled by `KILL`.
     #[error("query {0} was killed")]
     Killed(QueryId),
-    /// KILL found nothing.
+    /// The target of `KILL` does not exist.
     #[error("no running query has ID {0}; see SELECT id FROM cluster_processlist")]
     NoQuery(QueryId),
-    /// The replica had too little memory for it.
+    /// The query was cancelled to free memory.
     #[error(
         "the query was cancelled: it was using {} MB when this replica exceeded its query memory limit; \
          narrow the query, retry later, or raise sql.queries_memory_bytes_max",
         .0 / 1_000_000
     )]
     OverMemory(u64),
-    /// Nobody waits for the answer.
+    /// The client is no longer waiting for the result.
     #[error("the client disconnected")]
     Gone,
-    /// A change that may have been made.
+    /// The change may or may not have committed.
     #[error(
         "{0}; the outcome of the change is unknown: check whether it was applied (config_changes lists \
          configuration changes), or retry with the same change key"
     )]
     ChangeUnknown(String),
-    /// The same, ended on purpose: it is not to be sent again.
+    /// The change was cancelled on purpose and may have committed. It must not be retried.
     #[error(
         "{0}; the outcome of the change is unknown: check whether it was applied (config_changes lists \
          configuration changes)"
@@ -58,26 +58,26 @@ pub enum Error {
     /// A database session may have been killed. Retrying the statement would not tell.
     #[error("{0}; the outcome is unknown: check cluster_processlist")]
     KillUnknown(String),
-    /// A change that is refused as things stand. An earlier attempt at it may have been made.
+    /// The current state rejects the change. An earlier attempt may have committed.
     #[error("{0}")]
     ChangeRefused(String),
-    /// The replica went down before the answer was made.
+    /// The replica began to shut down before the statement finished.
     #[error("replica {replica} is stopping and did not finish the statement; try another replica")]
     Stopping {
-        /// Where it ran.
+        /// The replica executing the query.
         replica: ReplicaId,
     },
-    /// This replica runs enough of them.
+    /// The limit on concurrent queries was reached.
     #[error(transparent)]
     TooMany(#[from] TooMany),
     /// The replica that runs the query to be killed did not answer.
     #[error("cannot kill query {query}: replica {replica} is unreachable: {why}")]
     KillFailed {
-        /// The query.
+        /// The target of `KILL`.
         query: QueryId,
-        /// Where it runs.
+        /// The replica executing the query.
         replica: ReplicaId,
-        /// What came instead of an answer.
+        /// The error from contacting the replica.
         why: String,
     },
 }
@@ -92,26 +92,26 @@ impl From<Ungranted> for Error {
 }
 
 impl Error {
-    /// A bug.
+    /// Creates an error that indicates a bug in Unum.
     pub(in crate::service) fn internal(what: impl Into<String>) -> Self {
         Self::Sql(unum_sql::Error::Internal(what.into()))
     }
 
-    /// A statement that is refused.
+    /// Creates an invalid-statement error.
     pub(in crate::service) fn refused(why: impl Into<String>) -> Self {
         Self::Sql(unum_sql::Error::Invalid(why.into()))
     }
 
-    /// Whether whoever asked may not have it.
+    /// Whether this is an authorization failure.
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self, Self::Sql(unum_sql::Error::Denied(_)))
     }
 
-    /// The same, said of a statement that may have changed something by now.
+    /// Adapts the error for a statement that may already have committed a change.
     #[must_use]
     pub(crate) fn of_a_change(self) -> Self {
         match self {
-            // It was decided, and nothing was changed.
+            // These errors already state the outcome.
             Self::Sql(_)
             | Self::TooMany(_)
             | Self::ChangeUnknown(_)

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use unum_catalog::Proposal;
-/// The table.
+/// The name of the audit table.
 pub use unum_catalog::rbac::AUDIT_TABLE as TABLE;
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
@@ -30,22 +30,22 @@ const KEPT: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 
 /// Rejections per second from one address that get their own row immediately. Further ones are counted.
 const OF_ADDRESS_PER_SECOND: u32 = 4;
 
-/// How often those are told that are told together.
+/// How often aggregated entries are flushed.
 const TOGETHER_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Addresses whose entries are counted by themselves.
+/// Maximum number of addresses whose entries are counted separately.
 const ADDRESSES_MAX: usize = 1_000;
 
 /// Different entries of one address that are counted separately.
 const DISTINCT_PER_ADDRESS_MAX: usize = 4;
 
-/// Entries that wait to be published: without a leader nothing is changed, but much may be refused.
+/// Maximum number of unpublished entries. Without a leader nothing commits, but rejections can still accumulate.
 const WAITING_MAX: usize = 10_000;
 
-/// Bytes of a statement, or of any other text of an entry.
+/// Size limit of the statement and of each other string in an entry.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// The same of one that was refused: what costs nothing takes little of the log.
+/// The lower limit for rejected requests, which are cheap to send and must not fill the log.
 const REFUSED_TEXT_BYTES_MAX: usize = 200;
 
 /// How long committing an entry by itself may take.
@@ -82,16 +82,16 @@ pub(crate) async fn commit_entry(group: &Group, entry: AuditEntry) -> Result<(),
     committed.await.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())))
 }
 
-/// What somebody did.
+/// An audited action.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Who, as the client says.
+    /// The user name that the client supplied.
     pub user: String,
-    /// From where, without the port.
+    /// The client's address, without the port.
     pub address: String,
-    /// What, without secrets.
+    /// The statement, with secrets redacted.
     pub statement: String,
-    /// What came of it.
+    /// Whether the action took effect.
     pub outcome: Outcome,
 }
 
@@ -107,16 +107,16 @@ impl Entry {
     }
 }
 
-/// What came of it.
+/// Whether the action took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It was done.
+    /// The action succeeded.
     Done,
     /// It was done, and its command has added the entry to the table.
     Committed,
-    /// It was not, and why.
+    /// The action was rejected for this reason.
     Refused(String),
-    /// That is not known, and why.
+    /// The outcome is unknown for this reason.
     Unknown(String),
 }
 
@@ -154,7 +154,7 @@ typed_rows! {
     "times": UInt64, "Number of events in this row. Frequent rejections from one address are counted" => times;
 }
 
-/// A change that somebody makes. Whatever ends it, it is noted.
+/// A guard that records a change in the audit log, even if the change is cancelled.
 #[derive(Debug)]
 pub struct Pending<'a> {
     log: &'a AuditLog,
@@ -179,7 +179,7 @@ impl Pending<'_> {
         }
     }
 
-    /// It has ended.
+    /// Records the change with its outcome.
     pub fn ended(mut self, outcome: Outcome) {
         if let Some(entry) = self.entry.take() {
             self.log.note(Entry { outcome, ..entry });
@@ -215,24 +215,24 @@ struct Waiting {
 }
 
 impl AuditLog {
-    /// An empty one, with a copy of all that comes.
+    /// Creates an empty log that also writes its entries to `copy`.
     pub fn new(copy: Option<AuditSink>) -> Self {
         Self(Arc::new(Inner { rates: RateLimiter::default(), waiting: Mutex::default(), copy }))
     }
 
-    /// Somebody begins to make a change. Its outcome is not known until it has ended.
+    /// Starts auditing a change. Dropping the guard early records an unknown outcome.
     pub fn begin(&self, user: String, address: String, statement: String) -> Pending<'_> {
         let outcome = Outcome::Unknown("the client stopped waiting for the result".into());
         Pending { log: self, entry: Some(Entry { user, address, statement, outcome }) }
     }
 
-    /// Notes what somebody did.
+    /// Records an action, subject to the per-address rate limit.
     pub fn note(&self, entry: Entry) {
         self.noted(entry, OF_ADDRESS_PER_SECOND);
     }
 
-    /// The same of somebody who has not shown who he is. He is told of with all that came from his address: it costs him nothing to come
-    /// again, and takes nobody else's room.
+    /// Records an action of an unauthenticated client. These are always aggregated by address, because they are cheap
+    /// to repeat and must not crowd out other entries.
     pub fn note_of_stranger(&self, entry: Entry) {
         self.noted(entry, 0);
     }
@@ -243,7 +243,7 @@ impl AuditLog {
         let cut = |text: &mut String| text.truncate(text.floor_char_boundary(bytes_max));
         let Entry { user, address, statement, outcome } = &mut entry;
         [user, address, statement].into_iter().for_each(cut);
-        // Errors name what was wrong, which may be long.
+        // Error messages quote the input, which may be long.
         if let Outcome::Refused(why) | Outcome::Unknown(why) = outcome {
             cut(why);
         }
@@ -281,10 +281,7 @@ impl AuditLog {
         waiting.since.get_or_insert(now);
     }
 
-    /// What is to be published now, and how many entries that are.
-    ///
-    /// # Errors
-    /// None that is expected: the table is legal.
+    /// Never in practice: the schema is valid.
     pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
         let mut waiting = self.0.waiting.lock();
         if waiting.rows.len() < WAITING_MAX / 2
@@ -303,7 +300,7 @@ impl AuditLog {
         Ok(Some((table.added(KEPT), waiting.rows.len())))
     }
 
-    /// So many of them are published.
+    /// Removes the oldest `count` entries once they are published.
     pub fn published(&self, count: usize) {
         self.0.waiting.lock().rows.drain(..count);
     }

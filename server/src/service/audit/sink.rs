@@ -14,17 +14,17 @@ const SYSLOG: &str = "/dev/log";
 /// Facility "log audit", severity "notice", as RFC 3164 has them.
 const PRIORITY: u32 = 13 * 8 + 5;
 
-/// Lines that wait for the disk. More are lost there, and told.
+/// Capacity of the write queue. Further lines are dropped and counted in a metric.
 const WAITING_MAX: usize = 10_000;
 
-/// Takes lines of JSON. Clones share it.
+/// Writes JSON lines to a file or to syslog. Clones share the destination.
 #[derive(Debug, Clone)]
 pub struct AuditSink(SyncSender<String>);
 
 enum Sink {
-    /// Others may move it away: it is opened for each batch.
+    /// Reopened for each batch, to allow log rotation.
     File(PathBuf),
-    /// Whoever listens there may begin anew.
+    /// The syslog daemon may restart at any time.
     Syslog(UnixDatagram),
 }
 
@@ -61,7 +61,7 @@ impl AuditSink {
         Ok(Self(sender))
     }
 
-    /// Writes a line, soon.
+    /// Queues a line without blocking, or drops it if the queue is full.
     pub fn write(&self, line: &serde_json::Value) {
         if self.0.try_send(line.to_string()).is_err() {
             metrics::counter!("unum_audit_lines_lost_total").increment(1);

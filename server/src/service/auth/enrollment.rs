@@ -21,16 +21,16 @@ use unum_raft::{Group, ProposeError};
 use crate::service::audit::{AuditLog, Entry, Outcome, atomic_entry};
 use crate::service::auth::login::network_of;
 
-/// The longest that a token is good for.
+/// Maximum lifetime of an enrollment token.
 const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// How long a token may take to be made or used, on its way to the leader included.
+/// Timeout for creating or redeeming a token, including forwarding to the leader.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who tries tokens is told so often in a second that he has none, by address.
+/// Per-address rate limit against token guessing.
 const OF_ADDRESS_PER_SECOND: u32 = 20;
 
-/// Makes certificates at one replica.
+/// Issues certificates on one replica.
 #[derive(Debug)]
 pub struct EnrolmentService {
     group: Group,
@@ -39,7 +39,7 @@ pub struct EnrolmentService {
     rates: RateLimiter,
 }
 
-/// A change key that only the same request has.
+/// Derives a change key that only retries of the same request share.
 fn key_of(what: &str, hash: TokenHash) -> String {
     format!("{what} {}", hex(&hash.0[..16]))
 }
@@ -49,7 +49,7 @@ fn refused(invalid: Invalid) -> ProposeError {
 }
 
 impl EnrolmentService {
-    /// A service of a replica with those certificates.
+    /// Creates the service. `certificates` is `None` if authentication is disabled.
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         Self { group, audit, certificates, rates: RateLimiter::default() }
     }
@@ -59,7 +59,7 @@ impl EnrolmentService {
         self.certificates.as_ref().ok_or_else(|| ProposeError::Refused(why.to_owned()))
     }
 
-    /// A token for some newcomers.
+    /// Creates an enrollment token for `whom`.
     pub async fn create_token(
         &self,
         by: &Principal,
@@ -90,7 +90,7 @@ impl EnrolmentService {
         made.map(|_| EnrolmentToken { authority, secret })
     }
 
-    /// A first certificate, by a token. Asked again with the same key it is the same use.
+    /// Redeems a token for a first certificate. A retry with the same public key does not count as another use.
     pub async fn enroll(
         &self,
         secret: &[u8],
@@ -101,7 +101,7 @@ impl EnrolmentService {
         if self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()).is_err() {
             return Err(ProposeError::Unavailable("too many enrollment requests from this address".to_owned()));
         }
-        // Before it is used: a key that is none costs no use.
+        // Issue before redeeming, so that an invalid key does not consume a use.
         let made = self.made(certificates, request, None)?;
         let (hash, who) = (TokenHash(EnrolmentToken::hash(secret)), request.who.clone());
         let by = TokenHash(EnrolmentToken::hash(&[&request.public_key, who.to_string().as_bytes()].concat()));
@@ -128,8 +128,8 @@ impl EnrolmentService {
         used.map(|_| made)
     }
 
-    /// Another certificate for the agent of a node, who has shown the one that he has, which was made then. Who revokes that one revokes the
-    /// new one.
+    /// Renews a node's certificate. `made_at_us` is the issue time of the certificate that its agent presented, so
+    /// revoking that one also revokes the new one.
     pub async fn renew(
         &self,
         who: &Principal,
@@ -142,7 +142,7 @@ impl EnrolmentService {
                     return Err(Denied(format!("the certificate of {shown} was revoked")).into());
                 }
                 let request = CertificateRequest { who: shown.clone(), public_key, hosts: Vec::new() };
-                // One that says to be made later would outlive its being revoked.
+                // An issue time in the future would escape revocation.
                 self.made(self.certificates()?, &request, Some(made_at_us.min(clock::now_us())))
             }
             _ => Err(Denied(
@@ -166,12 +166,12 @@ impl EnrolmentService {
                  replica/{replica}`",
                 request.who
             );
-            // Another one may have it.
+            // The request may succeed on another replica.
             ProposeError::Unavailable(why)
         })
     }
 
-    /// A state that knows all tokens that were made: what is not there is refused without an entry in the log.
+    /// Reads a state with all committed tokens, so that unknown ones can be rejected without a log entry.
     async fn fresh(&self) -> Result<std::sync::Arc<State>, ProposeError> {
         let state = self.group.read_barrier(tokio::time::Instant::now() + TIMEOUT).await;
         state.map_err(|error| ProposeError::Unavailable(error.to_string()))

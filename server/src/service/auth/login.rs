@@ -31,50 +31,50 @@ use crate::service::audit::{AuditLog, Entry, Outcome};
 use crate::service::auth::mysql_scramble;
 use crate::service::auth::mysql_scramble::Scramble;
 
-/// How long a token stands for a password.
+/// Lifetime of a login token.
 const VALID: Duration = Duration::from_secs(15 * 60);
 
-/// Passwords that are looked at in a second, of one address. More wait.
+/// Per-address rate limit on password checks. Further attempts wait.
 const OF_ADDRESS_PER_SECOND: u32 = 20;
 
-/// Passwords that are looked at at a time: each takes a thread for some milliseconds.
+/// Maximum concurrent password checks. Each occupies a thread for several milliseconds.
 const AT_ONCE_MAX: usize = 2;
 
-/// How long somebody may wait until his password is looked at.
+/// How long a login may wait for its password check.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a login waits for a quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tokens that need not be looked at again.
+/// Capacity of the cache of verified tokens.
 const KNOWN_MAX: usize = 10_000;
 
-/// Why somebody is not logged in.
+/// Why a login failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LogInError {
-    /// Nobody is asked who he is.
+    /// Authentication is disabled.
     #[error("authentication is disabled on this cluster; connect without a user and password")]
     NotNeeded,
-    /// One of the two; who tries does not hear which.
+    /// The user name or password is wrong. The client is not told which.
     #[error("invalid user name or password")]
     Wrong,
-    /// Others come first.
+    /// Too many other logins are waiting.
     #[error("too many login attempts; retry later or try another replica")]
     Busy,
-    /// Nobody can say whether the password is still the same.
+    /// The replica cannot confirm that the password is current.
     #[error(transparent)]
     Barrier(#[from] BarrierError),
 }
 
-/// What a token says.
+/// The signed contents of a login token.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Claims {
     user: UserName,
-    /// The revision since which the password is what it is …
+    /// The revision at which the password was set.
     since: u64,
-    /// … as was seen at this one.
+    /// The revision at which the password was verified.
     seen_at: u64,
-    /// By the clock of whoever looks, microseconds since the epoch.
+    /// Expiry in microseconds since the epoch, compared with the verifier's clock.
     until_us: i64,
 }
 
@@ -95,30 +95,30 @@ pub struct LogInService(Arc<Inner>);
 struct Inner {
     group: Group,
     audit: AuditLog,
-    /// None where nobody shows who he is.
+    /// `None` if authentication is disabled.
     certificates: Option<Certificates>,
     rates: RateLimiter,
     places: Semaphore,
     known: Mutex<HashMap<String, VerifiedToken>>,
-    /// What is remembered of passwords that were right, and since which revision they hold.
+    /// Digests of verified passwords, each with the revision at which it was set.
     remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
-    /// The same of those who say it again and again, by name and network, and since when it stands there.
+    /// Verified passwords of clients that send one with every request, by user and network.
     before: Mutex<HashMap<(String, String), Said>>,
     logouts: Logouts,
 }
 
-/// A password that was right.
+/// A cached successful password check.
 #[derive(Debug, Clone, Copy)]
 struct Said {
-    /// Since which revision it holds.
+    /// The revision at which the password was set.
     since: u64,
-    /// What is remembered of it.
+    /// The password's digest.
     remembered: [u8; 32],
     at: Instant,
 }
 
 impl LogInService {
-    /// A service of a replica with those certificates.
+    /// Creates the service. `certificates` is `None` if authentication is disabled.
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         let (rates, places) = (RateLimiter::default(), Semaphore::new(AT_ONCE_MAX));
         let (known, remembered, before) = (Mutex::default(), Mutex::default(), Mutex::default());
@@ -126,12 +126,12 @@ impl LogInService {
         Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before, logouts }))
     }
 
-    /// Whether anybody is asked who he is.
+    /// Whether authentication is enabled.
     pub fn is_needed(&self) -> bool {
         self.0.certificates.is_some()
     }
 
-    /// A token for a password, and for how long it is good.
+    /// Verifies a password and returns a token with its lifetime.
     pub async fn log_in(&self, user: &str, password: String, address: &str) -> Result<(String, Duration), LogInError> {
         let claims = self.verify_password(user, password, address).await?;
         let token = self.0.certificates.as_ref().and_then(|certificates| certificates.vouch(&claims));
@@ -147,7 +147,7 @@ impl LogInService {
         self.0.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
     }
 
-    /// Logs somebody in for as long as his connection is there.
+    /// Authenticates a user for the lifetime of a connection.
     pub async fn log_in_here(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
@@ -156,7 +156,7 @@ impl LogInService {
         Ok(Principal::LoggedIn { user, since })
     }
 
-    /// The same for somebody who says his password with each request: it is looked at now and then.
+    /// Authenticates a client that sends its password with every request. Successful checks are cached.
     pub async fn log_in_again(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let of = (user.to_owned(), network_of(address));
@@ -177,7 +177,7 @@ impl LogInService {
         Ok(who)
     }
 
-    /// The same for somebody who does not say his password; none if he has to.
+    /// Authenticates by MySQL challenge-response. Returns `None` if the client must send the password itself.
     pub async fn log_in_scrambled(
         &self,
         user: &str,
@@ -190,7 +190,7 @@ impl LogInService {
         let Some((user, account)) = account(&state, user) else { return Ok(None) };
         let is_his = match &account.password {
             Some(Verifier::Native(known)) => scramble.is_of_native(known),
-            // Who has never been here has to say it. So has whoever is wrong: nobody hears by that which users there are.
+            // A cache miss and a wrong response both require full authentication, to prevent user enumeration.
             Some(Verifier::Sha2(_)) => match this.remembered.lock().get(&user) {
                 Some((since, known)) if *since == account.since && scramble.is_of_sha2(known) => true,
                 _ => return Ok(None),
@@ -203,7 +203,7 @@ impl LogInService {
         this.noted(user.as_str(), address, who).map(Some)
     }
 
-    /// How a user's password is asked for, as MySQL's clients call it. Who is not there is asked as most are.
+    /// Returns the user's MySQL authentication plugin, or the default for an unknown user.
     pub async fn method(&self, user: &str) -> Result<&'static str, LogInError> {
         let (state, _) = self.0.accounts().await;
         let password = account(&state, user).and_then(|(_, account)| account.password.as_ref());
@@ -239,14 +239,14 @@ impl LogInService {
     }
 }
 
-/// The user of that name.
+/// Looks up a user account, ignoring roles.
 fn account<'a>(state: &'a State, user: &str) -> Option<(UserName, &'a Account)> {
     let name: UserName = user.parse().ok()?;
     let account = state.accounts.get(&name).filter(|known| known.kind == Kind::User)?;
     Some((name, account))
 }
 
-/// Whoever has an IPv6 address has 2^64 of them.
+/// Returns the rate-limit key of an address. IPv6 is grouped by /64, since one client controls the whole prefix.
 pub(crate) fn network_of(address: &str) -> String {
     match address.parse() {
         Ok(IpAddr::V6(address)) if address.to_ipv4_mapped().is_none() => format!("{:x?}", &address.segments()[..4]),
@@ -292,7 +292,8 @@ impl Inner {
         }
     }
 
-    /// Since which revision a password holds that somebody has said before. One wrong one, and all of it is looked at again: nobody tries many here.
+    /// Returns the password's revision if it matches the cache. A mismatch forces a full check, so the cache cannot be
+    /// used for fast guessing.
     fn is_as_before(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
         let mut before = self.before.lock();
         let Said { since, remembered, at } = *before.get(of)?;
@@ -303,20 +304,20 @@ impl Inner {
         None
     }
 
-    /// Waits until somebody from there may try again.
+    /// Waits until the address's rate limit allows another attempt.
     async fn take_turn(&self, address: &str) {
         while let Err(wait) = self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()) {
             tokio::time::sleep(wait).await;
         }
     }
 
-    /// Writes down what came of it.
+    /// Records a login attempt in the audit log.
     fn noted<T>(&self, user: &str, address: &str, tried: Result<T, LogInError>) -> Result<T, LogInError> {
         let outcome = match &tried {
             Ok(_) => Outcome::Done,
             Err(error) => Outcome::Refused(error.to_string()),
         };
-        // Whoever tries may say any name: only what can be one is written down.
+        // The name is untrusted input, so record it only if it is well formed.
         let user = user.parse::<UserName>().map_or_else(|_| String::new(), |name| name.to_string());
         let entry = Entry { user, address: address.to_owned(), statement: "log in".to_owned(), outcome };
         match &tried {
@@ -336,7 +337,7 @@ impl Inner {
             let is_slow = matches!(verifier, Some(Verifier::Sha2(_)));
             let is_his = verifier.is_some_and(|verifier| verifier.is_of(&password));
             if !is_slow {
-                // Whoever tries names does not hear by the time which of them there are.
+                // Hash anyway, so that timing does not reveal which users exist.
                 let _ = Verifier::sha2(&password, &"x".repeat(SALT_CHARS));
             }
             is_his

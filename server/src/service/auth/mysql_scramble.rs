@@ -11,28 +11,28 @@ use unum_catalog::rbac::password::is_same;
 /// Bytes of a salt.
 pub const SALT_BYTES: usize = 20;
 
-/// What a client answers to a salt.
+/// A MySQL authentication challenge and its response.
 #[derive(Debug, Clone, Copy)]
 pub struct Scramble<'a> {
-    /// What it was given.
+    /// The server's challenge.
     pub salt: &'a [u8; SALT_BYTES],
-    /// What it made of it.
+    /// The client's response.
     pub answer: &'a [u8],
 }
 
-/// What `caching_sha2_password` remembers of a password that it has seen.
+/// Returns the digest that `caching_sha2_password` caches for a verified password.
 pub fn remembered(password: &str) -> [u8; 32] {
     Sha256::digest(Sha256::digest(password)).into()
 }
 
 impl Scramble<'_> {
-    /// Whether it was made of the password that this was remembered of.
+    /// Verifies a `caching_sha2_password` response against the cached digest.
     pub fn is_of_sha2(&self, remembered: &[u8; 32]) -> bool {
         let mask = Sha256::digest([remembered.as_slice(), self.salt].concat());
         self.unmasked(&mask).is_some_and(|inner| is_same(&Sha256::digest(inner), remembered))
     }
 
-    /// The same for `mysql_native_password`.
+    /// Verifies a `mysql_native_password` response against the stored hash.
     pub fn is_of_native(&self, known: &[u8; 20]) -> bool {
         let mask = Sha1::digest([self.salt.as_slice(), known].concat());
         self.unmasked(&mask).is_some_and(|inner| is_same(&Sha1::digest(inner), known))
@@ -49,7 +49,7 @@ mod tests {
 
     use super::*;
 
-    /// A client's own functions are the judge.
+    /// The responses come from a MySQL client library.
     #[test]
     fn what_clients_make_of_a_password_is_known_again() {
         let salt = *b"0123456789abcdefghij";

@@ -8,17 +8,17 @@ use unum_catalog::rbac::{ActiveRoles, Denied, Rights};
 use unum_proto::model::{NodeKey, Principal, QueryId, Who};
 use unum_raft::{BarrierError, Group, ProposeError};
 
-/// How long others are asked what was granted.
+/// Timeout of the read barrier before an authorization check.
 const FRESH_WITHIN: Duration = Duration::from_secs(1);
 
-/// Whoever asks for something.
+/// The client that made a request.
 #[derive(Debug, Clone)]
 pub struct Asker {
-    /// Who, as far as he has shown it.
+    /// The authenticated identity.
     pub who: Principal,
-    /// His address.
+    /// The client's address.
     pub host: String,
-    /// The connection that he asks on, if it has an id of its own.
+    /// The ID of the client's connection, if it has one.
     pub connection: Option<QueryId>,
 }
 
@@ -32,12 +32,12 @@ impl Asker {
     }
 }
 
-/// Why somebody does not get what he asks for.
+/// Why authorization failed.
 #[derive(Debug)]
 pub enum Ungranted {
-    /// He may not.
+    /// The principal lacks permission.
     Denied(Denied),
-    /// Nobody can say it here now.
+    /// This replica cannot read the current grants.
     Unknown(BarrierError),
 }
 
@@ -50,8 +50,8 @@ impl From<Ungranted> for ProposeError {
     }
 }
 
-/// What grants say of somebody at this moment. Where most replicas cannot be reached, it does that he was allowed to when this one last heard:
-/// a query is to be ended then, too. It does not do that he was not: a replica that is behind has not heard of him yet.
+/// Runs an authorization check against the current grants. Without quorum, permission in the local state is enough, so
+/// that queries can still be killed. A local denial is not final, because a lagging replica may not know the user yet.
 pub async fn granted<T>(
     group: &Group,
     who: &Principal,
@@ -65,7 +65,7 @@ pub async fn granted<T>(
                 Err(error) => newest().map_err(|_| Ungranted::Unknown(error)),
             }
         }
-        // Nothing is granted to them.
+        // These principals have no grants, so they need no read barrier.
         Principal::Anybody | Principal::Known(Who::Replica(_) | Who::Node(_)) => newest().map_err(Ungranted::Denied),
     }
 }
@@ -76,7 +76,7 @@ pub async fn granted<T>(
 /// Says that he may not, or that nobody can say it here now: a replica that is behind may not have heard of him yet.
 pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
     let says = |state: &State| state.rights(who, &ActiveRoles::All)?.speaks_for(node);
-    // Pushes are many: only what is refused is worth to be asked again, and it may have been granted a moment ago.
+    // Pushes are frequent, so only a denial is rechecked against fresh state, in case the grant is recent.
     if *who == Principal::Anybody || says(&group.state_reader().newest()).is_ok() {
         return Ok(());
     }

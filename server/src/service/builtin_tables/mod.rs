@@ -27,7 +27,7 @@ use unum_proto::schemas;
 
 use super::audit;
 
-/// The replica that a node is, by its name: `unum_1`, with its type or without.
+/// Parses the replica ID from a node name such as `unum_1`, with or without the type prefix.
 pub fn replica_named(node: &str) -> Option<ReplicaId> {
     let id = node.strip_prefix(REPLICA_TYPE).and_then(|rest| rest.strip_prefix('/')).unwrap_or(node);
     id.strip_prefix(REPLICA_TYPE)?.strip_prefix('_')?.parse::<u64>().ok().map(Into::into)
@@ -43,7 +43,7 @@ struct Published {
     extended: Option<Arc<TableSchema>>,
     /// With the comments that users see.
     columns: Columns,
-    /// Whether others may have columns of their own in it.
+    /// Whether publishers may add columns.
     is_open: bool,
 }
 
@@ -53,7 +53,7 @@ impl Published {
     }
 }
 
-/// What replicas say of their queries are some of the columns that databases have.
+/// Tables in which replicas publish a subset of the columns that databases do.
 const OF_REPLICAS: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
 
 /// Table, column and comment as of feature level 1. Pushes are padded with these before their content hash is computed,
@@ -92,7 +92,7 @@ pub fn comment(table: &str, column: &str) -> Option<&'static str> {
     TABLES.get(table)?.columns.iter().find(|(name, ..)| *name == column).map(|(.., comment)| *comment)
 }
 
-/// Whether a table, or a column of it, stays though nobody has anything in it: its publishers would bring it again.
+/// Whether a table or column is kept even when unused, because its publishers would recreate it.
 pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
     let current = schemas::current::table(table.as_str()).map_or(&[][..], |current| current.columns);
     column.is_some_and(|column| current.iter().any(|(name, ..)| *name == column.as_str()))
@@ -114,7 +114,7 @@ pub(crate) fn widest_schema(table: &TableName) -> Option<&'static TableSchema> {
     TABLES.get(table.as_str()).map(Published::widest)
 }
 
-/// The push with its tables as the code has them; those that cannot be are refused in it.
+/// Converts a push's built-in tables to their defined schemas, and marks those that do not fit as refused.
 pub fn conformed(push: Push) -> Push {
     let (mut tables, mut refused) = (Vec::with_capacity(push.tables.len()), push.refused);
     for table in push.tables {
@@ -163,7 +163,7 @@ fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
     Ok(if *is_open { typed(table, own) } else { whole(table, own) })
 }
 
-/// The table with the columns that it has; those that are known are of their types.
+/// Converts known columns to their built-in types, keeping the table's set of columns.
 fn typed(mut table: TableSnapshot, own: &TableSchema) -> TableSnapshot {
     let schema = Arc::make_mut(&mut table.schema);
     for (position, column) in schema.columns.iter_mut().enumerate() {
@@ -178,7 +178,7 @@ fn typed(mut table: TableSnapshot, own: &TableSchema) -> TableSnapshot {
     table
 }
 
-/// The table with all columns of its own and no other.
+/// Projects the table onto exactly the columns of the built-in schema.
 fn whole(table: TableSnapshot, own: &Arc<TableSchema>) -> TableSnapshot {
     let position = |column: &Column| (table.schema.position(column.name.as_str()), column.data_type);
     let columns: Vec<_> = own.columns.iter().map(position).collect();
@@ -193,7 +193,7 @@ fn whole(table: TableSnapshot, own: &Arc<TableSchema>) -> TableSnapshot {
     TableSnapshot { schema: Arc::clone(own), rows, ..table }
 }
 
-/// The start of a value, and its type.
+/// Formats a truncated value and its type for an error message.
 fn shown(value: &Value) -> String {
     const CHARS_MAX: usize = 60;
     let of = value.data_type().map_or_else(|| "NULL".to_owned(), |of| of.to_string());

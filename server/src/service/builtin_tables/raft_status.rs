@@ -6,7 +6,7 @@ use unum_raft::{Group, Role};
 use unum_sdk::Table;
 
 typed_rows! {
-    /// One row.
+    /// The columns of `raft_status`, which has one row per replica.
     pub const COLUMNS;
     fn row(group: &Group) {
         let members = group.members();

@@ -19,7 +19,7 @@ use crate::service::history::check_removal;
 use crate::service::maintenance::node_gc;
 use crate::service::mutation::catalog::check_node;
 
-/// How long a change may take, on its way to the leader included.
+/// Timeout for a change, including forwarding to the leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves administrators on one replica.
@@ -32,12 +32,12 @@ pub struct AdminService {
 }
 
 impl AdminService {
-    /// A service of that replica.
+    /// Creates the service for the local replica.
     pub fn new(group: Group, audit: AuditLog) -> Self {
         Self { group, audit, peers: PeerMonitor::default() }
     }
 
-    /// How this replica sees the group, without asking any other.
+    /// Returns the local view of the cluster without contacting peers.
     pub fn status(&self) -> ReplicaStatus {
         let members = self.group.members();
         let state = self.group.state_reader().newest();
@@ -59,7 +59,7 @@ impl AdminService {
         }
     }
 
-    /// Makes a change, here or at the leader; says what was done.
+    /// Applies and audits a change, forwarding it to the leader if necessary. Returns a description of the result.
     pub async fn change(&self, request: ChangeRequest, address: String) -> Result<String, ProposeError> {
         let is_first = !request.forwarded;
         let (user, statement) = (request.user.clone(), request.change.to_string());
@@ -76,7 +76,7 @@ impl AdminService {
 }
 
 impl AdminService {
-    /// Somebody takes a backup, and with it all that there is.
+    /// Audits a backup request, since a backup exposes all data.
     pub fn note_backup(&self, user: String, address: String, refused: Option<String>) {
         self.note_read(user, address, "backup save".to_owned(), refused);
     }
@@ -88,9 +88,8 @@ impl AdminService {
     }
 }
 
-/// Makes a change of the group or the catalog, here or at the leader; says what was done.
-///
-/// Whoever asks makes use of these of his roles.
+/// Applies a membership or catalog change, forwarding it to the leader if necessary, and describes the result. `roles`
+/// are the requester's active roles.
 pub async fn change(
     group: &Group,
     request: ChangeRequest,
@@ -109,7 +108,7 @@ async fn change_at_leader(
     address: &str,
     roles: &ActiveRoles,
 ) -> Result<String, ProposeError> {
-    // Here and again at the leader, which may know better.
+    // The leader checks again, because its grants may be newer.
     granted(group, &request.by, |state| permit(state, &request, roles)).await?;
     record_intent(group, &request, address).await?;
     match group.route() {
@@ -139,7 +138,7 @@ async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) ->
     recorded.map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))
 }
 
-/// Whether somebody may have a change made. A replica may have itself taken in.
+/// Authorizes a change. A replica may add or update its own membership.
 fn permit(state: &State, ChangeRequest { change, by, .. }: &ChangeRequest, roles: &ActiveRoles) -> Result<(), Denied> {
     let privilege = match change {
         Change::AddMember { id, .. } | Change::UpdateMember { id, .. }

@@ -16,7 +16,7 @@ use crate::service::auth::principal::{Ungranted, granted};
 use crate::service::history::HistoryService;
 use crate::service::history::archive::Archive;
 
-/// Backups that are made at one time: each has a file of its own.
+/// Maximum concurrent backups. Each needs a temporary file.
 const AT_ONCE_MAX: usize = 2;
 
 /// How long the read barrier may take.
@@ -25,22 +25,22 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes that are sent at a time.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// Why there is no backup.
+/// Why a backup failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// Nobody can say that the state here is the newest.
+    /// The replica cannot confirm that its state is current.
     #[error("{0}; use `unum backup save --stale` to back up this replica's local state")]
     Barrier(BarrierError),
-    /// Others are made.
+    /// Too many backups are running.
     #[error("{AT_ONCE_MAX} backups are already running on this replica; retry later or try another replica")]
     Busy,
-    /// It is not for whoever asks.
+    /// The requester lacks permission.
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The history is incomplete on this replica.
     #[error("cannot back up the history: {0}; retry later or try another replica")]
     History(String),
-    /// The disk.
+    /// The temporary file could not be written.
     #[error("the backup cannot be written: {0}")]
     Disk(#[from] std::io::Error),
 }
@@ -49,14 +49,14 @@ pub enum BackupError {
 #[derive(Debug, Clone)]
 pub struct BackupService {
     group: Group,
-    /// Where its files are. They have no name.
+    /// The directory for anonymous temporary files.
     scratch: PathBuf,
     places: Arc<Semaphore>,
     history: Option<HistoryService>,
 }
 
 impl BackupService {
-    /// A service of that replica.
+    /// Creates a service that keeps its temporary files in `scratch`.
     pub fn new(group: Group, scratch: PathBuf) -> Self {
         Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)), history: None }
     }
@@ -66,8 +66,8 @@ impl BackupService {
         Self { history: Some(history), ..self }
     }
 
-    /// The catalog as of one revision: with all that was acknowledged before, unless what this replica has is enough.
-    /// As much as anybody may have who may back up: everything.
+    /// Backs up the catalog at one revision, which includes all acknowledged writes unless `stale` is set. Permission
+    /// to back up gives access to all data.
     pub async fn take(&self, stale: bool, by: &Principal) -> Result<Backup, BackupError> {
         self.take_with(stale, false, by).await
     }
@@ -112,28 +112,28 @@ impl BackupService {
     }
 }
 
-/// Where its bytes come from.
+/// The source of a backup's bytes.
 #[derive(Debug)]
 enum Source {
-    /// Nothing is written yet.
+    /// A state that has not been serialized yet.
     State(Arc<State>, PathBuf),
     /// A file, and how much of it was sent.
     File(Arc<Content>, u64),
 }
 
-/// A backup on its way.
+/// A backup being streamed.
 #[derive(Debug)]
 pub struct Backup {
     header: Header,
     source: Source,
     /// The history files, which follow the catalog.
     archive: Option<Archive>,
-    /// Kept by whoever works for it, also when nobody waits any more.
+    /// The concurrency slot. Background work holds it even after the client disconnects.
     place: Arc<OwnedSemaphorePermit>,
 }
 
 impl Backup {
-    /// What it is of.
+    /// The metadata that identifies the backup.
     pub fn header(&self) -> &Header {
         &self.header
     }

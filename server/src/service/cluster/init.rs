@@ -22,43 +22,43 @@ use unum_proto::model::{ClusterId, FeatureLevel, MemberStatus, ReplicaId, Replic
 use unum_raft::transport::{FounderClient, Founding, PeerError, To};
 use unum_raft::{KnownMember, listed};
 
-/// How long another founder may take to answer.
+/// Timeout for a request to another initial member.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// How long a promise holds that nothing came of: longer than the one who has it goes on.
+/// Lifetime of an unused promise. It must outlast the bootstrap attempt that obtained it.
 const PROMISE_LASTS: Duration = Duration::from_secs(4);
 
-/// How long after its first question a founder may still found the group.
+/// A bootstrap attempt must decide within this time of its first request.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Between two looks whether another founder is in a group.
+/// How often to check whether another initial member has joined a cluster.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why no group was founded.
+/// Why bootstrap failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// Asked again it would be no other.
+    /// A permanent failure: retrying will not help.
     #[error("{0}")]
     Refused(String),
-    /// Others have to come, or to end what they do.
+    /// A temporary failure: other members must start, or finish their own attempt.
     #[error("{0}")]
     NotYet(String),
 }
 
-/// A group that this replica is in from now on.
+/// The cluster that this replica has bootstrapped or joined.
 #[derive(Debug, Clone)]
 pub struct Group {
-    /// Its id.
+    /// The ID chosen at bootstrap.
     pub cluster_id: ClusterId,
-    /// The first voters if this replica founds it; none where another one has.
+    /// The initial voters if this replica bootstraps the cluster, otherwise empty.
     pub founders: BTreeMap<ReplicaId, String>,
-    /// Its members.
+    /// The members known so far.
     pub members: Vec<KnownMember>,
     /// If this replica bootstraps it: the highest feature level that all responding members support.
     pub initial_level: Option<FeatureLevel>,
 }
 
-/// A replica that waits for its group.
+/// An initial member waiting for bootstrap.
 #[derive(Debug, Clone)]
 pub struct Founder(Arc<Waiting>);
 
@@ -67,7 +67,7 @@ struct Waiting {
     me: ReplicaId,
     founders: BTreeMap<ReplicaId, String>,
     others: FounderClient,
-    /// One founding of its own at a time.
+    /// Serializes this replica's bootstrap attempts.
     founds: tokio::sync::Mutex<()>,
     /// Who has this replica's promise, and since when.
     promised: Mutex<Option<(ReplicaId, Instant)>>,
@@ -77,13 +77,13 @@ struct Waiting {
 #[derive(Debug, Clone)]
 enum Found {
     Nothing,
-    /// A group that is not kept yet.
+    /// The cluster is known but not yet persisted.
     Group(Group),
     Kept(ClusterId),
 }
 
 impl Founder {
-    /// Replica `me`, which is one of these.
+    /// Creates the bootstrap state of `me`, which must be in `founders`.
     pub fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: FounderClient) -> Self {
         Self(Arc::new(Waiting {
             me,
@@ -95,12 +95,12 @@ impl Founder {
         }))
     }
 
-    /// The replica.
+    /// The local replica's ID.
     pub fn replica(&self) -> ReplicaId {
         self.0.me
     }
 
-    /// How it is, for whoever asks for something else.
+    /// The error message for requests that arrive before bootstrap.
     pub fn told(&self) -> String {
         let founders = listed(self.0.founders.keys());
         format!(
@@ -109,7 +109,7 @@ impl Founder {
         )
     }
 
-    /// What it knows of its group.
+    /// The status to report while waiting for bootstrap.
     pub fn status(&self) -> ReplicaStatus {
         let founder =
             |(id, addr): (&ReplicaId, &String)| MemberStatus { id: *id, addr: addr.clone(), role: "founder".into() };
@@ -206,7 +206,7 @@ impl Founder {
         if !founding.is_founded {
             return self.promise(by);
         }
-        // Its own word at its own address counts.
+        // Trust only what the sender reports at its configured address.
         let addr = founding
             .founders
             .get(&by)
@@ -239,7 +239,8 @@ impl Founder {
         }
     }
 
-    /// The group is kept: this replica is in it, whatever comes. If it founded it, it tells the others, who need not look for it then.
+    /// Marks the cluster as persisted, which is final. The bootstrapping replica then notifies the others, so that they
+    /// need not poll.
     pub async fn kept(&self, group: &Group) {
         self.0.found.send_replace(Found::Kept(group.cluster_id));
         if !group.founders.is_empty() {
@@ -270,7 +271,7 @@ impl Founder {
         Ok(())
     }
 
-    /// Looks now and then whether another founder is in a group.
+    /// Polls until another initial member is in a cluster.
     async fn look(&self) -> Result<Group, Error> {
         loop {
             let looks = join_all(self.others().map(|to| self.look_at(to))).await;
@@ -278,7 +279,7 @@ impl Founder {
             if let Some(group) = groups.first() {
                 let clusters: BTreeSet<ClusterId> = groups.iter().map(|group| group.cluster_id).collect();
                 if clusters.len() > 1 {
-                    // One of them was founded and never came to work.
+                    // One of these clusters was bootstrapped but never became operational.
                     let clusters: Vec<_> = clusters.iter().map(ClusterId::to_string).collect();
                     return Err(Error::Refused(format!(
                         "the other initial members are in different clusters, {}; empty the data directories of the \
@@ -292,11 +293,11 @@ impl Founder {
         }
     }
 
-    /// The group of the founder at that address, if it is in one that has this replica.
+    /// Returns the cluster of the member at `to`, if it is in one that includes this replica.
     async fn look_at(&self, to: To<'_>) -> Result<Option<Group>, Error> {
         let addr = to.addr;
         let Ok(status) = self.0.others.status(addr, ANSWER_TIMEOUT).await else { return Ok(None) };
-        // One that has just come in knows nobody yet.
+        // A replica that has just joined has no member list yet.
         let Some(cluster_id) = status.cluster_id.filter(|_| !status.members.is_empty()) else { return Ok(None) };
         let me = self.0.me;
         let known = status.members.iter().find(|member| member.id == me).map(|member| &member.addr);
@@ -329,7 +330,7 @@ impl Founder {
         others.map(|(replica, addr)| To { replica: *replica, addr })
     }
 
-    /// The first group that this replica hears of is its own.
+    /// Adopts `group` unless a cluster is already known.
     fn begin(&self, group: Group) {
         self.0.found.send_if_modified(|found| {
             let is_first = matches!(found, Found::Nothing);
@@ -357,7 +358,7 @@ impl Founder {
         }
     }
 
-    /// This replica founds nothing for now.
+    /// Releases the promise after an abandoned bootstrap attempt.
     fn take_back(&self) {
         *self.0.promised.lock() = None;
     }

@@ -51,34 +51,33 @@ use crate::service::auth::principal::speaks_for;
 use crate::service::builtin_tables::conformed;
 use crate::service::ingest::quota::{Limits, Quotas};
 
-/// Batches in flight, of own pushes and as many of relayed ones: one is being synced while the next is filled.
+/// Maximum batches in flight for each queue (local and relayed): one is synced while the next is filled.
 const BATCHES_IN_FLIGHT: usize = 2;
 
-/// How long a batch may take, committed here or relayed, before its outcome is unknown: a leader that lost its
-/// majority must not hold its places for ever.
+/// Time after which a batch's outcome is reported as unknown, so that a leader without quorum frees its slots.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a batch of which nothing was written looks for a leader: an election and a half.
+/// How long an unwritten batch waits for a leader: about 1.5 elections.
 const ROUTE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Between two tries to hand over a batch of which nothing was written: the lead moves in a few of these.
+/// Delay between attempts to route an unwritten batch. A leadership transfer takes a few such delays.
 const ROUTE_PAUSE: Duration = Duration::from_millis(5);
 
-/// How long a relayed batch still waits for its answer when another replica has taken the lead. A leader that handed it
-/// over answers sooner; one that was cut off does not, and the places are needed.
+/// How long a relayed batch waits for its response after the leader changes. A leader that transferred leadership
+/// responds sooner. A partitioned one never does, and the slot must be freed.
 const RELAY_GRACE: Duration = Duration::from_millis(200);
 
-/// Whose pushes a batch has.
+/// Where a batch's pushes came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// They came to this replica.
+    /// Clients of this replica.
     Here,
-    /// They came from another replica, which waits for this one: they are never relayed again. Otherwise two replicas
-    /// that hold each other for the leader would wait for each other.
+    /// Another replica. These pushes are never relayed again, or two replicas that each consider the other the leader
+    /// would deadlock.
     Relay,
 }
 
-/// Takes in pushes on one replica. Clones feed the same batches.
+/// Ingests pushes on one replica. Clones feed the same batches.
 #[derive(Debug, Clone)]
 pub struct IngestService {
     group: Group,
@@ -86,13 +85,13 @@ pub struct IngestService {
     relayed: Entrance,
     disk: DiskSpace,
     limits: Tunable<Limits>,
-    /// How often nodes and addresses push.
+    /// Push rate limits per node and per address.
     rates: Arc<RateLimiter>,
     repeats: Arc<UnchangedPushes>,
 }
 
 impl IngestService {
-    /// A service, and the loop that has to be run for it.
+    /// Returns the service and its background loop, which the caller must run.
     pub fn new(group: Group, disk: DiskSpace, limits: Tunable<Limits>) -> (Self, impl Future<Output = ()> + Send) {
         let shed = ShedPushes::default();
         let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
@@ -117,7 +116,7 @@ impl IngestService {
         self.group.state_reader().newest().level()
     }
 
-    /// How much the catalog may hold.
+    /// The catalog quotas.
     pub fn limits(&self) -> Tunable<Limits> {
         self.limits.clone()
     }
@@ -176,7 +175,7 @@ impl IngestService {
         notes.extend(widening::notes(&self.group.state_reader().newest(), push));
         let node = push.node.key.clone();
         let unwritten = self.repeats.unwritten(&node);
-        // In this order: what comes later makes it a push of before.
+        // Enqueue the deferred push first, or the newer one would make it obsolete.
         let (before, mut outcome) =
             futures::join!(async { self.write(unwritten?.into()).await.ok() }, self.write(message));
         if before.is_some() {
@@ -188,7 +187,7 @@ impl IngestService {
         outcome
     }
 
-    /// Takes in a push that came here.
+    /// Enqueues a local client's push and waits for its outcome.
     async fn write(&self, push: DeltaPush) -> Outcome {
         let written = Written::by(&push.push, Instant::now()).filter(|_| push.deltas.is_empty());
         let outcome = self.take_in(push, &self.own).await;
@@ -219,18 +218,18 @@ impl IngestService {
         entrance.wait(push, base_bytes).await
     }
 
-    /// Writes which nodes were heard of, as long as the replica runs.
+    /// Writes deferred unchanged pushes as heartbeats until the replica stops.
     async fn write_repeats(self) {
         loop {
             let write = async |push: Push| {
-                // One that is not written is followed by the next one of its node.
+                // A failure is harmless: the node's next push replaces this one.
                 let _ = self.write(push.into()).await;
             };
             futures::stream::iter(self.repeats.due().await).for_each_concurrent(BATCH_PUSHES, write).await;
         }
     }
 
-    /// Takes in pushes that another replica relayed. Refused by all but the leader: a relay goes one hop.
+    /// Ingests pushes relayed by another replica. Only the leader accepts them, which limits relaying to one hop.
     pub async fn relayed(&self, pushes: Vec<impl Into<DeltaPush>>) -> Result<Vec<Outcome>, ProposeError> {
         self.group.must_lead()?;
         let mut pushes: Vec<DeltaPush> = pushes.into_iter().map(Into::into).collect();
@@ -245,7 +244,7 @@ impl IngestService {
 async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue) {
     let places = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT));
     loop {
-        // What waits for a place waits in the queue, and not for ever.
+        // While all in-flight slots are busy, reject pushes that exceed the queue timeout.
         let place = tokio::select! {
             biased;
             Ok(place) = Arc::clone(&places).acquire_owned() => place,
@@ -257,7 +256,7 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         let deltas = batch.iter().map(|waiting| waiting.push.deltas.len() as u64).sum();
         metrics::counter!("unum_push_deltas_total").increment(deltas);
         let (group, quotas) = (group.clone(), Arc::clone(&quotas));
-        // It ends by itself: each way through `decide` is bounded, and dropping the group's Raft ends the waits.
+        // The task always ends: every path through `decide` is bounded, and dropping Raft ends its waits.
         tokio::spawn(async move {
             decide(&group, &quotas, origin, batch).await;
             drop(place);
@@ -265,7 +264,7 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
     }
 }
 
-/// Hands the batch to whoever leads, until it may have been written or the time is over; answers each push.
+/// Routes a batch to the leader, retrying until it may have been written or time runs out. Responds to every push.
 async fn decide(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiting>) {
     let started = Instant::now();
     let (deadline, route_until) = (started + BATCH_TIMEOUT, started + ROUTE_TIMEOUT);
@@ -279,7 +278,7 @@ async fn decide(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiti
             }
             Route::To(leader) => relay(group, &leader, &batch, deadline).await,
         };
-        // What was relayed goes back at once: whoever did that looks for the leader itself.
+        // Fail relayed batches immediately: the relaying replica finds the new leader itself.
         let may_try_again = origin == Origin::Here && Instant::now() < route_until;
         match tried {
             Ok(outcomes) => return answer(batch, outcomes),
@@ -363,7 +362,7 @@ async fn relay(
             return Err(unknown(format!("relay to leader {}: {why}", leader.replica)));
         }
     };
-    // It does not lead any more, and has given all of them back.
+    // A peer that lost leadership returns every push as unwritten.
     let given_back = outcomes.iter().find_map(|outcome| outcome.as_ref().err());
     match given_back {
         Some(retry) if outcomes.iter().all(is_not_written) => Err(retry.clone()),

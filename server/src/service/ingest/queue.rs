@@ -15,29 +15,29 @@ use super::outcome::{Outcome, exhausted, unknown};
 use super::overload::ShedPushes;
 use crate::service::builtin_tables;
 
-/// A batch that has this many bytes is closed. Half of it is 0.8 to 0.9 × as many pushes of 1 KiB; more delays what is behind it.
+/// Batch size limit. Halving it cuts throughput for 1 KiB pushes to 80-90%; raising it delays later entries.
 const BATCH_BYTES: usize = 128 * 1024;
 
 /// `apply` copies the base of a delta. Charging a share of it bounds the time that one batch of small deltas takes.
 const BASE_BYTES_PER_BATCH_BYTE: usize = 128;
 
-/// A batch that has this many pushes is closed.
+/// Maximum pushes per batch.
 pub(super) const BATCH_PUSHES: usize = 256;
 
-/// Pushes of one queue, and the bytes of both. Past either the answer is to retry later.
+/// Limits on the pushes in each queue and the bytes in both. Beyond either, clients are told to retry later.
 const QUEUED_PUSHES_MAX: usize = 4096;
 const QUEUED_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// How long a push waits at the most: longer than an election takes, and shorter than the SDK waits for one replica before it asks the next.
+/// Queue timeout: longer than an election, but shorter than the SDK's timeout for one replica.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Bytes of a table that is as it was, besides its name: a revision and a time.
+/// Size of an unchanged-table marker without its name: a revision and a timestamp.
 const UNCHANGED_BYTES: usize = 20;
 
-/// A push, and who waits for it.
+/// A queued push and its response channel.
 pub(super) struct Waiting {
     pub(super) push: DeltaPush,
-    /// Its own, without its schemas: a batch has each of those once.
+    /// Size without schemas, which a batch stores only once.
     bytes: usize,
     since: Instant,
     answer: oneshot::Sender<Outcome>,
@@ -47,13 +47,13 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// Tells its sender. One that has gone will ask again with the same sequence.
+    /// Sends the outcome. A client that has disconnected will retry with the same sequence number.
     pub(super) fn answer(self, outcome: Outcome) {
         let _ = self.answer.send(outcome);
     }
 }
 
-/// Where pushes come into a queue. Clones lead into the same one.
+/// The sending side of a queue. Clones feed the same queue.
 #[derive(Debug, Clone)]
 pub(super) struct Entrance {
     replica: ReplicaId,
@@ -62,16 +62,16 @@ pub(super) struct Entrance {
     shed: ShedPushes,
 }
 
-/// The pushes that wait, in the order in which they came.
+/// A FIFO queue of pushes.
 pub(super) struct Queue {
     replica: ReplicaId,
     pushes: mpsc::Receiver<Waiting>,
-    /// The first that had no room in the last batch.
+    /// A push taken from the channel but not yet batched.
     held_back: Option<Waiting>,
     shed: ShedPushes,
 }
 
-/// Two queues that share the bytes they may hold.
+/// Creates two queues with a shared byte budget.
 pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(Entrance, Queue); 2] {
     let room = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
     [(); 2].map(|()| {
@@ -101,14 +101,14 @@ impl Entrance {
         self.pushes
             .try_send(Waiting { push, bytes, since: Instant::now(), answer, room })
             .map_err(|_| full(format!("more than {QUEUED_PUSHES_MAX} pushes are queued at replica {replica}")))?;
-        // A batch that is dropped on its way may be in the log.
+        // A batch dropped in flight may already be in the log.
         outcome.await.unwrap_or_else(|_| Err(unknown("the replica is stopping".into())))
     }
 }
 
 impl Queue {
-    /// What waits, up to a batch, as soon as there is anything; none when nothing can come any more. A push that would make it too
-    /// large opens the next one.
+    /// Waits for a push, then returns up to one batch, or `None` once the queue is closed. A push that does not fit
+    /// starts the next batch.
     pub(super) async fn batch(&mut self) -> Option<Vec<Waiting>> {
         let first = loop {
             let next = self.next().await?;
@@ -132,7 +132,7 @@ impl Queue {
         Some(batch)
     }
 
-    /// Gives back each push whose time is over; returns when nothing can come any more. It may be dropped at any moment.
+    /// Rejects pushes as they time out, until the queue is closed. Cancel safe.
     pub(super) async fn give_back_late(&mut self) {
         while let Some(first) = self.next().await {
             let late = first.since + WAIT_MAX;
@@ -189,7 +189,7 @@ fn schema_bytes(schema: &TableSchema) -> usize {
     schema.columns.iter().map(|column| column.name.as_str().len() + column.comment.len() + 4).sum()
 }
 
-/// Bytes of a push as it will be kept, roughly: what the node says of itself, and its values.
+/// Estimates the stored size of a push: the node description plus the values.
 fn push_bytes(push: &Push) -> usize {
     let node = &push.node;
     let labels = node.labels.iter().map(|(name, value)| name.len() + value.len() + 2);
@@ -268,7 +268,7 @@ mod tests {
         only.answer(Ok(PushOutcome::RowsNeeded));
         assert_eq!(wanted.await, Ok(PushOutcome::RowsNeeded));
 
-        // Nor does it wait longer where there is no batch to be in.
+        // The timeout also applies while no batch is being formed.
         let mut late = std::pin::pin!(entrance.wait(push(4, 0), 0));
         assert!(late.as_mut().now_or_never().is_none());
         let retry = tokio::select! {

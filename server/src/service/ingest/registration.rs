@@ -13,10 +13,10 @@ use crate::service::auth::principal::speaks_for;
 use crate::service::ingest::quota::Limits;
 use crate::service::mutation::catalog::check_node;
 
-/// How long a registration may take, on its way to the leader included.
+/// Timeout for a registration, including forwarding to the leader.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A publisher that asks for a name that another one keeps is written down this often at most.
+/// Minimum interval between log entries for a publisher that requests a lease held by another.
 const RIVAL_PAUSE_US: i64 = 10_000_000;
 
 /// Serves publishers on one replica.
@@ -27,7 +27,7 @@ pub struct PublisherService {
 }
 
 impl PublisherService {
-    /// A service of a replica of that group.
+    /// Creates the service for the local replica.
     pub fn new(group: Group, limits: Tunable<Limits>) -> Self {
         Self { group, limits }
     }
@@ -52,7 +52,7 @@ impl PublisherService {
         self.release(node, epoch).await
     }
 
-    /// Gives a name to a publisher: the epoch of its pushes, or who holds the name.
+    /// Acquires a node's lease for a publisher. Returns the epoch for its pushes, or the current holder.
     pub async fn register(&self, registration: Registration) -> Result<Registered, ProposeError> {
         let now_us = clock::now_us();
         let refused = self.refused(&registration).map(NotRegistered::Held);
@@ -71,7 +71,7 @@ impl PublisherService {
         Ok(registered)
     }
 
-    /// Gives a name back; false if another publisher has it by now.
+    /// Releases a lease. Returns false if another publisher now holds it.
     pub async fn release(&self, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.decided(Proposal::release(clock::now_us(), node, epoch)).await
     }
@@ -83,7 +83,7 @@ impl PublisherService {
         })
     }
 
-    /// Why nobody is to have that name now: it is a replica's, or there are too many.
+    /// Returns a rejection reason if the name belongs to a replica or a limit is reached.
     fn refused(&self, registration: &Registration) -> Option<String> {
         let Registration { node, take_over, .. } = registration;
         if *take_over && let Err(why) = check_node(&self.group, &node.to_string()) {
@@ -99,8 +99,8 @@ impl PublisherService {
         })
     }
 
-    /// What the catalog says without an entry in the log: the name had another epoch since, or the publisher was told moments ago who
-    /// has it, and that holds. So one that asks again and again writes nothing.
+    /// Rejects a registration from local state if its epoch is superseded, or if a recent rejection still applies.
+    /// Repeated attempts therefore write nothing to the log.
     fn known_already(&self, registration: &Registration, now_us: i64) -> Option<NotRegistered> {
         let state = self.group.state_reader().newest();
         let last = state.last_epoch(&registration.node);

@@ -6,10 +6,10 @@
 use unum_proto::model::limits::TIMES_US;
 use unum_proto::model::{DataType, Push, TableSnapshot, Value};
 
-/// Notes of one push.
+/// Maximum warnings per push.
 const NOTES_MAX: usize = 16;
 
-/// Takes them out of a push; says which.
+/// Removes out-of-range timestamps from a push and returns warnings about them.
 pub fn without_impossible(push: &mut Push) -> Vec<String> {
     let mut notes = Vec::new();
     let pushed = push.tables.iter_mut().map(|table| (&table.schema.name, &mut table.collected_at_us));

@@ -14,39 +14,40 @@ use unum_common::ticker;
 use unum_proto::model::{NodeKey, Push, PushOutcome};
 use unum_raft::Group;
 
-/// How long after the first push that is not in the log it is written that its node was heard of.
+/// Delay between a node's first deferred push and the log entry that records its liveness.
 const WRITTEN_AFTER: Duration = Duration::from_secs(2);
 
-/// Nobody waits for the answer to such a push, so all that come within this time share a read barrier.
+/// Unchanged pushes are not latency sensitive, so those within this interval share a read barrier.
 const BARRIER_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Between two looks at who is due.
+/// How often to check for deferred pushes that are due.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A node that may be silent for less has each push in the log: it must not be called stale meanwhile.
+/// Pushes of nodes with a shorter TTL are never deferred, since the node could be marked stale meanwhile.
 const TTL_MIN: Duration = Duration::from_secs(10);
 
-/// A node of which this replica has written nothing for this part of its TTL has its next push in the log. So whoever is told that all is
-/// well has a good part of it left, should this replica end, or be unable to write.
+/// Deferral ends `ttl / TTL_PART` after this replica's last write for a node. An acknowledged node thus has much of its
+/// TTL left if the replica stops or cannot write.
 const TTL_PART: u32 = 2;
 
-/// How long the state may take. Then the push goes the way of all others, and is told what is wrong.
+/// Read barrier timeout. After it, the push takes the normal write path, which reports any error.
 const STATE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The nodes whose pushes here say nothing new.
+/// Tracks unchanged pushes per node, to defer their log writes.
 #[derive(Debug, Default)]
 pub(super) struct UnchangedPushes(Mutex<BTreeMap<NodeKey, Heard>>);
 
 #[derive(Debug)]
 struct Heard {
-    /// How long it may go without anything in the log.
+    /// Pushes may be deferred until this time.
     written_until: Instant,
-    /// Its last push that is not in the log, and since when there is one.
+    /// When deferral began, and the latest deferred push.
     unwritten: Option<(Instant, Box<Push>)>,
 }
 
 impl Heard {
-    /// Whether a push need not be written yet. One of other tables than the last has to be: neither would tell of them all.
+    /// Whether a push can be deferred. It must list the same tables as the deferred push that it replaces, or neither
+    /// would cover them all.
     fn may_wait(&self, push: &Push, now: Instant) -> bool {
         let is_like =
             |last: &Push| last.unchanged.iter().map(|one| &one.table).eq(push.unchanged.iter().map(|one| &one.table));
@@ -54,7 +55,7 @@ impl Heard {
     }
 }
 
-/// How long the node of a push may go without anything else in the log.
+/// The period after a write during which a node's unchanged pushes may be deferred.
 #[derive(Debug)]
 pub(super) struct Written {
     node: NodeKey,
@@ -62,7 +63,7 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// What is true once the push is written whose way begins now; none if it says something new, or its node may not be silent for long.
+    /// Returns the deferral period that writing `push` would start, or `None` if it has new data or a short TTL.
     pub(super) fn by(push: &Push, now: Instant) -> Option<Self> {
         let ttl = Duration::from_millis(push.node.ttl_ms.into());
         let is_like_next = push.tables.is_empty() && ttl >= TTL_MIN;
@@ -71,7 +72,7 @@ impl Written {
 }
 
 impl UnchangedPushes {
-    /// Accepts a push that says nothing new; none if it does, or if nobody can say.
+    /// Accepts an unchanged push without writing it. Returns `None` unless it is confirmed to be unchanged.
     pub(super) async fn accept(&self, group: &Group, push: &Push) -> Option<PushOutcome> {
         let newest = group.state_reader().newest();
         if !self.may_wait(push, Instant::now()) || !newest.is_repeated_by(push) {
@@ -90,24 +91,24 @@ impl UnchangedPushes {
         Some(PushOutcome::Accepted { revision: state.revision, duplicate: false, refused, notes: Vec::new() })
     }
 
-    /// A push was written: until then those of its node that are like it need not be.
+    /// Starts a deferral period after a successful write.
     pub(super) fn written(&self, Written { node, until }: Written) {
         self.lock().entry(node).or_insert(Heard { written_until: until, unwritten: None }).written_until = until;
     }
 
-    /// The last push of a node, if it is not in the log: it has to be there before the next one.
+    /// Returns the node's deferred push, which must reach the log before its next one.
     pub(super) fn unwritten(&self, node: &NodeKey) -> Option<Push> {
         self.lock().get(node)?.unwritten.as_ref().map(|(_, push)| Push::clone(push))
     }
 
-    /// That one is in the log.
+    /// Clears the node's deferred push once it is in the log.
     pub(super) fn wrote_unwritten(&self, node: &NodeKey) {
         if let Some(heard) = self.lock().get_mut(node) {
             heard.unwritten = None;
         }
     }
 
-    /// Those that are to be written after a moment.
+    /// Waits one tick, then takes the deferred pushes that are due.
     pub(super) async fn due(&self) -> Vec<Push> {
         ticker::next(LOOK_INTERVAL).await;
         self.take_due(Instant::now())
@@ -117,7 +118,7 @@ impl UnchangedPushes {
         self.lock().get(&push.node.key).is_some_and(|heard| heard.may_wait(push, now))
     }
 
-    /// Takes it down to be written later, if it may wait.
+    /// Defers a push if allowed, and returns whether it did.
     fn add(&self, push: &Push, now: Instant) -> bool {
         let mut all = self.lock();
         let Some(heard) = all.get_mut(&push.node.key).filter(|heard| heard.may_wait(push, now)) else { return false };

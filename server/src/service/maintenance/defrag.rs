@@ -10,22 +10,21 @@ use unum_common::ticker;
 use unum_common::tunable::Tunable;
 use unum_raft::Group;
 
-/// Between two looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// … and where a store may take nothing for nothing: so tests have it written anew all the time, whatever the load is.
+/// The poll interval when no wasted space is allowed. Tests use it to compact continuously under any load.
 const EAGER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A store takes twice what it needs at the best.
+/// Even a compact store occupies twice the size of its live data.
 const NEEDED_TIMES: u64 = 2;
 
-/// It is worth it if the load of so many intervals does not take it again.
+/// Compact only if the current load would not refill the reclaimed space within this many intervals.
 const INTERVALS: u64 = 60;
 
-/// Beside the new store, so much has to stay free.
+/// Disk space that must remain free in addition to the new store.
 const FREE_BYTES: u64 = 32 * 1024 * 1024;
 
-/// How long one that was given up is not tried again.
+/// Delay before retrying an abandoned compaction.
 const GIVEN_UP_PAUSE: Duration = Duration::from_secs(600);
 
 /// The result of the last rewrite. Another rewrite of as much live data would not be smaller.
@@ -43,7 +42,7 @@ fn size_limit(live_bytes: u64, spare_bytes: u64, last: Rewrite) -> u64 {
     if has_shrunk { limit } else { limit.max(last.store_bytes + spare_bytes / 2) }
 }
 
-/// Runs as long as the replica. `spare_bytes` may be taken for nothing.
+/// Compacts the store as needed until the replica stops. Up to `spare_bytes` of wasted space is tolerated.
 pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
     let (mut last, mut last_rewrite) = (0, Rewrite::default());
     loop {
@@ -55,7 +54,7 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
         let Some(taken) = group.store_bytes().await else { return };
         let gain = taken.saturating_sub(size_limit(needed, spare, last_rewrite));
         let is_worth_it = gain > if spare == 0 { 0 } else { INTERVALS * logged };
-        // The new one stands beside the old one for a while.
+        // The old and new stores coexist during compaction.
         if !is_worth_it || disk.free_bytes() < NEEDED_TIMES * needed + FREE_BYTES {
             continue;
         }
@@ -69,7 +68,7 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
                 };
             }
             Ok(false) => tokio::time::sleep(GIVEN_UP_PAUSE).await,
-            // The replica ends over it.
+            // This error stops the replica.
             Err(_) => return,
         }
     }

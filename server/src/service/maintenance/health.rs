@@ -14,26 +14,25 @@ use unum_raft::{Alarm, AlarmKind, Group};
 
 use crate::service::ingest::quota::Limits;
 
-/// Between two looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The disk has to be bad for so many looks in a row before the lead goes: each change of it costs a moment.
+/// Consecutive failed disk checks before transferring leadership, since each transfer briefly interrupts service.
 const LOOKS: u32 = 3;
 
 /// How long a replica keeps leading with a slow disk after it has transferred leadership once. Disks that are slow only
 /// under a leader's load would otherwise pass leadership around. A full disk has no pause, because it rejects all pushes.
 const SLOW_DISK_PAUSE: Duration = Duration::from_secs(120);
 
-/// Writes that take longer are slow: everybody waits for them …
+/// Latency above which a write is slow. Slow writes delay every client.
 const SLOW: Duration = Duration::from_millis(500);
 
-/// … when they do so for so many looks in a row.
+/// Consecutive checks with slow writes before the disk counts as slow.
 const SLOW_LOOKS: u32 = 10;
 
 /// Quota usage that raises `catalog_full`. Pushes from a single address are already rejected at 75%.
 const FULL_PERCENT: u64 = 70;
 
-/// A certificate is to be renewed when it ends within that time. Somebody has to do it, who may be away.
+/// How long before expiry a certificate is due for renewal. It allows for an absent operator.
 const ENDS_SOON: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Whether writes are slow, and have been for a while.
@@ -44,10 +43,10 @@ struct Pace {
 }
 
 impl Pace {
-    /// Takes in the longest write since the last look; how long writes take, if they are slow.
+    /// Records the slowest write since the last check. Returns the latency if writes are persistently slow.
     fn look(&mut self, longest: Option<Duration>) -> Option<Duration> {
         match longest {
-            // Who writes nothing does not become faster by it.
+            // An idle interval is no evidence of recovery.
             None => {}
             Some(longest) if longest < SLOW => *self = Self::default(),
             Some(longest) => *self = Self { slow_looks: self.slow_looks + 1, longest: self.longest.max(longest) },
@@ -56,7 +55,7 @@ impl Pace {
     }
 }
 
-/// Runs as long as the replica.
+/// Monitors the disk, catalog size and certificate expiry until the replica stops.
 pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certificates: Option<Certificates>) {
     let (mut pace, mut bad_for) = (Pace::default(), 0);
     let (mut transferred_at, mut failed_target) = (None::<Instant>, None);
@@ -91,12 +90,12 @@ pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certifi
     }
 }
 
-/// In how many hours a certificate ends, if that is soon.
+/// Returns the hours until the certificate expires, if that is soon.
 fn ends_soon(certificates: &Certificates, now_us: i64) -> Option<u64> {
     let (from, until) = certificates.holds()?;
     let soon = match *certificates.naming() {
         IdentityMap::Own => ENDS_SOON,
-        // Other authorities make them for hours, and renew them when a third is left: this one was forgotten.
+        // External CAs may issue for hours and renew with a third left. At a sixth, renewal was missed.
         IdentityMap::Rules(..) => ENDS_SOON.min(until.saturating_sub(from) / 6),
     };
     hours_left(until, soon, now_us)
@@ -107,7 +106,7 @@ fn hours_left(until: Duration, soon: Duration, now_us: i64) -> Option<u64> {
     (left < soon).then_some(left.as_secs() / 3600)
 }
 
-/// Says how much this replica can hold. One says for all when that is nearly reached.
+/// Reports this replica's capacity. Only the leader raises the alarm for a nearly full catalog.
 fn look_at_catalog(group: &Group, own: u64) {
     group.can_hold(own);
     let (has, may_have) = (group.state_reader().newest().bytes(), group.voters_hold(own));

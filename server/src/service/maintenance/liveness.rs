@@ -18,16 +18,16 @@ use unum_common::{clock, ticker};
 use unum_proto::model::NodeKey;
 use unum_raft::Group;
 
-/// Between two looks: a status is at most this late.
+/// The poll interval, which bounds the delay of a status change.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Silences of one command; more wait for the next look.
+/// Maximum status changes per command. The rest wait for the next poll.
 const SILENCES_MAX: usize = 1_000;
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs as long as the replica; works while it leads.
+/// Marks inactive nodes stale or down while this replica leads. Runs until it stops.
 pub async fn run(group: Group, disk: DiskSpace) {
     let mut watch = Watch::default();
     loop {
@@ -40,7 +40,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
         if !watch.is_due(&state, Instant::now()) {
             continue;
         }
-        // A new leader looks at all of them, which may be a hundred thousand.
+        // A new leader scans every node, and there may be 100,000.
         let mut looking = std::mem::take(&mut watch);
         let looked = tokio::task::spawn_blocking(move || {
             let silences = looking.look(&state, Instant::now());
@@ -54,7 +54,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
         let proposal = Proposal::silences(clock::now_us(), silences);
         match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
             Ok(Ok(_)) => {}
-            // Who could not propose this could not take pushes either.
+            // Restart the timers: a leader that cannot commit this could not accept pushes either.
             Ok(Err(error)) => {
                 tracing::debug!(%error, "cannot update the status of unreachable nodes");
                 watch = Watch::default();
@@ -67,13 +67,13 @@ pub async fn run(group: Group, disk: DiskSpace) {
     }
 }
 
-/// When each node was last seen to push, by this leader. Only nodes that changed, or may have been silent for too long, are looked at.
+/// Tracks when this leader last saw each node push. Only changed or possibly expired nodes are examined.
 #[derive(Debug, Default)]
 struct Watch {
-    /// As they were at the last look.
+    /// The nodes as of the last poll.
     nodes: OrdMap<NodeKey, Arc<Hashed<Node>>>,
     seen: BTreeMap<NodeKey, Seen>,
-    /// When a node is to be looked at, whether it has changed or not: not later than it may be called something else.
+    /// Each node's next check, no later than its earliest possible status change.
     due: BTreeSet<(Instant, NodeKey)>,
 }
 
@@ -86,7 +86,7 @@ struct Seen {
 }
 
 impl Watch {
-    /// Whether looking again may find anything.
+    /// Whether any node has changed or is due for a check.
     fn is_due(&self, state: &State, now: Instant) -> bool {
         !self.nodes.ptr_eq(&state.nodes) || self.due.first().is_some_and(|(due, _)| *due <= now)
     }
@@ -116,7 +116,7 @@ impl Watch {
             seen.due = None;
             let status = status(node, now - seen.at);
             if status != node.status {
-                // Its change is seen when it is applied, and brings it back to those that are due.
+                // The node is rescheduled once this status change is applied.
                 silences.push(Silence { node: key, epoch: node.epoch, sequence: node.sequence, status });
             } else {
                 self.plan(&key, node);
@@ -125,7 +125,7 @@ impl Watch {
         silences
     }
 
-    /// A node is new, has pushed, or is called something else.
+    /// Records that a node appeared, pushed or changed status.
     fn note(&mut self, key: &NodeKey, node: &Node, now: Instant) {
         let push = (node.epoch, node.sequence);
         match self.seen.get_mut(key) {
@@ -138,7 +138,7 @@ impl Watch {
         self.plan(key, node);
     }
 
-    /// Sees to it that a node is looked at in time. One that pushes stays where it is: it is looked at once in its TTL.
+    /// Schedules a node's next check. An earlier check is kept, so an active node is examined once per TTL.
     fn plan(&mut self, key: &NodeKey, node: &Node) {
         let (Some(seen), Some(after)) = (self.seen.get_mut(key), changes_after(node)) else { return };
         let due = seen.at + after;
@@ -152,7 +152,7 @@ impl Watch {
     }
 }
 
-/// After how much silence a node is called something else; none if it never is.
+/// How long a node can go without pushing before its status changes, or `None` if it never would.
 fn changes_after(node: &Node) -> Option<Duration> {
     let ttl = Duration::from_millis(node.description.ttl_ms.into());
     match node.status {
@@ -162,7 +162,7 @@ fn changes_after(node: &Node) -> Option<Duration> {
     }
 }
 
-/// What a node is called after so much silence. Silence alone never makes it better.
+/// The node's status after `silent` without a push. Inactivity never improves a status.
 fn status(node: &Node, silent: Duration) -> NodeStatus {
     let ttl = Duration::from_millis(node.description.ttl_ms.into());
     match node.status {
@@ -210,10 +210,10 @@ mod tests {
             "a new leader has just begun to look"
         );
 
-        // Nobody is looked at who has nothing new.
+        // Unchanged nodes need no check.
         assert!(!watch.is_due(&state, start + Duration::from_millis(3_002)));
 
-        // A push that came after the look wins.
+        // A push that arrives after the check overrides its result.
         let late = watch.look(&state, start + Duration::from_millis(9_000));
         assert_eq!(late.len(), 1);
         push(&mut state, 3);

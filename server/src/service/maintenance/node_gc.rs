@@ -13,13 +13,13 @@ use unum_raft::{Group, ProposeError};
 
 use crate::service::builtin_tables::replica_named;
 
-/// Between two looks for replicas that left.
+/// How often to check for removed replicas.
 const REPLICAS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Nodes of one command.
+/// Maximum nodes per command.
 const NODES_MAX: usize = 256;
 
-/// Runs as long as the replica; works while it leads. Who is down for that time goes; nobody, if it is 0.
+/// While this replica leads, removes nodes that have been down for `after`. Zero disables removal.
 pub async fn run(group: Group, after: Tunable<Duration>) {
     loop {
         let down_for = ticker::next_for_kept(&after).await;
@@ -34,8 +34,8 @@ pub async fn run(group: Group, after: Tunable<Duration>) {
     }
 }
 
-/// Runs as long as the replica; works while it leads. A replica that has left the group is no node any more, once it says nothing: nobody waits
-/// for what is to be changed there.
+/// While this replica leads, removes the nodes of former members once they stop pushing, so that configuration changes
+/// do not wait for them.
 pub async fn run_for_replicas(group: Group) {
     loop {
         ticker::next(REPLICAS_LOOK_INTERVAL).await;

@@ -15,13 +15,13 @@ use unum_raft::Group;
 
 use crate::service::builtin_tables;
 
-/// What is looked for. More waits for the next look.
+/// Maximum tables and columns per sweep. The rest wait for the next one.
 const PLACES_MAX: usize = 256;
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs as long as the replica; works while it leads. What is unused is kept for that time; for ever, if that is 0.
+/// While this replica leads, drops tables and columns that have been unused for `kept`. Zero keeps them forever.
 pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
     loop {
         let keep = ticker::next_for_kept(&kept).await;
@@ -31,7 +31,7 @@ pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
         let now_us = clock::now_us();
         let before_us = now_us.saturating_sub(i64::try_from(keep.as_micros()).unwrap_or(i64::MAX));
         let state = group.state_reader().newest();
-        // It reads all values of columns that may have none.
+        // This scans every value of columns that may be empty.
         let looked = tokio::task::spawn_blocking(move || places(&state, before_us)).await;
         let places = match looked {
             Ok(places) if !places.is_empty() => places,
@@ -47,7 +47,7 @@ pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
     }
 }
 
-/// Where a sweep would change something: what is unused and was not known to be, or for long; what was, and is not any more.
+/// Finds the tables and columns that a sweep would change: newly unused, expired, or back in use.
 fn places(state: &State, before_us: i64) -> Vec<Place> {
     let mut places = Vec::new();
     for (name, table) in &state.tables {

@@ -12,16 +12,15 @@ use unum_common::{clock, ticker};
 use unum_proto::model::{NodeKey, TableName};
 use unum_raft::Group;
 
-/// How long the next part is waited for.
+/// Timeout for the next part of an upload.
 const WAIT: Duration = Duration::from_secs(60);
 
-/// Between two looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs as long as the replica; works while it leads.
+/// Discards abandoned uploads while this replica leads. Runs until it stops.
 pub async fn run(group: Group) {
     let mut watch = Watch::default();
     loop {
@@ -46,7 +45,7 @@ pub async fn run(group: Group) {
     }
 }
 
-/// How far each unfinished table was when this leader last saw it go on, and when that was.
+/// Each unfinished upload's progress, and when this leader last saw it advance.
 #[derive(Debug, Default)]
 struct Watch(BTreeMap<(NodeKey, TableName), (Begun, Instant)>);
 

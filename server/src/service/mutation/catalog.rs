@@ -65,7 +65,7 @@ pub async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Res
     attempts(author, proposal, None).await.map_err(|error| author.tries.told(error))
 }
 
-/// What the group itself says cannot be taken out of the catalog: it would be gone for good, or come back at once.
+/// Rejects dropping data that the cluster itself publishes: it would be lost permanently or reappear at once.
 fn check(group: &Group, change: &CatalogChange) -> Result<(), Error> {
     let refused = |why: String| Err(Error::ChangeRefused(why));
     match change {

@@ -26,15 +26,15 @@ use crate::service::query::Error;
 
 const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
 
-/// A change that was made, or would be.
+/// A committed change, or the result of a dry run.
 pub struct Made {
-    /// The state to read it from.
+    /// A state that includes the change.
     pub state: Arc<State>,
-    /// The revision of the answer.
+    /// The revision to report to the client.
     pub revision: u64,
-    /// Its id; in a draft the one that it would have.
+    /// The change's ID, which is provisional in a dry run.
     pub change: ChangeId,
-    /// What its author should know.
+    /// Warnings for the client.
     pub warnings: Vec<String>,
 }
 
@@ -44,7 +44,7 @@ fn refused(why: String) -> Error {
 
 type ConfigCommand = Proposal<Result<ConfigDone, ConfigRefusal>>;
 
-/// Who can read a state: an UPDATE names its settings by a condition.
+/// Runs queries against a state, so that `UPDATE` can select settings by a condition.
 pub trait ReadState: Sync {
     /// All rows of a read.
     fn read_all(&self, state: Arc<State>, read: Read) -> impl Future<Output = Result<Vec<RecordBatch>, Error>> + Send;
@@ -62,7 +62,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
     for _ in 0..TRIES_MAX {
         let state = group.read_barrier(author.deadline).await?;
         if let Some(change) = state.config.by_change_key.get(&change_key) {
-            // An earlier attempt whose answer was lost.
+            // An earlier attempt committed, but its response was lost.
             author.was_made_before(&state);
             let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
             return Ok(Made { revision: state.revision, change: *change, state, warnings });
@@ -73,7 +73,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
         let drafted = match drafted {
             Ok(done) => done,
             Err(ConfigRefusal::Refused(why)) => return Err(refused(why)),
-            // What was found is not there any more.
+            // The selected settings changed concurrently.
             Err(ConfigRefusal::Moved) => {
                 MOVES.clone_into(&mut last);
                 tokio::time::sleep(PAUSE).await;
@@ -98,7 +98,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
     Err(Error::ChangeUnknown(last))
 }
 
-/// Waits until no node of a change is pending any more, or the time is over; what was made is told from the state then.
+/// Waits until no node is pending for the change or `until` passes, updating `made` to the latest state.
 pub async fn wait_for_nodes(author: &Author<'_>, made: &mut Made, until: Instant) {
     while is_pending(&made.state, made.change) {
         match author.group.wait_for_revision(made.state.revision + 1, until).await {
@@ -114,7 +114,7 @@ fn is_pending(state: &State, change: ChangeId) -> bool {
     targets.into_iter().any(|(_, target)| target.state == TargetState::Pending)
 }
 
-/// What makes the change at this state.
+/// Builds the proposal for the change against the given state.
 async fn proposal(
     author: &Author<'_>,
     configure: &Configure,
@@ -147,7 +147,7 @@ async fn proposal(
     let is_secret = |Assignment { key, value, nodes }: &Assignment| {
         value.plain().is_none_or(|value| sealer.is_secret(key, value, nodes))
     };
-    // Where no setting is meant, nobody knows what the value is.
+    // If no setting matches, the value might be a secret.
     let has_secret = matches!(&wish, ConfigWish::Set { assignments, .. } if assignments.is_empty() || assignments.iter().any(is_secret));
     let statement = if has_secret { configure.masked.clone() } else { configure.shown.clone() };
     author.tries.handle.set_audited(&statement);
@@ -169,18 +169,18 @@ async fn proposal(
     Ok((Proposal::propose_config(at_us, proposal), warnings))
 }
 
-/// A setting that a replica would not take is refused for all: half a group with it is worse than none. So is one with which the group
-/// would have no leader.
+/// Rejects the whole change if any replica would reject it, since a partly configured cluster is worse than an
+/// unchanged one. Also rejects settings that would leave the cluster without a leader.
 fn check_replicas(own: &Own, state: &State, assignments: &[Assignment]) -> Result<(), Error> {
     let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
     let replicas = state.nodes.iter().filter(|(key, node)| {
-        // One that is down for good has no part in it.
+        // Ignore replicas that are down, unless the change targets them.
         let is_there = matches!(node.status, NodeStatus::Up | NodeStatus::Stale);
         key.node_type == own.node.node_type && (is_there || is_assigned(key))
     });
     let mut settings: BTreeMap<_, _> = replicas.map(|(replica, _)| (replica, next_settings(state, replica))).collect();
     for (replica, settings) in settings.iter_mut().filter(|(replica, _)| is_assigned(replica)) {
-        // What is no number is refused for its type.
+        // The type check rejects non-numeric values.
         let of_replica = assignments.iter().filter(|assignment| assignment.nodes.contains(replica));
         let wanted = of_replica.filter_map(|one| Some((one.key.as_str(), one.value.plain()?)));
         let wanted = wanted.filter(|(_, value)| value.parse::<i128>().is_ok()).collect::<Vec<_>>();
@@ -208,7 +208,7 @@ fn inheritance_warning(group: &Group, state: &State, assignments: &[Assignment])
     })
 }
 
-/// What a node has from its next start on, by key.
+/// The settings that a node will have after its next restart.
 fn next_settings<'a>(state: &'a State, node: &NodeKey) -> BTreeMap<&'a str, &'a str> {
     let published = config_rows(state, node).unwrap_or_default();
     let mut settings: BTreeMap<_, _> = published.iter().filter_map(|(key, row)| Some((*key, row.value?))).collect();
@@ -228,12 +228,12 @@ fn set(configure: &Configure, assignments: Vec<Assignment>, state: &State) -> Co
     }
 }
 
-/// Whether somebody may configure what he means.
+/// Checks permission to configure the selected nodes.
 fn permit(rights: &Rights, chosen: &Chosen) -> Result<(), Error> {
     let scope = match chosen {
         Chosen::All => Scope::All,
         Chosen::Type(name) => name.parse().map_or(Scope::All, Scope::Type),
-        // Only among those that he configures it is looked for.
+        // The name is resolved only among nodes that the user may configure.
         Chosen::Node(_) if rights.configures_any() => return Ok(()),
         Chosen::Node(_) => Scope::All,
     };
@@ -241,13 +241,13 @@ fn permit(rights: &Rights, chosen: &Chosen) -> Result<(), Error> {
     denied.map_err(|denied| unum_sql::Error::from(denied).into())
 }
 
-/// The nodes that SET CONFIG chooses, by key: those of them that have it.
+/// Builds the assignments of `SET CONFIG`: for each key, the selected nodes that have it.
 fn chosen_assignments(
     (state, rights): (&State, &Rights),
     chosen: &Chosen,
     wanted: &[(String, String)],
 ) -> Result<(Vec<Assignment>, Vec<String>), Error> {
-    // Before anything is said of the nodes, their settings, or what is like them.
+    // Authorize first: errors and suggestions reveal node and setting names.
     permit(rights, chosen)?;
     let nodes = chosen_nodes((state, rights), chosen)?;
     let mut warnings = Vec::new();
@@ -274,8 +274,8 @@ fn chosen_assignments(
 }
 
 fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &Chosen) -> Result<Vec<&'a NodeKey>, Error> {
-    // Whose configuration he may not see does not hear that there is such a node. Of many that he names some may be others', and then it is
-    // refused for all.
+    // Hide a named node from users who may not configure it. A broader selection that includes such nodes is rejected
+    // as a whole.
     let is_known = |key: &NodeKey| !matches!(chosen, Chosen::Node(_)) || rights.configures(key);
     let known = || state.nodes.iter().filter(|(key, node)| node.status != NodeStatus::Removed && is_known(key));
     let is_chosen = |key: &NodeKey, node: &unum_catalog::Node| match chosen {

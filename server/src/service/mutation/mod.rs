@@ -35,25 +35,25 @@ use crate::service::auth::principal::Asker;
 use crate::service::query::Error;
 use crate::service::query_log::QueryHandle;
 
-/// How often a change is tried again when it meets others, or nobody leads.
+/// Maximum attempts when a change conflicts with others or there is no leader.
 const TRIES_MAX: u32 = 20;
 
-/// Between two tries.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Who makes a change, and by when.
+/// The context of a change: its statement, requester and deadline.
 pub struct Author<'a> {
-    /// The group.
+    /// The Raft group that commits the change.
     pub group: &'a Group,
     /// The statement, with its client's change key.
     pub query: &'a Query,
-    /// Whose it is.
+    /// The client that sent the statement.
     pub asker: &'a Asker,
-    /// The replica that makes it.
+    /// The local replica.
     pub own: &'a replica_settings::Own,
-    /// What its attempts came to.
+    /// The outcomes of the attempts so far.
     pub tries: Tries<'a>,
-    /// When it has to be over.
+    /// The deadline for all attempts together.
     pub deadline: Instant,
 }
 
@@ -61,23 +61,23 @@ pub struct Author<'a> {
 #[derive(Debug)]
 pub struct Tries<'a> {
     handle: &'a QueryHandle,
-    /// Why the first one of which nothing is known was not answered: it may still be made.
+    /// The error of the first attempt with an unknown outcome. That attempt may still commit.
     unanswered: OnceLock<String>,
 }
 
-/// What an attempt came to.
+/// The outcome of one proposal.
 enum Attempt<T, R> {
-    /// It was made.
+    /// The change was applied.
     Made(T),
-    /// It was refused by the state that it met.
+    /// The state machine rejected the change.
     Refused(R),
-    /// That is not known: whoever tries again finds out by the change key.
+    /// The outcome is unknown. A retry resolves it through the change key.
     Unknown(String),
 }
 
 impl Author<'_> {
-    /// The statement's own key, or the client's, or else one that no other statement has. It is one of this user and this statement: nobody
-    /// makes a change of another one pass for his.
+    /// Returns the statement's change key, else the client's, else a unique one. Keys are scoped to the user and
+    /// statement, so that one change cannot pass as a retry of another.
     pub(crate) fn change_key(&self, typed: Option<&str>) -> String {
         match typed.unwrap_or(&self.query.change_key) {
             "" => format!("query {} at {}", self.tries.handle.id, clock::now_us()),
@@ -85,7 +85,7 @@ impl Author<'_> {
         }
     }
 
-    /// Which of his roles he makes use of.
+    /// The session's active roles.
     fn roles(&self) -> ActiveRoles {
         unum_sql::active_roles(&self.query.session)
     }
@@ -95,7 +95,7 @@ impl Author<'_> {
         self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
     }
 
-    /// Asks Raft for it once.
+    /// Proposes the change once, without retrying.
     async fn propose<T, R>(&self, proposal: Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
         let handle = self.tries.handle;
         let entry = audit::atomic_entry(self.group, &self.query.user, handle.address(), &handle.audited());
@@ -127,12 +127,12 @@ impl Author<'_> {
     }
 }
 
-/// What people know of a key, and what tells it from the same one of somebody else, or of another statement.
+/// Combines a readable prefix of the key with a digest that scopes it to the user and statement.
 fn own_key(key: &str, who: &Principal, query: &Query) -> String {
-    /// Half of the longest key that there may be, and a space less.
+    /// Half the maximum key length, minus the separating space.
     const SHOWN_CHARS: usize = CHANGE_KEY_CHARS_MAX / 2 - 1;
     const DIGEST_BYTES: usize = CHANGE_KEY_CHARS_MAX / 4;
-    // What has a secret in it is not to be found out by trying: there the key alone tells one change from another.
+    // Omit statements with secrets, which could be brute-forced from the digest. Only the key distinguishes them.
     let statement = match is_secret_statement(&query.sql) {
         true => String::new(),
         false => format!("{}\0{:?}", query.sql.trim(), query.parameters),
@@ -142,7 +142,7 @@ fn own_key(key: &str, who: &Principal, query: &Query) -> String {
 }
 
 impl<'a> Tries<'a> {
-    /// None yet.
+    /// Starts tracking the attempts of a query.
     pub fn of(handle: &'a QueryHandle) -> Self {
         Self { handle, unanswered: OnceLock::new() }
     }
@@ -153,7 +153,8 @@ impl<'a> Tries<'a> {
         }
     }
 
-    /// A refusal says that nothing was changed, and it cannot while an earlier attempt may still be made.
+    /// Reports a rejection as an unknown outcome if an earlier attempt may still commit, because a rejection guarantees
+    /// that nothing changed.
     fn told(&self, error: Error) -> Error {
         match (error, self.unanswered.get()) {
             (error @ (Error::ChangeRefused(_) | Error::Sql(unum_sql::Error::Denied(_))), Some(unanswered)) => {

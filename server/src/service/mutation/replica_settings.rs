@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::{Invalid, NodeKey};
 
-/// Asked with settings by key, and with what they are to be.
+/// Validates new values, given a replica's current settings.
 type WouldTake = fn(&BTreeMap<&str, &str>, &[(&str, &str)]) -> Result<(), Invalid>;
 
-/// Asked with the settings of all replicas, and with which of them change.
+/// Validates the settings of all replicas together, given the changed keys.
 type GoTogether = fn(&BTreeMap<&NodeKey, BTreeMap<&str, &str>>, &[&str]) -> Result<(), Invalid>;
 
-/// The replica as a node, and what is known of all nodes of its type.
+/// The local replica's node identity and the validators for replica settings.
 #[derive(Debug)]
 pub struct Own {
-    /// As a node.
+    /// The key under which the replica publishes.
     pub node: NodeKey,
-    /// Whether a replica that publishes these settings would take these values, one after the other.
+    /// Checks that a replica with the given settings would accept the new values, applied in order.
     pub would_take: WouldTake,
-    /// Whether replicas with such settings can be a group.
+    /// Checks that the replicas' settings are compatible with each other.
     pub go_together: GoTogether,
 }

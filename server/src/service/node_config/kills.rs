@@ -16,7 +16,7 @@ pub struct KillService {
 }
 
 impl KillService {
-    /// The service of a replica.
+    /// Creates the service for the local replica.
     pub fn new(group: Group) -> Self {
         Self { group }
     }

@@ -13,20 +13,20 @@ use unum_raft::{Group, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
 
-/// How long a node's key may take on its way to the leader.
+/// Timeout for sending a node's sealing key to the leader.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two tries to tell the catalog a node's key, at least: not all nodes are to do it at one moment.
+/// Minimum delay between attempts to register a sealing key. Jitter keeps nodes from retrying together.
 const KEY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What nodes hear and say of their configuration, at one replica.
+/// Sends desired settings to nodes and receives their reports.
 #[derive(Debug, Clone)]
 pub struct ConfigService {
     group: Group,
 }
 
 impl ConfigService {
-    /// The service of a replica.
+    /// Creates the service for the local replica.
     pub fn new(group: Group) -> Self {
         Self { group }
     }
@@ -39,15 +39,15 @@ impl ConfigService {
         speaks_for(&self.group, who, node).await
     }
 
-    /// The next thing that a node is to hear after what it heard at `cursor`; at first all of it. It may be late, and is
-    /// never lost: what is not decided is told again.
+    /// Waits for a node's desired values to differ from `cursor`. The first call returns them immediately. Updates may
+    /// be delayed but are never lost, because pending values are sent again.
     pub async fn next(&self, node: &NodeKey, cursor: &mut WatchCursor) -> (u64, Vec<DesiredValue>) {
         let first = cursor.updates.is_none();
         let updates = cursor.updates.get_or_insert_with(|| self.group.config_updates());
         loop {
-            // Before the state is read: what comes after is updates.
+            // Mark before reading the state, so that no later update is missed.
             updates.mark_unchanged();
-            // Nothing of the state is held while this waits, which may be for ever: all that was replaced since would stay in memory.
+            // Drop the state before the unbounded wait, or it would keep replaced data in memory.
             let (revision, mut values, sealing) = {
                 let state = self.group.state_reader().newest();
                 (
@@ -57,7 +57,7 @@ impl ConfigService {
                 )
             };
             if sealing.is_none() {
-                // Who has told no key can read no secret, and would take it for what it looks like.
+                // A node without a sealing key cannot decrypt secrets and would apply them literally.
                 values.retain(|value| value.value.plain().is_some());
             }
             if first || values != cursor.values {
@@ -78,9 +78,10 @@ impl ConfigService {
         }
     }
 
-    /// Has secrets that are set on a node sealed to its key from now on, if whoever names it speaks for the node; says whether they are.
+    /// Registers the key that encrypts a node's future secrets, if `by` may act as the node. Returns whether it
+    /// succeeded.
     async fn seal_to(&self, by: &Principal, node: &NodeKey, key: SealingKey) -> bool {
-        // What was granted may have been taken away since the stream was opened.
+        // Permission may have been revoked since the stream was opened.
         if self.permit(by, node).await.is_err() {
             return false;
         }
@@ -96,7 +97,7 @@ impl ConfigService {
         false
     }
 
-    /// Takes what a node says to the log.
+    /// Commits a node's configuration reports.
     pub async fn report(&self, reports: ConfigReports) -> Result<(), ProposeError> {
         let ConfigReports { node, reports } = reports;
         let proposal = Proposal::report_config(clock::now_us(), node, reports);
@@ -126,7 +127,7 @@ impl ConfigService {
     }
 }
 
-/// What a node has heard.
+/// The desired values last sent to a node.
 #[derive(Debug, Default)]
 pub struct WatchCursor {
     updates: Option<watch::Receiver<()>>,
@@ -135,29 +136,29 @@ pub struct WatchCursor {
 }
 
 impl WatchCursor {
-    /// Nothing yet. Secrets are told to somebody who has named a key for them.
+    /// Creates a cursor for a new stream. Secrets are sent only if `key` is given.
     pub fn of(by: Principal, key: Option<SealingKey>) -> Self {
         Self { sealing: key.map(|key| Sealing { by, key, is_told: false }), ..Self::default() }
     }
 }
 
-/// The key that a node has named.
+/// The sealing key that a node supplied.
 #[derive(Debug)]
 struct Sealing {
     by: Principal,
     key: SealingKey,
-    /// Whether the catalog had it since. Who came later with another one has the node's name now, and keeps it.
+    /// Whether the key has reached the catalog. A different key after that belongs to a newer publisher and must stay.
     is_told: bool,
 }
 
-/// What the catalog has of that key.
+/// Whether a sealing key is registered in the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    /// The key, or a later one.
+    /// This key or a later one is registered.
     Known,
-    /// Neither.
+    /// The node exists, but the key is not registered.
     Lacking,
-    /// Not even the node, or not yet: it takes no key for it.
+    /// The node is not in the catalog, so no key can be registered.
     Nameless,
 }
 

@@ -17,7 +17,7 @@ use crate::service::query_log::QueryLog;
 /// How long a query waits for a sample that is still being written.
 const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The replica that answers.
+/// The local replica, as seen by queries.
 #[derive(Clone)]
 pub(super) struct LiveReplica {
     pub(super) group: Group,
@@ -87,7 +87,7 @@ impl Live for LiveReplica {
             ("Unum_term", members.term.to_string()),
             ("Unum_nodes", state.nodes.len().to_string()),
             ("Unum_tables", state.tables.len().to_string()),
-            // MySQL opens and closes them.
+            // Unlike MySQL, Unum does not open and close tables.
             ("Open_tables", state.tables.len().to_string()),
             ("Opened_tables", state.tables.len().to_string()),
             ("Flush_commands", "0".to_owned()),

@@ -19,21 +19,21 @@ use super::time_limit::TimeLimit;
 use crate::service::auth::principal::Asker;
 use crate::service::query_log::QueryHandle;
 
-/// What came of a statement where it came in.
+/// The result of trying to execute a statement inline.
 pub(super) enum Tried {
-    /// It is answered.
+    /// The result is complete.
     Answered(Head, VecDeque<Part>),
-    /// It is to be run on a thread of its own, from here on.
+    /// Execution must continue from this stage on a query thread.
     ToRun(Known),
 }
 
-/// What is known of a statement before it is run.
+/// How far a statement has progressed before execution.
 pub(super) enum Known {
-    /// It is to be prepared.
+    /// Not yet prepared.
     Nothing,
-    /// It is prepared.
+    /// Prepared, but without a state to read.
     Prepared(Prepared),
-    /// It is prepared, and this is the state that it reads.
+    /// Prepared, with the state to read.
     At(Arc<State>, Prepared),
 }
 
@@ -116,23 +116,23 @@ impl Replica {
     }
 }
 
-/// The answer to what may be a lookup.
+/// The result of trying a statement as a lookup.
 #[derive(Debug)]
 pub enum Answer {
-    /// All of its result.
+    /// The complete result.
     Found(Found),
-    /// It is none, or has more than a small result. Nothing was done.
+    /// The statement is not a lookup, or its result is too large. It had no effect.
     Other,
-    /// It may be one another time. Nothing was done.
+    /// The statement may qualify as a lookup later. It had no effect.
     NotNow,
 }
 
-/// All of a small result.
+/// The complete result of a lookup.
 #[derive(Debug)]
 pub struct Found {
-    /// What the rows are of, and their columns.
+    /// The result's header and columns.
     pub head: Head,
-    /// What is known after them.
+    /// Metadata that follows the rows.
     pub footer: ResultFooter,
     /// Their values, as [`unum_proto::model::CellsWriter`] writes them.
     pub cells: Bytes,

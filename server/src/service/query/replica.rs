@@ -20,13 +20,13 @@ use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::Own;
 use crate::service::query_log::{QueryHandle, QueryLog, Request};
 
-/// How long the replica that runs a query may take to say that it is killed.
+/// Timeout for a `KILL` forwarded to the replica that runs the query.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a replica that lacks what somebody has seen may be behind before it asks whether that exists.
+/// How long to wait for a revision that a client has seen before checking that it exists.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
-/// The replica that answers.
+/// The local replica, as seen by queries.
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) group: Group,
@@ -64,13 +64,13 @@ impl Replica {
         Ok(state)
     }
 
-    /// Notes in the audit log what came of a statement.
+    /// Records a statement's outcome in the audit log.
     pub(super) fn note(&self, query: &Query, handle: &QueryHandle, outcome: Outcome) {
         let (user, address) = (query.user.clone(), handle.address().to_owned());
         self.audit.note(Entry { user, address, statement: handle.audited(), outcome });
     }
 
-    /// A query of somebody, for the log.
+    /// Builds the query log's description of a request.
     pub(super) fn request(&self, query: &Query, asker: &Asker) -> Request {
         Request {
             who: asker.who.clone(),
@@ -82,7 +82,7 @@ impl Replica {
         }
     }
 
-    /// What a query may hold: as much as its caller, its session and the replica allow.
+    /// The query's memory limit: the lowest of the caller's, the session's and the replica's.
     pub(super) fn memory_bytes_max(&self, query: &Query) -> usize {
         let asked = query.memory_bytes_max.and_then(|asked| usize::try_from(asked.get()).ok());
         asked.unwrap_or(usize::MAX).min(self.engine.limits(&query.session).memory_bytes)

@@ -24,35 +24,35 @@ use self::nodes::Coming;
 pub use self::nodes::OnTheirWay;
 use crate::service::builtin_tables::replica_named;
 
-/// What an operator allows.
+/// Quotas and rate limits set by the operator.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Nodes.
+    /// Maximum nodes in the catalog.
     pub nodes: usize,
-    /// Tables.
+    /// Maximum tables in the catalog.
     pub tables: usize,
     /// Columns of all tables.
     pub columns: usize,
-    /// Bytes of their names, types and comments.
+    /// Total size of column names, types and comments.
     pub schema_bytes: u64,
     /// Rows of one table on one node.
     pub table_rows: u64,
-    /// Bytes of their values.
+    /// Size of the values in one table on one node.
     pub table_bytes: u64,
-    /// Bytes of all that one node has.
+    /// Total size of one node's data.
     pub node_bytes: u64,
-    /// Bytes of all that there is.
+    /// Total size of the catalog.
     pub catalog_bytes: u64,
-    /// Pushes of one node.
+    /// Rate limit for each node.
     pub node_pushes_per_second: u32,
-    /// Pushes from one address to one replica.
+    /// Rate limit for each address, on each replica.
     pub address_pushes_per_second: u32,
 }
 
-/// How long what addresses hold is taken for what it was: each push asks when room is short.
+/// How long per-address usage is cached. Every push needs it when the catalog is nearly full.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Limits, and how near to them who is.
+/// The limits and the usage tracked against them.
 #[derive(Debug)]
 pub struct Quotas {
     limits: Tunable<Limits>,
@@ -61,12 +61,13 @@ pub struct Quotas {
 }
 
 impl Quotas {
-    /// Of a leader that looks from now on.
+    /// Creates quotas with no usage tracked yet.
     pub fn new(limits: Tunable<Limits>) -> Self {
         Self { limits, of_addresses: OfAddresses::default(), coming: Coming::default() }
     }
 
-    /// Why the node of each push would be one too many, if it would; the others are on their way until the guard goes.
+    /// Checks each push against the node limit and returns any rejection reasons. Admitted new nodes count toward the
+    /// limit until the guard is dropped.
     pub fn admit<'a>(
         &self,
         pushes: impl Iterator<Item = &'a Push>,
@@ -75,7 +76,8 @@ impl Quotas {
         self.coming.admit(self.limits.get().nodes, || state.newest(), pushes)
     }
 
-    /// A push as it is proposed: without the tables that are beyond the limits. What replicas say of themselves is within its own.
+    /// Prepares a push for proposal by removing tables that exceed a quota. Replicas' self-reports have their own
+    /// limits.
     pub fn stamped(&self, push: Push, state: &State, group: &Group) -> StampedPush {
         let key = &push.node.key;
         if key.node_type.as_str() == REPLICA_TYPE
@@ -114,7 +116,7 @@ impl Quotas {
     }
 }
 
-/// What each address holds.
+/// Cached byte usage per address.
 #[derive(Debug, Default)]
 struct OfAddresses(Mutex<Option<(Instant, BTreeMap<String, u64>)>>);
 
@@ -141,7 +143,7 @@ fn new_columns<'a>(table: &'a TableSnapshot, state: &'a State) -> impl Iterator<
     let known = state.tables.get(&table.schema.name).map(|known| &known.schema);
     let is_new = move |(position, column): &(usize, &Column)| {
         known.is_none_or(|known| {
-            // Most often where it was.
+            // Fast path: the column's position is usually unchanged.
             let is_there = known.columns.get(*position).is_some_and(|there| there.name == column.name);
             !is_there && known.position(column.name.as_str()).is_none()
         })
@@ -150,12 +152,12 @@ fn new_columns<'a>(table: &'a TableSnapshot, state: &'a State) -> impl Iterator<
 }
 
 impl Limits {
-    /// Why the node would be one too many.
+    /// Returns a rejection reason if the node would exceed the node limit.
     pub fn over_nodes(&self, state: &State, node: &NodeDescription) -> Option<String> {
         nodes::over(self.nodes, state, node, &BTreeMap::new())
     }
 
-    /// Whether a node may push so soon.
+    /// Enforces the per-node and per-address push rate limits.
     pub fn check_rates(&self, rates: &RateLimiter, node: &NodeKey, address: &str) -> Result<(), PushRetry> {
         let now = Instant::now();
         let over = |who: String, limit: u32, setting: &str, wait: Duration| PushRetry {
@@ -168,7 +170,7 @@ impl Limits {
         };
         let of_node = self.node_pushes_per_second;
         rates
-            // Of that address: nobody uses up what another one has.
+            // Key by address too, so that one client cannot exhaust another's allowance.
             .take(&format!("{node} {address}"), of_node, now)
             .map_err(|wait| over(format!("node {node}"), of_node, "node_pushes_per_second_max", wait))?;
         let of_address = self.address_pushes_per_second;
@@ -177,11 +179,12 @@ impl Limits {
             .map_err(|wait| over(format!("address {address}"), of_address, "address_pushes_per_second_max", wait))
     }
 
-    /// It is stamped before tables are left out, so that a retry after a limit was raised still is the same push.
+    /// Stamps the push before removing over-quota tables, so that a retry after a limit is raised is still the same
+    /// push.
     fn stamped(&self, push: Push, state: &State, of_addresses: &OfAddresses) -> StampedPush {
         let mut stamped = state.stamp(push);
         let push = &mut stamped.push;
-        // What no node has rows in makes room.
+        // Tables in which no node has rows do not count toward the limit.
         let is_new =
             |table: &TableSnapshot| state.tables.get(&table.schema.name).is_none_or(|known| known.snapshots.is_empty());
         let is_plain = |table: &TableSnapshot| table.placement == Default::default();
@@ -192,7 +195,7 @@ impl Limits {
             return stamped;
         }
         let mut tables = state.tables.values().filter(|table| !table.snapshots.is_empty()).count();
-        // What the node holds, once for all of its tables, and by how much they grow.
+        // The node's usage, computed at most once, and its growth from this push.
         let (held, mut grows) = (OnceCell::new(), 0);
         let mut new = (0, 0);
         for mut table in std::mem::take(&mut push.tables) {
@@ -220,7 +223,8 @@ impl Limits {
         stamped
     }
 
-    /// Why the columns that a table brings have no room. `before` is how many the tables before it in its push bring, and their bytes.
+    /// Returns a rejection reason if the table's new columns exceed a quota. `before` is the count and size of the
+    /// columns added by earlier tables in the push.
     fn over_schemas(
         &self,
         node: &NodeKey,
@@ -250,8 +254,8 @@ impl Limits {
         None
     }
 
-    /// Why a table has no room, if it grows: what stays as large as it was is taken, so that nobody is silent. `grows` is by how
-    /// much the tables before it in its push do.
+    /// Returns a rejection reason if the table's growth exceeds a quota. A table that does not grow is accepted, so
+    /// that nodes can keep reporting. `grows` is the growth from earlier tables in the push.
     fn over_bytes(
         &self,
         node: &NodeDescription,
@@ -271,7 +275,7 @@ impl Limits {
                  check SELECT * FROM catalog_usage ORDER BY bytes DESC, then use DROP TABLE or DROP NODE, or raise limits.{setting}"
             )
         };
-        // Parts take the place of what is there when the last one has come.
+        // A multipart upload replaces the existing rows when its last part arrives.
         let replaced = match (table.placement.part, table.placement.added) {
             (Some(_), None) => state.held_of(name, key).bytes,
             _ => 0,
@@ -303,7 +307,7 @@ impl Limits {
         )
     }
 
-    /// Why a table that comes in parts is too large with this one.
+    /// Returns a rejection reason if this part makes a multipart table too large.
     fn over_rows(&self, node: &NodeKey, table: &TableSnapshot, state: &State) -> Option<String> {
         let part = table.placement.part?;
         let name = &table.schema.name;
@@ -327,7 +331,7 @@ impl Limits {
     }
 }
 
-/// About as many as it takes when it is kept.
+/// Estimates the table's stored size.
 fn bytes(table: &TableSnapshot) -> u64 {
     let values = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum::<u64>();
     values + ROW_BYTES * table.rows.len() as u64

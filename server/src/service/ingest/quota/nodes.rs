@@ -8,12 +8,12 @@ use unum_catalog::State;
 use unum_common::fair_share::share;
 use unum_proto::model::{NodeDescription, NodeKey, Push};
 
-/// New nodes whose first push is proposed and not yet applied, and their addresses: without them many who come at one moment would
-/// pass the limit.
+/// New nodes whose first push is proposed but not yet applied, with their addresses. Counting them keeps concurrent
+/// arrivals from exceeding the limit.
 #[derive(Debug, Default)]
 pub(super) struct Coming(Mutex<BTreeMap<NodeKey, String>>);
 
-/// Some of them, until their pushes are decided.
+/// A guard that reserves quota for new nodes while their pushes are in flight.
 #[derive(Debug)]
 pub struct OnTheirWay<'a> {
     coming: &'a Coming,
@@ -21,7 +21,8 @@ pub struct OnTheirWay<'a> {
 }
 
 impl Coming {
-    /// Why the node of each push would be one too many, if it would; those that are not are on their way until the guard goes.
+    /// Checks each push against the node limit and returns any rejection reasons. Admitted new nodes count toward the
+    /// limit until the guard is dropped.
     pub(super) fn admit<'a>(
         &self,
         nodes_max: usize,
@@ -29,7 +30,7 @@ impl Coming {
         pushes: impl Iterator<Item = &'a Push>,
     ) -> (Vec<Option<String>>, OnTheirWay<'_>) {
         let mut coming = self.lock();
-        // Looked at under the lock: whoever is not on his way any more is there.
+        // Read under the lock, so that a committed node is either reserved or in the state.
         let state = state();
         let mut nodes = Vec::new();
         let why = |push: &'a Push| {
@@ -64,7 +65,7 @@ impl Drop for OnTheirWay<'_> {
     }
 }
 
-/// Why the node would be one too many, besides those that are on their way.
+/// Returns a rejection reason if the node would exceed the limit, counting reserved nodes.
 pub(super) fn over(
     nodes_max: usize,
     state: &State,
@@ -113,7 +114,7 @@ mod tests {
         let (admitted, second_on_their_way) = admit(&state, &second);
         assert_eq!(admitted, 3, "n3, n4, and n1 that is on its way");
         drop(second_on_their_way);
-        // They are there, and are not counted twice.
+        // Nodes that are both applied and reserved count once.
         let pushes = first.into_iter().map(StampedPush::new).collect();
         state = Arc::new(state.draft(&Proposal::pushes(0, pushes)).unwrap().0);
         assert_eq!(admit(&state, &second).0, 3);
