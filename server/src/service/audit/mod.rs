@@ -281,6 +281,9 @@ impl AuditLog {
         waiting.since.get_or_insert(now);
     }
 
+    /// Returns the unpublished entries and their count.
+    ///
+    /// # Errors
     /// Never in practice: the schema is valid.
     pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
         let mut waiting = self.0.waiting.lock();
