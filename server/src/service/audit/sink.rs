@@ -35,7 +35,7 @@ fn syslog() -> std::io::Result<UnixDatagram> {
 }
 
 impl AuditSink {
-    /// A file that is appended to, or `syslog`.
+    /// Opens `target`: a file to append to, or `syslog`.
     ///
     /// # Errors
     /// When it cannot be written.

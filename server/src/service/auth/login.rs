@@ -210,7 +210,7 @@ impl LogInService {
         Ok(password.map_or(SHA2, Verifier::method))
     }
 
-    /// Whose a token is.
+    /// Verifies a login token and returns its principal.
     ///
     /// # Errors
     /// Why it is good for nothing.

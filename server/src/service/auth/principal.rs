@@ -23,7 +23,7 @@ pub struct Asker {
 }
 
 impl Asker {
-    /// What he may do by these of his roles, as that state says.
+    /// The client's permissions in `state` with the given active roles.
     ///
     /// # Errors
     /// When there is no such user.
@@ -70,7 +70,7 @@ pub async fn granted<T>(
     }
 }
 
-/// Whether somebody may push in a node's name, register for it and hear how it is to be configured.
+/// Checks that `who` may act as a node: push, register and read its desired settings.
 ///
 /// # Errors
 /// Says that he may not, or that nobody can say it here now: a replica that is behind may not have heard of him yet.

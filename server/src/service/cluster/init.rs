@@ -129,7 +129,7 @@ impl Founder {
         }
     }
 
-    /// Founds the group; says what was founded.
+    /// Bootstraps the cluster and describes the result.
     ///
     /// # Errors
     /// When there is one, when the founders do not know the same ones, and when too few are there.
@@ -185,7 +185,7 @@ impl Founder {
         Ok(format!("cluster {cluster_id} bootstrapped with {}{late}", listed(self.0.founders.keys())))
     }
 
-    /// Another founder asks whether this one takes part, or says that the group is there.
+    /// Handles another initial member's request to take part in bootstrap, or its notice of success.
     ///
     /// # Errors
     /// When it cannot take part.
@@ -252,8 +252,8 @@ impl Founder {
         }
     }
 
-    /// Of a replica that founded a cluster which has nothing yet: whether the others may still come into it. They may not have heard of it, and have
-    /// founded another one since.
+    /// After bootstrapping a cluster that is still empty, checks that the other initial members can join it. They may
+    /// have missed the bootstrap and formed another cluster.
     ///
     /// # Errors
     /// When one of them is in another cluster.

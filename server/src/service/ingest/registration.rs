@@ -32,7 +32,7 @@ impl PublisherService {
         Self { group, limits }
     }
 
-    /// Whether somebody may push in a node's name.
+    /// Checks that `who` may act as the node.
     ///
     /// # Errors
     /// Says that he may not.

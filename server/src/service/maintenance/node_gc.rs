@@ -58,7 +58,8 @@ pub async fn run_for_replicas(group: Group) {
     }
 }
 
-/// Takes out all nodes, or those of a type, that are down for that time; says how many. Replicas of the group stay.
+/// Removes nodes that have been down for the given time, optionally of one type, and returns their count. Cluster
+/// members are kept.
 ///
 /// # Errors
 /// When this replica does not lead, or cannot write; some may be gone then.

@@ -31,7 +31,7 @@ impl ConfigService {
         Self { group }
     }
 
-    /// Whether somebody may hear and speak for a node.
+    /// Checks that `who` may act as the node.
     ///
     /// # Errors
     /// Says that he may not.

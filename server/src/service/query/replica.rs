@@ -88,7 +88,7 @@ impl Replica {
         asked.unwrap_or(usize::MAX).min(self.engine.limits(&query.session).memory_bytes)
     }
 
-    /// What a statement reads, as far as whoever asks may see it.
+    /// Builds the statement's view of the state, restricted by the client's permissions.
     pub(super) fn view(
         &self,
         state: Arc<State>,
@@ -119,7 +119,7 @@ impl Replica {
     }
 
     async fn state(&self, query: &Query, deadline: Instant) -> Result<Arc<State>, Error> {
-        // What the session SET goes before what the client was started with.
+        // The session variable overrides the request's consistency level.
         let set = query.session.variables.get(unum_sql::CONSISTENCY).and_then(|level| level.parse().ok());
         let state = match set.unwrap_or(query.consistency) {
             Consistency::Linearizable => self.group.read_barrier(deadline).await?,
@@ -132,15 +132,15 @@ impl Replica {
         }
     }
 
-    /// The state when this replica has a revision that somebody has seen elsewhere.
+    /// Waits until this replica has applied a revision that the client saw elsewhere.
     async fn caught_up(&self, revision: u64, deadline: Instant) -> Result<Arc<State>, Error> {
-        // Whoever asks for what there is not hears that, too: it takes a barrier.
+        // Leave time for a read barrier, which is needed to report that the revision does not exist.
         let (now, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
         let soon = now + CATCH_UP.min(left / 2);
         if let Ok(state) = self.group.wait_for_revision(revision, soon).await {
             return Ok(state);
         }
-        // Whatever was acknowledged before this query is in there.
+        // This state includes every write acknowledged before the query.
         let newest = self.group.read_barrier(deadline).await?;
         match newest.revision >= revision {
             true => Ok(newest),
@@ -152,7 +152,7 @@ impl Replica {
         }
     }
 
-    /// Ends something wherever it runs.
+    /// Kills a query or connection on whichever replica owns it.
     pub(super) async fn kill(&self, kill: Kill<'_>) -> Result<(), Error> {
         let query = kill.id;
         let unknown = || Error::NoQuery(query);

@@ -17,35 +17,35 @@ use super::thread_pool::Running;
 use super::time_limit::{TimeLimit, error_of};
 use crate::service::query_log::{End, QueryHandle};
 
-/// Events that wait for a slow reader. More would be memory that no limit counts.
+/// Events buffered for a slow reader. Kept small because no memory limit accounts for them.
 pub(super) const EVENTS_AHEAD_MAX: usize = 2;
 
-/// What a result consists of after its head.
+/// A piece of a result after its head.
 #[derive(Debug)]
 pub enum Part {
     /// The next rows.
     Rows(RecordBatch),
-    /// The end.
+    /// The footer, which ends the result.
     End(ResultFooter),
 }
 
-/// What is known before the first row.
+/// Result metadata available before the first row.
 #[derive(Debug)]
 pub struct Head {
-    /// What the rows are of.
+    /// The revision, replica and node coverage of the result.
     pub header: ResultHeader,
     /// The columns.
     pub schema: SchemaRef,
-    /// Where each of them is from; none of a result that has none.
+    /// Each column's source, if known.
     pub origins: Origins,
 }
 
-/// The columns of a result that nobody has asked for yet.
+/// The result columns of a statement that has not been executed.
 #[derive(Debug)]
 pub struct Described {
-    /// The columns; none of a statement that has no rows, or if they depend on values that are not there.
+    /// Empty if the statement returns no rows or its columns depend on unbound parameters.
     pub schema: SchemaRef,
-    /// Where each of them is from.
+    /// Each column's source.
     pub origins: Origins,
 }
 
@@ -57,44 +57,44 @@ impl Described {
 }
 
 impl Head {
-    /// That of a result of the engine.
+    /// Builds a head from the SQL engine's result metadata.
     pub(super) fn new(header: ResultHeader, of: &ResultHead) -> Self {
         Self { header, schema: Arc::clone(&of.schema), origins: Arc::clone(&of.origins) }
     }
 }
 
-/// What comes from a query that runs, in this order: perhaps `Begun`, then `Whole`, or `Head` and parts up to the end.
+/// A running query emits an optional `Begun`, then either `Whole` or a `Head` followed by parts.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// It is certain that there will be a result, though it may take its time.
+    /// A result will follow, possibly after a long wait.
     Begun,
     Head(Head),
     Part(Part),
-    /// All of a result that was made at once.
+    /// A complete result in one event.
     Whole(Head, VecDeque<Part>),
 }
 
-/// A result that is being made. Dropping it ends the query.
+/// A streaming result. Dropping it cancels the query.
 #[derive(Debug)]
 pub struct ResultStream {
     head: Option<Head>,
     ready: VecDeque<Part>,
-    /// Where the rest comes from, if there is one.
+    /// The source of the remaining events, unless the result was complete from the start.
     source: Option<EventSource>,
     time: ResultTime,
 }
 
-/// The time that a result has, to be read as well.
+/// A query's time limit, which also covers reading the result.
 #[derive(Debug, Clone)]
 pub struct ResultTime(Arc<TimeLimit>);
 
 impl ResultTime {
-    /// What the statement takes beyond what its caller gave it: WAIT.
+    /// The time that a `WAIT` clause adds to the timeout.
     pub fn extra(&self) -> Duration {
         self.0.extra()
     }
 
-    /// Comes back when it is over.
+    /// Waits until the time limit expires.
     pub async fn over(&self) -> Error {
         self.0.over().await;
         counted(self.0.error())
@@ -102,7 +102,7 @@ impl ResultTime {
 }
 
 impl ResultStream {
-    /// Comes back when it is certain that there will be a result.
+    /// Waits for the query's first event.
     pub(super) async fn begun(mut source: EventSource) -> Result<Self, Error> {
         let (head, ready) = match source.next().await? {
             Event::Begun => (None, VecDeque::new()),
@@ -114,22 +114,22 @@ impl ResultStream {
         Ok(Self { head, ready, source: Some(source), time })
     }
 
-    /// A result that is there.
+    /// Wraps a complete result.
     pub(super) fn whole(head: Head, ready: VecDeque<Part>, limit: Arc<TimeLimit>) -> Self {
         Self { head: Some(head), ready, source: None, time: ResultTime(limit) }
     }
 
-    /// The time that it has.
+    /// The time limit for producing and reading the result.
     pub fn time(&self) -> ResultTime {
         self.time.clone()
     }
 
-    /// Whether all of it is there: nothing more is waited for.
+    /// Whether the entire result is buffered.
     pub fn is_whole(&self) -> bool {
         self.head.is_some() && matches!(self.ready.back(), Some(Part::End(_)))
     }
 
-    /// What is known before the first row, and then the rest of the result.
+    /// Waits for the head and returns it with the remaining parts.
     pub async fn head(mut self) -> Result<(Head, Parts), Error> {
         let head = match self.head.take() {
             Some(head) => head,
@@ -153,12 +153,12 @@ impl ResultStream {
     }
 }
 
-/// What comes after the head of a result.
+/// The rows and footer of a result.
 #[derive(Debug)]
 pub struct Parts(ResultStream);
 
 impl Parts {
-    /// Rows, then the end, or an error at any point. After the end there is nothing to ask for.
+    /// Returns row batches, then the footer. Any call may fail. Do not call it again after the footer.
     pub async fn next(&mut self) -> Result<Part, Error> {
         if let Some(part) = self.ready() {
             return Ok(part);
@@ -169,12 +169,12 @@ impl Parts {
         }
     }
 
-    /// The next part, if it is there already.
+    /// Returns the next buffered part without waiting.
     pub fn ready(&mut self) -> Option<Part> {
         self.0.ready.pop_front()
     }
 
-    /// Comes back when there will be no more, though the query is not at its end: it was killed, or its time is over.
+    /// Waits until the query is cancelled or times out.
     pub async fn cut_short(&self) -> Error {
         match &self.0.source {
             Some(source) => counted(cut_short(&source.handle, &source.limit).await),
@@ -183,14 +183,13 @@ impl Parts {
     }
 }
 
-/// A query that runs on the threads of statements.
+/// The receiving side of a query that runs on a thread pool.
 #[derive(Debug)]
 pub(super) struct EventSource {
     pub(super) events: mpsc::Receiver<Result<Event, Error>>,
     pub(super) handle: Arc<QueryHandle>,
     pub(super) limit: Arc<TimeLimit>,
     pub(super) running: Running,
-    /// Where it runs.
     pub(super) replica: ReplicaId,
 }
 
@@ -206,7 +205,7 @@ impl EventSource {
         }
     }
 
-    /// Why nothing comes any more and no error came: a bug, or the threads of queries end with their replica.
+    /// Explains why the channel closed without an error: a bug, or replica shutdown.
     async fn ended_silently(&mut self) -> Error {
         let error = match self.running.ended().await {
             Ended::Closed => Error::Stopping { replica: self.replica },
@@ -217,13 +216,13 @@ impl EventSource {
     }
 }
 
-/// Comes back when a query is not to go on: it was killed, or its time is over.
+/// Waits until the query is cancelled or times out.
 pub(super) async fn cut_short(handle: &QueryHandle, limit: &TimeLimit) -> Error {
     let end = tokio::select! {
         end = handle.end.cut_short() => end.clone(),
         () = limit.over() => {
             handle.set_stage("ending");
-            // What has ended meanwhile is not read in its time.
+            // Even if execution has ended, the result was not read in time.
             match handle.end.set(limit.end()) {
                 End::Finished | End::Failed(_) | End::Panicked => limit.end(),
                 end => end.clone(),
@@ -233,7 +232,7 @@ pub(super) async fn cut_short(handle: &QueryHandle, limit: &TimeLimit) -> Error 
     said_of(handle, error_of(&end, handle.id))
 }
 
-/// An error, as it is told of a query that may have changed something.
+/// Adapts an error if the query may already have committed a change.
 pub(super) fn said_of(handle: &QueryHandle, error: Error) -> Error {
     if handle.may_have_changed() { error.of_a_change() } else { error }
 }

@@ -33,7 +33,7 @@ const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct QueryService {
     pub(super) replica: Arc<Replica>,
     pub(super) threads: Threads,
-    /// There is a query on them.
+    /// Wakes the watchdog when a query starts on a thread pool.
     pub(super) begun: Arc<Notify>,
 }
 
@@ -53,7 +53,7 @@ impl QueryService {
         Arc::new(Self { replica, threads, begun: Arc::default() })
     }
 
-    /// Looks after the queries, for as long as they are served.
+    /// Returns the background task that supervises queries.
     pub fn oversee(&self) -> impl Future<Output = ()> + Send + 'static {
         let known = (self.replica.log.clone(), self.replica.group.state_reader());
         let watchdog = watchdog::run(self.threads.clone(), known, Arc::clone(&self.begun));
@@ -72,8 +72,8 @@ impl QueryService {
         }
     }
 
-    /// Answers as fresh as the query asks: linearizably, everything that was acknowledged anywhere before the call is
-    /// in the answer.
+    /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
+    /// replica before the call.
     pub async fn execute(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
         let result = self.begin(query, asker, Wants::Rows).await;
         count(result.is_ok());
@@ -96,7 +96,7 @@ impl QueryService {
         &self.replica.group
     }
 
-    /// The columns of what a statement answers; none for one that changes something, which is not done.
+    /// Returns a statement's result columns without executing it. Writes have none.
     pub async fn describe(&self, query: Query, asker: Asker) -> Result<Described, Error> {
         self.columns(query, asker).await.map_err(counted)
     }
@@ -106,19 +106,19 @@ impl QueryService {
         Ok(Described { schema: head.schema, origins: head.origins })
     }
 
-    /// The same for a statement with places for so many values, which nobody knows yet; none if it depends on them.
+    /// Describes a statement with `values` unbound parameters. Returns no columns if they depend on the values.
     pub async fn describe_prepared(&self, query: Query, values: usize, asker: Asker) -> Result<Described, Error> {
         let with = |value: Value| Query { parameters: vec![value; values], ..query.clone() };
         let described = self.columns(with(Value::Null), asker.clone()).await;
         let Err(error) = described else { return described };
-        // Not everything can be NULL, as behind LIMIT, nor a number, as behind LIKE.
+        // Try other placeholder values: `LIMIT` rejects NULL, and `LIKE` rejects numbers.
         for value in [Value::Int64(1), Value::Text("1".to_owned())].into_iter().filter(|_| values > 0) {
             if let Ok(described) = self.columns(with(value), asker.clone()).await {
                 return Ok(described);
             }
         }
         match error {
-            // Others may be right.
+            // The statement may be valid with the real parameters.
             Error::Sql(unum_sql::Error::Invalid(_) | unum_sql::Error::Wrong(..)) if values > 0 => {
                 Ok(Described::nothing())
             }
@@ -126,7 +126,7 @@ impl QueryService {
         }
     }
 
-    /// The same for a lookup, and nothing else: whatever is none is left as it came.
+    /// Executes a statement only if it is a lookup.
     pub async fn look_up(&self, query: Query, asker: &Asker) -> Result<Answer, Error> {
         let replica = &self.replica;
         let lookup = match replica.engine.lookup(&query.sql, &query.parameters, &query.session) {
@@ -175,17 +175,17 @@ impl QueryService {
         ResultStream::begun(EventSource { events, handle, limit, running, replica: replica.group.replica() }).await
     }
 
-    /// Ends what runs here; says whether there was something.
+    /// Kills a local query or connection, and returns whether it existed.
     pub fn kill_here(&self, kill: Kill<'_>) -> bool {
         self.replica.log.kill(kill)
     }
 
-    /// A connection whose statements have its id.
+    /// Registers a connection. Its statements share its ID.
     pub fn connect(&self) -> OpenConnection {
         self.replica.log.connect()
     }
 
-    /// Why no query is run here now, if none is, whoever asks.
+    /// The reason, if this replica currently rejects queries from all clients.
     pub fn runs_nothing(&self) -> Option<String> {
         self.replica.log.runs_nothing().map(|why| why.to_string())
     }

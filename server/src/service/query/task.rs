@@ -40,17 +40,17 @@ use crate::service::mutation::config::ReadState;
 use crate::service::mutation::{Author, Tries, catalog, config, history, kill};
 use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
 
-/// How long a result is waited for before its head goes ahead: in this time most results are there, and go as one.
+/// How long to wait for a complete result before sending its head separately. Most finish within this time.
 const WHOLE_WAIT: Duration = Duration::from_millis(10);
 
-/// Bytes of a result that goes as one, about.
+/// Approximate size limit of a result sent as one event.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The warning for a password that is set while authentication is disabled.
 const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster, so the password has no effect and \
     every client has full access; start the replicas with --certs to enable authentication (see docs/SECURITY.md)";
 
-/// One query on its way.
+/// The execution state of one query.
 pub(super) struct QueryTask {
     pub(super) replica: Arc<Replica>,
     pub(super) query: Query,
@@ -59,12 +59,12 @@ pub(super) struct QueryTask {
     pub(super) limit: Arc<TimeLimit>,
     pub(super) handle: Arc<QueryHandle>,
     pub(super) sender: mpsc::Sender<Result<Event, Error>>,
-    /// What functions find around them.
+    /// The context available to SQL functions.
     pub(super) running: unum_sql::running::Running,
 }
 
 impl QueryTask {
-    /// Runs it to its end from what is known of it: reads on their threads, all else on the others.
+    /// Runs the query from stage `known`: reads on the read pool, everything else on the command pool.
     pub(super) fn start(self, tracked: Tracked, known: Known, threads: &Threads) -> Running {
         let handle = Arc::clone(&self.handle);
         let (reads, commands) = (&threads.reads, &threads.commands);
@@ -81,23 +81,23 @@ impl QueryTask {
         }
     }
 
-    /// Prepares it, and goes on where it belongs.
+    /// Prepares the statement, then continues on the appropriate pool.
     async fn prepared(self, tracked: Tracked, threads: Threads) {
         match unum_sql::running::scope(self.running.clone(), async { self.prepare() }).await {
             Ok(prepared) => {
                 match self.start(tracked, Known::Prepared(prepared), &threads).ended().await {
                     Ended::Done => {}
-                    // Whoever waits for this one hears of it.
+                    // Propagate the panic to this task's waiter.
                     Ended::Panicked(what) => std::panic::resume_unwind(Box::new(what)),
-                    // The threads of this one are closed next, and then it is known that the replica stops.
+                    // This task's pool is closed next, which reports the shutdown.
                     Ended::Closed => std::future::pending().await,
                 }
             }
             Err(error) => {
                 if unum_sql::would_change(&self.query.sql) {
-                    // What it holds is not known: no value of it is shown.
+                    // The statement may contain secrets, so show no literals.
                     let digest = unum_sql::Digest::of(&self.query.sql);
-                    // Words are shown, and so is what is wrong with it: where passwords are typed, one may stand in the wrong place.
+                    // The digest and the error still show bare words, and a misplaced password could be one.
                     if is_about_secrets(&self.query.sql) {
                         let begins: Vec<&str> = digest.text.split(' ').take(2).collect();
                         self.handle.set_audited(&format!("{} …", begins.join(" ")));
@@ -141,7 +141,7 @@ impl QueryTask {
         }
     }
 
-    /// Notes in the audit log what came of it.
+    /// Records the statement's outcome in the audit log.
     fn note(&self, ran: Result<(), &Error>) {
         let outcome = match ran {
             Ok(()) if self.handle.is_audit_committed() => Outcome::Committed,
@@ -180,7 +180,7 @@ impl QueryTask {
         Ok(prepared)
     }
 
-    /// What whoever asks may do at this moment.
+    /// The client's current permissions.
     async fn rights(&self) -> Result<Rights, Error> {
         let roles = unum_sql::active_roles(&self.query.session);
         Ok(granted(&self.replica.group, &self.asker.who, |state| self.asker.rights(state, &roles)).await?)
@@ -195,7 +195,7 @@ impl QueryTask {
         }
     }
 
-    /// Plans it, and says which columns it would answer with.
+    /// Plans the statement and sends its result columns.
     async fn describe(&self, prepared: &Prepared) -> Result<(), Error> {
         let Action::Read(read) = &prepared.action else { return self.done(Vec::new(), None).await };
         let state = self.state_for(read.is_query()).await?;
@@ -222,7 +222,7 @@ impl QueryTask {
                 let mut session = match new.evaluated {
                     None => new.session,
                     Some(evaluated) => {
-                        // What reads nothing is known without a majority.
+                        // An expression that reads no tables needs no quorum.
                         let state = match evaluated.reads_tables {
                             true => {
                                 let state = self.state_for(true).await?;
@@ -247,7 +247,7 @@ impl QueryTask {
             Action::Command(Command::Kill { id, connection }) => {
                 let rights = self.rights().await?;
                 let any = rights.has(&Privilege::ConnectionAdmin);
-                // Of others' queries he does not even hear whether they run.
+                // Do not reveal whether other users' queries exist.
                 let only_of = (!any).then_some(self.query.user.as_str());
                 match self.replica.kill(Kill { id, connection, only_of }).await {
                     Ok(()) => self.done(Vec::new(), None).await,
@@ -270,7 +270,7 @@ impl QueryTask {
         }
     }
 
-    /// A statement that has no rows is done.
+    /// Completes a statement that returns no rows.
     async fn done(&self, warnings: Vec<String>, session: Option<SqlSession>) -> Result<(), Error> {
         self.done_at(self.replica.group.state_reader().newest().revision, warnings, session).await
     }
@@ -394,7 +394,7 @@ impl QueryTask {
         self.done_at(revision, Vec::new(), Some(session)).await
     }
 
-    /// Changes the group.
+    /// Applies an administrative change to the cluster.
     async fn administer(&self, change: Change) -> Result<(), Error> {
         self.handle.set_stage("changing the group");
         self.handle.set_may_have_changed();
@@ -421,15 +421,15 @@ impl QueryTask {
         }
     }
 
-    /// Makes a change of configuration, and tells what came of it so far.
+    /// Commits a configuration change and returns its progress so far.
     async fn configure(&self, configure: &Configure) -> Result<(), Error> {
         self.handle.set_stage("changing configuration");
         let author = self.author();
         let mut made = config::make(&author, configure, self).await?;
         if let Some(wait) = configure.options.wait {
-            // The change is made in the caller's own time; only the nodes have more.
+            // The commit had to meet the original deadline. Only waiting for nodes gets extra time.
             self.limit.extend(wait);
-            // The caller need not ask elsewhere: this replica does it.
+            // Acknowledge now, so that the client does not retry on another replica.
             self.send(Event::Begun).await?;
             config::wait_for_nodes(&author, &mut made, Instant::now() + wait).await;
         }
@@ -464,7 +464,7 @@ impl QueryTask {
         Ok(execution)
     }
 
-    /// Sends the rows of what is being executed: as one, if they are there in no time.
+    /// Sends the result rows, as one event if they are ready quickly.
     async fn send_rows(&self, execution: Execution, revision: u64) -> Result<(), Error> {
         self.handle.set_stage(SENDS_ROWS);
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
@@ -498,7 +498,7 @@ impl QueryTask {
         self.send_last(Event::Part(Part::End(footer))).await
     }
 
-    /// Takes rows until there are no more, or enough. What it took stays taken when it is dropped.
+    /// Buffers rows up to the size limit and returns whether the stream ended. Cancel safe.
     async fn gather(&self, stream: &mut RowStream, ready: &mut VecDeque<Part>) -> Result<bool, Error> {
         while stream.bytes() <= WHOLE_BYTES_MAX {
             let Some(batch) = stream.next().await? else { return Ok(true) };
@@ -508,7 +508,7 @@ impl QueryTask {
         Ok(false)
     }
 
-    /// A whole result.
+    /// Sends a complete result as one event.
     async fn whole(&self, head: Head, mut parts: VecDeque<Part>, footer: ResultFooter) -> Result<(), Error> {
         parts.push_back(Part::End(footer));
         self.send_last(Event::Whole(head, parts)).await
@@ -520,8 +520,8 @@ impl QueryTask {
         ResultFooter { rows, elapsed: self.limit.started().elapsed(), warnings, session }
     }
 
-    /// The query has finished when there is room for its last event: until then it can be killed, and after that it is over
-    /// before its caller hears of it.
+    /// Reserves channel capacity, marks the query finished, then sends. The query can thus be killed while blocked, and
+    /// is finished before the client sees the last event.
     async fn send_last(&self, event: Event) -> Result<(), Error> {
         let room = self.sender.reserve().await.map_err(|_| Error::Gone)?;
         self.handle.end.set(End::Finished);
@@ -534,13 +534,13 @@ impl QueryTask {
     }
 }
 
-/// Whether a statement that nobody understands may have been meant to have a password in it.
+/// Whether an unparsable statement might contain a password.
 fn is_about_secrets(sql: &str) -> bool {
     let is_word = |word: &str| ["user", "password", "identified"].iter().any(|other| word.eq_ignore_ascii_case(other));
     is_secret_statement(sql) || sql.split(|c: char| !c.is_alphanumeric()).any(is_word)
 }
 
-/// A change that is not in the audit log yet. It comes there whatever ends its statement.
+/// A guard that audits a change even if its statement is cancelled.
 struct Unnoted<'a>(Option<&'a QueryTask>);
 
 impl Unnoted<'_> {

@@ -11,12 +11,11 @@ use unum_sql::running::Start;
 
 use crate::service::query_log::{HELD_MAX, QueryHandle};
 
-/// The stack of a thread: a statement of the most operators is a tree as deep, and a build for tests has large frames. What is not
-/// used costs nothing.
+/// Must fit the deepest allowed syntax tree with a debug build's large frames. Unused stack costs no memory.
 const STACK_BYTES: usize = 128 * 1024 * 1024;
 
-/// Threads that run reads: for short ones and for long ones each as many as most replicas have cores, and for each that does not come back
-/// another, whether its query still runs or is over.
+/// The read pool. Short and long queries each get as many threads as a typical replica has cores. A blocked thread is
+/// replaced, whether or not its query has ended.
 const READS: Size = Size { threads: 2, threads_max: 8 * HELD_MAX, stack_bytes: STACK_BYTES };
 
 /// Threads that evaluate rules, one rule at a time.
@@ -25,25 +24,25 @@ const RULES: Size = Size { threads: 1, threads_max: HELD_MAX, stack_bytes: STACK
 /// Threads that parse statements and run commands.
 const COMMANDS: Size = Size { threads: 1, threads_max: 8, stack_bytes: STACK_BYTES };
 
-/// A statement on its threads.
+/// A statement running on a pool.
 pub(super) type Running = Job<Arc<QueryHandle>>;
 
-/// Threads that share statements.
+/// A thread pool for statements.
 pub(super) type Statements = ThreadPool<Arc<QueryHandle>>;
 
 /// The threads of a replica's statements. Clones share them.
 #[derive(Debug, Clone)]
 pub struct Threads {
-    /// For what reads.
+    /// Executes reads.
     pub(super) reads: Statements,
     /// For rule evaluations.
     pub(super) rules: Statements,
-    /// For what is to be parsed, and for commands.
+    /// Parses statements and executes commands.
     pub(super) commands: Statements,
 }
 
 impl Threads {
-    /// They start when there is work.
+    /// Creates the pools. Threads start on demand.
     ///
     /// # Errors
     /// When the system gives none.
@@ -55,20 +54,20 @@ impl Threads {
         })
     }
 
-    /// Ends all statements where they next wait. Nobody waits for them.
+    /// Cancels all statements at their next await point, without waiting for them.
     pub fn close(&self) {
         self.reads.close();
         self.rules.close();
         self.commands.close();
     }
 
-    /// The threads that statements have.
+    /// The threads currently executing statements.
     pub(super) fn at_work(&self) -> Vec<AtWork<Arc<QueryHandle>>> {
         [&self.reads, &self.rules, &self.commands].into_iter().flat_map(ThreadPool::at_work).collect()
     }
 }
 
-/// How a statement starts tasks of its own beside itself.
+/// Returns the spawner for a statement's subtasks.
 pub(super) fn start(threads: &Statements, query: &Arc<QueryHandle>) -> Start {
     let (threads, query) = (threads.clone(), Arc::clone(query));
     Arc::new(move |task: BoxFuture<'static, ()>| -> Box<dyn Any + Send> {

@@ -9,49 +9,48 @@ use unum_proto::model::{Query, QueryId};
 use super::Error;
 use crate::service::query_log::End;
 
-/// What waits for the same deadline inside says better what it waited for: it goes first.
+/// Lets inner waits with the same deadline expire first, because their errors are more specific.
 const DEADLINE_GRACE: Duration = Duration::from_millis(50);
 
-/// The time that a query has, from its arrival on.
+/// A query's time limit, measured from its arrival.
 #[derive(Debug)]
 pub(super) struct TimeLimit {
     started: Instant,
     time: Duration,
-    /// Whether the session set it, and not the caller.
+    /// Whether the limit comes from the session's `max_execution_time`.
     is_sessions: bool,
-    /// What the statement itself asks for besides: WAIT.
+    /// The time that a `WAIT` clause adds to the timeout.
     extra: OnceLock<Duration>,
 }
 
 impl TimeLimit {
-    /// The time of the caller, or less where its session SET so.
+    /// Uses the lower of the request's timeout and the session's `max_execution_time`.
     pub(super) fn new(started: Instant, query: &Query) -> Self {
         let set = query.session.variables.get(unum_sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok());
         let set = set.filter(|ms| *ms > 0).map(Duration::from_millis).filter(|set| *set < query.timeout);
         Self { started, time: set.unwrap_or(query.timeout), is_sessions: set.is_some(), extra: OnceLock::new() }
     }
 
-    /// When the query arrived.
     pub(super) fn started(&self) -> Instant {
         self.started
     }
 
-    /// When it has to be over.
+    /// The deadline, including any extension.
     pub(super) fn deadline(&self) -> Instant {
         self.started + self.time + self.extra()
     }
 
-    /// Gives the query so much more time, once.
+    /// Extends the deadline. Only the first call has an effect.
     pub(super) fn extend(&self, extra: Duration) {
         let _ = self.extra.set(extra);
     }
 
-    /// The time that it has beyond what was asked for.
+    /// The time that a `WAIT` clause adds to the timeout.
     pub(super) fn extra(&self) -> Duration {
         self.extra.get().copied().unwrap_or_default()
     }
 
-    /// How a query ends whose time is over.
+    /// The end reason to record on timeout.
     pub(super) fn end(&self) -> End {
         match self.is_sessions {
             true => End::Interrupted(self.time),
@@ -59,7 +58,7 @@ impl TimeLimit {
         }
     }
 
-    /// What its caller is told then.
+    /// The error to return on timeout.
     pub(super) fn error(&self) -> Error {
         match self.is_sessions {
             true => Error::Interrupted(self.time),
@@ -67,7 +66,7 @@ impl TimeLimit {
         }
     }
 
-    /// Comes back when the time is over.
+    /// Waits until the time limit expires.
     pub(super) async fn over(&self) {
         loop {
             let deadline = self.deadline();
@@ -79,7 +78,7 @@ impl TimeLimit {
     }
 }
 
-/// What the caller is told of a query that was ended before its last row was made.
+/// The client error for a query that ended before producing its last row.
 pub(super) fn error_of(end: &End, query: QueryId) -> Error {
     match end {
         End::Killed => Error::Killed(query),
@@ -87,7 +86,7 @@ pub(super) fn error_of(end: &End, query: QueryId) -> Error {
         End::Interrupted(time) => Error::Interrupted(*time),
         End::OverMemory(bytes) => Error::OverMemory(*bytes),
         End::CallerGone => Error::Gone,
-        // Who set it has told its caller.
+        // The code that set these reasons has already reported them to the client.
         End::Finished | End::Failed(_) | End::Panicked => Error::internal(format!("the query ended: {end}")),
     }
 }

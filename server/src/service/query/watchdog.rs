@@ -18,25 +18,25 @@ use unum_raft::StateReader;
 use super::thread_pool::Threads;
 use crate::service::query_log::{End, QueryHandle, QueryLog};
 
-/// Between two looks while queries run. In this time a thread fills some 50 MB.
+/// The poll interval while queries run. A thread can fill about 50 MB in this time.
 const INTERVAL: Duration = Duration::from_millis(25);
 
-/// How often it is looked whether there is still whoever asked.
+/// How often to check that the users of running queries still exist.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a query that is over may have a thread before it is held.
+/// How long an ended query may occupy a thread before the thread counts as blocked.
 const LETS_GO: Duration = Duration::from_secs(1);
 
-/// A query is ended for its memory only if it has as much of what all may have: one part of so many.
+/// A query is cancelled for memory only if it uses at least `1 / SHARE_OF_LARGE` of the total limit.
 const SHARE_OF_LARGE: u64 = 16;
 
-/// What the process had at its least in such a time is not the queries'.
+/// The process's minimum memory use over this window is the baseline, which is not charged to queries.
 const WINDOW: Duration = Duration::from_secs(30);
 
 /// How long the memory of a cancelled query is expected to take to return to the system.
 const GIVES_BACK: Duration = Duration::from_secs(1);
 
-/// Looks after queries from now on; `begun` says when there is one.
+/// Supervises running queries. `begun` wakes it when one starts.
 pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader), begun: Arc<Notify>) {
     let mut overseer = Overseer { log, least: Least::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
     let mut looked = Instant::now();
@@ -44,7 +44,7 @@ pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader)
         begun.notified().await;
         loop {
             let at_work = threads.at_work();
-            // One that waits for its state, or for whoever reads it, may have a thread at any moment.
+            // A query waiting for its state or its reader may resume at any moment.
             if at_work.is_empty() && overseer.log.is_idle() {
                 break;
             }
@@ -62,18 +62,18 @@ pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader)
 struct Overseer {
     log: QueryLog,
     least: Least,
-    /// The queries that had threads at the last look.
+    /// The queries that occupied threads at the last poll.
     seen: BTreeMap<QueryId, Seen>,
     /// The time and size of each cancellation within [`GIVES_BACK`].
     cancelled: Vec<(Instant, u64)>,
 }
 
-/// A query that has threads.
+/// The observed resource use of a query that occupies threads.
 struct Seen {
     query: Arc<QueryHandle>,
-    /// Pages that its threads took while it had them, as far as they were seen.
+    /// Pages that threads were seen to acquire while running this query.
     pages: u64,
-    /// What each thread had taken by then.
+    /// Each thread's page count at the last poll.
     threads: BTreeMap<i32, u64>,
     over_since: Option<Instant>,
     is_held: bool,
@@ -81,7 +81,7 @@ struct Seen {
 
 impl Overseer {
     fn look(&mut self, at_work: &[(Arc<QueryHandle>, Option<i32>)]) {
-        // Statements of one connection have the same id, one after the other.
+        // Successive statements on one connection share an ID.
         let is_there = |seen: &Seen| at_work.iter().any(|(query, _)| Arc::ptr_eq(query, &seen.query));
         let is_replaced = |seen: &Seen| {
             at_work.iter().any(|(query, _)| query.id == seen.query.id && !Arc::ptr_eq(query, &seen.query))
@@ -109,7 +109,7 @@ impl Overseer {
         let Some(bytes) = process::resident_bytes().or_else(unum_host::memory::resident_bytes) else { return };
         let taken = bytes.saturating_sub(self.least.with(bytes));
         let max = self.log.memory().max() as u64;
-        // What is counted is bounded already; a quarter is for what nobody counts.
+        // Tracked memory is already limited. Allow a further quarter for untracked allocations.
         let mut excess = taken.saturating_sub(max.saturating_add(max / 4));
         self.cancelled.retain(|(at, _)| at.elapsed() < GIVES_BACK);
         excess = excess.saturating_sub(self.cancelled.iter().map(|(_, bytes)| bytes).sum());
@@ -148,12 +148,12 @@ impl Seen {
         Self { query: Arc::clone(query), pages: 0, threads: BTreeMap::new(), over_since: None, is_held: false }
     }
 
-    /// What it has taken, as well as that is known.
+    /// Estimates the query's memory use.
     fn bytes(&self) -> u64 {
         (self.pages * process::page_bytes()).max(self.query.memory.bytes() as u64)
     }
 
-    /// Whether it has a thread for long after its end. It is told once.
+    /// Whether the query still occupies a thread long after it ended. This is reported once.
     fn is_held(&mut self) -> bool {
         let Some(end) = self.query.end.get() else { return false };
         let since = *self.over_since.get_or_insert_with(Instant::now);
@@ -167,21 +167,20 @@ impl Seen {
     }
 }
 
-/// The least that there was within some time.
+/// An approximate sliding-window minimum.
 #[derive(Default)]
 struct Least {
-    /// Since when `now` is measured.
     since: Option<Instant>,
     before: Option<u64>,
     now: Option<u64>,
 }
 
 impl Least {
-    /// With this one.
+    /// Adds a measurement and returns the minimum.
     fn with(&mut self, bytes: u64) -> u64 {
         let age = self.since.map(|since| since.elapsed());
         if age.is_none_or(|age| age >= WINDOW) {
-            // What was there before a pause says nothing: what came meanwhile is not the queries'.
+            // Discard the minimum from before an idle period, since queries did not cause the growth during it.
             let before = self.now.filter(|_| age.is_some_and(|age| age < 2 * WINDOW));
             (self.since, self.before, self.now) = (Some(Instant::now()), before, None);
         }

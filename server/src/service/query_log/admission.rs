@@ -13,26 +13,26 @@ use unum_proto::model::{QueryId, ReplicaId};
 
 use super::handle::{Client, QueryHandle};
 
-/// Statements that are at a replica at one time, most of them waiting.
+/// Maximum statements in progress on a replica, including waiting ones.
 const STATEMENTS_MAX: usize = 8_192;
 
-/// Those beyond them that are looked at, because they may be what makes room.
+/// Extra slots for statements that may be commands, such as `KILL`, which can relieve overload.
 const COMMANDS_MAX: usize = 512;
 
-/// Threads that queries which are over may hold before no further ones are run.
+/// New queries are rejected once ended queries block this many threads.
 pub const HELD_MAX: usize = 8;
 
-/// Why a query is not taken in: there are others.
+/// Why admission control rejected a query.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TooMany {
-    /// As many as may run.
+    /// The limit on running queries was reached.
     #[error(
         "replica {replica} is already running {max} queries; try another replica, retry later, or raise sql.queries_max"
     )]
     Running {
-        /// Where.
+        /// The rejecting replica.
         replica: ReplicaId,
-        /// How many.
+        /// The limit that was reached.
         max: usize,
     },
     /// The client's share is in use.
@@ -41,30 +41,30 @@ pub enum TooMany {
          for other clients; try another replica, retry later, or raise sql.queries_max"
     )]
     OfOne {
-        /// Where.
+        /// The rejecting replica.
         replica: ReplicaId,
         /// The address, or `user NAME` with authentication.
         host: String,
-        /// How many.
+        /// The limit that was reached.
         max: usize,
     },
-    /// As many as may be there.
+    /// The limit on statements in progress was reached.
     #[error("replica {replica} already has {max} statements in progress; try another replica or retry later")]
     Waiting {
-        /// Where.
+        /// The rejecting replica.
         replica: ReplicaId,
-        /// How many.
+        /// The limit that was reached.
         max: usize,
     },
-    /// Threads do not come back.
+    /// Cancelled queries block too many threads.
     #[error(
         "{threads} threads of replica {replica} are blocked by cancelled queries; until they finish, it \
          serves only lookups, KILL, SET, and SHOW PROCESSLIST, STATUS and VARIABLES: try another replica"
     )]
     Held {
-        /// Where.
+        /// The rejecting replica.
         replica: ReplicaId,
-        /// How many.
+        /// The number of blocked threads.
         threads: usize,
     },
 }
@@ -73,30 +73,30 @@ pub enum TooMany {
 #[derive(Debug, Default)]
 pub(super) struct Statements {
     pub(super) all: BTreeMap<QueryId, Arc<QueryHandle>>,
-    /// Those of them that have a place.
+    /// The number of statements that hold an execution slot.
     running: usize,
-    /// Threads that are held by queries which are over.
+    /// The number of threads blocked by ended queries.
     pub(super) held: usize,
 }
 
 impl Statements {
-    /// Whether there is room for one more; `false`: only if it is a command.
+    /// Checks capacity for another statement. `Ok(false)` admits only a command.
     pub(super) fn has_room(&self, replica: ReplicaId, client: Client<'_>) -> Result<bool, TooMany> {
         let there = self.all.len();
         if there >= STATEMENTS_MAX + COMMANDS_MAX {
             return Err(TooMany::Waiting { replica, max: there });
         }
-        // Counted only when there are many.
+        // Count per client only under high load.
         let is_one = there >= share(STATEMENTS_MAX) && self.of(client, |_| true) >= share(STATEMENTS_MAX);
         Ok(there < STATEMENTS_MAX && !is_one)
     }
 
-    /// Why a read may not wait for its state here.
+    /// The error for a read rejected by the statement limit.
     pub(super) fn too_many(replica: ReplicaId) -> TooMany {
         TooMany::Waiting { replica, max: STATEMENTS_MAX }
     }
 
-    /// Gives a query a place of `max`.
+    /// Assigns the query one of `max` execution slots.
     pub(super) fn run(&mut self, replica: ReplicaId, query: &QueryHandle, max: usize) -> Result<(), TooMany> {
         if query.has_place() {
             return Ok(());
@@ -123,7 +123,7 @@ impl Statements {
         Ok(())
     }
 
-    /// A query is over.
+    /// Unregisters an ended query and frees its slot.
     pub(super) fn remove(&mut self, query: &QueryHandle) {
         // The next statement of its connection has the same id.
         if self.all.get(&query.id).is_some_and(|there| std::ptr::eq(there.as_ref(), query)) {

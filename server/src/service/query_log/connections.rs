@@ -11,7 +11,7 @@ use unum_proto::model::{QueryId, ReplicaId};
 
 use super::snapshots::{SnapshotError, Snapshots};
 
-/// The connections that there are. Clones share them.
+/// The registry of open connections. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Connections {
     open: Arc<Mutex<Open>>,
@@ -26,20 +26,20 @@ struct Open {
 
 #[derive(Debug)]
 struct Known {
-    /// Whose it is, and what he does, since he came in.
+    /// The session, once the client has logged in.
     guest: Option<Guest>,
     end: CancellationToken,
 }
 
-/// Whoever came in on a connection.
+/// The logged-in user of a connection.
 #[derive(Debug, Clone)]
 pub(super) struct Guest {
     pub(super) user: String,
-    /// His client's address.
+    /// The client's address.
     pub(super) host: String,
-    /// The schema of names without one.
+    /// The default schema.
     pub(super) schema: String,
-    /// Since when he asks nothing, if he does not.
+    /// When the connection last became idle.
     pub(super) since: Instant,
 }
 
@@ -49,7 +49,7 @@ impl Known {
     }
 }
 
-/// A connection, as long as this is there.
+/// Keeps a connection registered until dropped.
 #[derive(Debug)]
 pub struct OpenConnection {
     connections: Connections,
@@ -58,13 +58,12 @@ pub struct OpenConnection {
 }
 
 impl Connections {
-    /// Another one.
     pub(super) fn open(&self, replica: ReplicaId) -> OpenConnection {
         let (end, mut open) = (CancellationToken::new(), self.open.lock());
         let id = loop {
             open.last = open.last.wrapping_add(1);
             let id = QueryId::of_connection(replica, open.last);
-            // None is 0, which MySQL's clients take for no connection.
+            // Skip 0, which MySQL clients interpret as no connection.
             if u64::from(id) != 0 && !open.all.contains_key(&id) {
                 break id;
             }
@@ -83,17 +82,16 @@ impl Connections {
         Ok(())
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> usize {
         self.open.lock().all.len()
     }
 
-    /// Those that somebody came in on, by id.
+    /// The logged-in connections, by ID.
     pub(super) fn guests(&self) -> Vec<(QueryId, Guest)> {
         self.open.lock().all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
     }
 
-    /// Whether there is one of that id, and of that user if one is named. It `ends` if that was meant.
+    /// Returns whether the connection exists and belongs to `only_of`, if given. Also closes it if `ends` is set.
     pub(super) fn kill(&self, id: QueryId, only_of: Option<&str>, ends: bool) -> bool {
         let open = self.open.lock();
         let known = open.all.get(&id).filter(|known| only_of.is_none_or(|user| known.is_of(user)));
@@ -105,12 +103,12 @@ impl Connections {
 }
 
 impl OpenConnection {
-    /// What KILL takes.
+    /// The ID to pass to `KILL`.
     pub fn id(&self) -> QueryId {
         self.id
     }
 
-    /// From now on it is that user's, who may end it.
+    /// Assigns the connection to a user, who may then kill it.
     pub fn set_user(&self, user: &str, host: &str) {
         let guest = Guest { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
         if let Some(known) = self.connections.open.lock().all.get_mut(&self.id) {
@@ -118,7 +116,7 @@ impl OpenConnection {
         }
     }
 
-    /// From now on nothing runs on it, until something does; his names without a schema are of that one.
+    /// Marks the connection idle and records its default schema.
     pub fn rests(&self, schema: &str) {
         let mut open = self.connections.open.lock();
         if let Some(guest) = open.all.get_mut(&self.id).and_then(|known| known.guest.as_mut()) {
@@ -134,12 +132,12 @@ impl OpenConnection {
         self.connections.snapshots.release(self.id);
     }
 
-    /// Whether somebody has ended it.
+    /// Whether `KILL` has closed the connection.
     pub fn is_killed(&self) -> bool {
         self.end.is_cancelled()
     }
 
-    /// Comes back when somebody has ended it.
+    /// Waits until the connection is killed.
     pub async fn killed(&self) {
         self.end.cancelled().await;
     }

@@ -9,17 +9,17 @@ use tokio_util::sync::CancellationToken;
 /// How a query ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum End {
-    /// All its rows were made.
+    /// All rows were produced.
     Finished,
-    /// KILL.
+    /// Cancelled by `KILL`.
     Killed,
-    /// Its caller's time was over.
+    /// The request's timeout expired.
     Deadline(Duration),
-    /// The time was over that its session gave it.
+    /// The session's `max_execution_time` expired.
     Interrupted(Duration),
-    /// It needed the most memory when all queries together needed too much.
+    /// Cancelled as the largest query when the total memory limit was exceeded.
     OverMemory(u64),
-    /// Nobody waits for the rest of it.
+    /// The client stopped waiting for the result.
     CallerGone,
     /// An error, in the words that its caller was told.
     Failed(String),
