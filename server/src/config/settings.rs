@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_do_not_go_together_are_refused() {
+    fn invalid_or_conflicting_settings_are_rejected() {
         let file = File::default();
         for (key, value, part) in [
             ("sql.queries_max", "0", "SET CONFIG accepts 8"),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_read_again_holds_behind_what_sql_set() {
+    fn sql_overrides_take_precedence_over_a_reloaded_file() {
         let addr = "127.0.0.1:1".parse().unwrap();
         let flags = crate::config::Flags::new(1.into(), "d".into(), addr, addr);
         let flags = crate::config::Flags { initial_cluster: Some("1=a:1".into()), ..flags };
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn no_replica_stands_for_election_between_two_heartbeats_of_another() {
+    fn election_timeouts_must_exceed_every_heartbeat_interval() {
         let node = |id: u64| NodeKey::of_replica(id.into());
         let settings = |heartbeat, timeout| BTreeMap::from([(HEARTBEAT, heartbeat), (ELECTION_TIMEOUT_MIN, timeout)]);
         let (one, two) = (node(1), node(2));
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_takes_what_goes_together_with_its_own_settings() {
+    fn new_values_are_validated_against_current_replica_settings() {
         let slow = BTreeMap::from([("raft.election_timeout_min_ms", "2000"), ("raft.election_timeout_max_ms", "4000")]);
         let wanted = [("raft.heartbeat_interval_ms", "1000")];
         would_take(&slow, &wanted).expect("less than the timeouts");

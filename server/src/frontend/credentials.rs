@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_says_nothing_that_is_known_is_told() {
+    fn authorization_header_is_parsed_or_rejected() {
         let claim = |header: &str| Claim::of(Some(header.as_bytes()));
         assert_eq!(Claim::of(None), Ok(Claim::Nothing));
         assert_eq!(claim("bearer  abc "), Ok(Claim::Token("abc".into())));

@@ -27,7 +27,7 @@ const WAYS: [&str; 12] = [
 ];
 
 #[tokio::test]
-async fn what_somebody_may_not_read_is_nowhere_for_him() {
+async fn tables_without_a_grant_are_hidden() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [
         "CREATE USER ann",
@@ -79,7 +79,7 @@ async fn what_somebody_may_not_read_is_nowhere_for_him() {
 
 /// What has the statements of others is not for who reads all tables. A source that tells of them in a new one has to be thought of.
 #[tokio::test]
-async fn tables_with_statements_are_not_for_every_reader() {
+async fn reader_role_cannot_read_tables_with_statement_text() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.change("CREATE USER ann");
     fixture.change("GRANT reader TO ann");
@@ -111,7 +111,7 @@ async fn every_table_can_be_granted_by_its_name() {
 }
 
 #[tokio::test]
-async fn of_settings_everybody_sees_those_of_his_nodes() {
+async fn users_see_settings_only_for_granted_nodes() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.configure("tidb", "log.level", "info");
     fixture.configure("tikv", "raftstore.sync-log", "true");
@@ -130,7 +130,7 @@ async fn of_settings_everybody_sees_those_of_his_nodes() {
 }
 
 #[tokio::test]
-async fn grants_are_shown_as_they_can_be_typed() {
+async fn show_grants_returns_valid_sql() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [
         "CREATE ROLE dba",

@@ -86,7 +86,7 @@ async fn no_operator_pushes_a_filter_that_it_finds_while_it_runs() {
 
 /// docs/design/sql.md: NULL and the constant came as they were found.
 #[tokio::test]
-async fn what_an_outer_join_fills_with_null_is_sorted() {
+async fn outer_join_nulls_in_a_constant_column_are_sorted() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [
         "SELECT c.k FROM cluster_load AS a LEFT JOIN (SELECT 0 AS k FROM cluster_slow_query) AS c ON a.value = 1 + 1 \
@@ -186,7 +186,7 @@ const OTHER_VALUES: &[(&str, &str, bool)] = &[
 ];
 
 #[tokio::test]
-async fn a_plan_serves_other_values_and_answers_as_a_new_one_does() {
+async fn cached_plan_with_new_values_matches_a_fresh_plan() {
     for (first, second, serves) in OTHER_VALUES {
         let mut fixture = Fixture::new(LIMITS);
         fixture.answer(first).await.unwrap();
@@ -219,7 +219,7 @@ const LOOKUPS: &[(&str, bool)] = &[
 ];
 
 #[tokio::test]
-async fn lookups_answer_as_their_plans_do() {
+async fn lookup_results_match_planned_queries() {
     for silent in [false, true] {
         let mut fixture = Fixture::new(LIMITS);
         if silent {
@@ -234,7 +234,7 @@ async fn lookups_answer_as_their_plans_do() {
 }
 
 #[tokio::test]
-async fn a_kept_plan_reads_the_newest_rows_columns_and_session() {
+async fn cached_plan_uses_current_rows_columns_and_session() {
     let mut fixture = Fixture::new(LIMITS);
     let status = "SELECT status FROM cluster_node_infos WHERE id = 'tikv_2'";
     assert_eq!(fixture.answer(status).await.unwrap().unwrap().lines(), "up\n");
@@ -296,7 +296,7 @@ fn bound() -> Vec<(&'static str, Vec<Value>, &'static str)> {
 }
 
 #[tokio::test]
-async fn a_bound_value_is_what_a_literal_is() {
+async fn bound_parameters_behave_like_literals() {
     for (sql, values, typed) in bound() {
         let mut fixture = Fixture::new(LIMITS);
         let typed = fixture.answer(typed).await.map(|answer| answer.unwrap().lines()).unwrap_or_else(|e| e.to_string());
@@ -319,7 +319,7 @@ async fn a_bound_value_is_what_a_literal_is() {
 }
 
 #[tokio::test]
-async fn the_digest_of_a_statement_is_that_of_its_text_whatever_is_bound() {
+async fn statement_digest_ignores_bound_values() {
     let mut fixture = Fixture::new(LIMITS);
     let with = "SELECT id FROM nodes WHERE sequence = ?";
     let without = "SELECT id FROM nodes WHERE sequence = NULL";
@@ -344,7 +344,7 @@ async fn the_digest_of_a_statement_is_that_of_its_text_whatever_is_bound() {
 }
 
 #[tokio::test]
-async fn a_query_that_needs_too_much_is_ended_with_the_setting() {
+async fn resource_limit_error_names_the_setting() {
     let recursive = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 5000) \
                      SELECT count(DISTINCT i) FROM n";
     let cross = "SELECT a.id FROM nodes a CROSS JOIN nodes b CROSS JOIN nodes c CROSS JOIN nodes d CROSS JOIN nodes e";
@@ -359,7 +359,7 @@ async fn a_query_that_needs_too_much_is_ended_with_the_setting() {
 }
 
 #[tokio::test]
-async fn nothing_that_is_typed_panics() {
+async fn malformed_sql_does_not_panic() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [
         "'",

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_ends_takes_nobody_along() {
+    async fn finished_query_leaves_another_with_the_same_key_cancellable() {
         let (running, key) = (Running::default(), ("user/a".to_owned(), "1".to_owned()));
         let (first, second) = (running.begin(key.clone()), running.begin(key.clone()));
         drop(first);

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_travels_and_headers_go_before_it() {
+    fn session_options_round_trip_and_headers_override_them() {
         let mut options = Options::default();
         options.set("consistency", "bounded:5s").unwrap();
         options.set("timeout", "1.5").unwrap();

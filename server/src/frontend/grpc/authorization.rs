@@ -171,7 +171,7 @@ mod tests {
 
     /// By what is written down, so that a method that is added has to be thought of.
     #[test]
-    fn every_method_has_its_callers() {
+    fn every_grpc_method_has_an_authorization_rule() {
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto/unum/v1");
         let mut methods = Vec::new();
         for file in std::fs::read_dir(dir).unwrap() {

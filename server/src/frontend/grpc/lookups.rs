@@ -211,7 +211,7 @@ mod tests {
 
     /// As tonic and hyper do it: all that is there is one message, and nothing is asked for while that does not go.
     #[test]
-    fn who_takes_no_replies_is_known_by_not_coming_back() {
+    fn stalled_reader_is_detected_when_polling_stops() {
         let (mut asked, start) = (Asking::default(), Instant::now());
         let collected =
             |asked: &mut Asking| [true, true, false].iter().for_each(|is_there| asked.polled(*is_there, start));

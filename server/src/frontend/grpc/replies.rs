@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_nobody_takes_is_dropped_and_told() {
+    async fn unread_replies_are_dropped_with_an_error() {
         let (outbox, mut replies) = replies();
         for _ in 0..AHEAD_MAX {
             outbox.put(QueryReply::default()).await.unwrap();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_has_gone_ends_it() {
+    async fn client_disconnect_cancels_the_reply_stream() {
         let (outbox, replies) = replies::<QueryReply>();
         drop(replies);
         assert_eq!(outbox.abandoned().await.code(), tonic::Code::Cancelled);

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_told_apart_however_they_are_cut() {
+    fn message_boundaries_are_found_for_any_chunk_size() {
         // Of 3 bytes, of none, of 300, and the beginning of one.
         let stream = [&[0, 0, 0, 0, 3, 1, 2, 3, 0, 0, 0, 0, 0, 0, 0, 0, 1, 44][..], &[7; 300], &[0, 0, 0]].concat();
         for size in [1, 2, 7, 100, stream.len()] {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_ended_makes_room() {
+    fn finished_upload_releases_its_byte_budget() {
         let uploads = Uploads::default();
         let open = |address: [u8; 4]| Open { uploads: uploads.clone(), address: Some(address.into()), bytes: 0 };
         let (mut first, mut second) = (open([10, 0, 0, 1]), open([10, 0, 0, 2]));

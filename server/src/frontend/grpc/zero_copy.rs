@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_the_same_with_its_rows_behind_it() {
+    fn reply_with_appended_rows_decodes_unchanged() {
         for (header, footer, rows) in [(true, true, 1), (true, false, 70_000), (false, true, 300), (false, false, 127)]
         {
             let reply = QueryReply {

@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_that_would_be_others_are_refused() {
+    fn numbers_that_would_lose_precision_are_rejected() {
         for kept in [
             "18446744073709551615",
             "-9223372036854775808",

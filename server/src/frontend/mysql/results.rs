@@ -315,7 +315,7 @@ mod tests {
 
     /// A client's own parser is the judge.
     #[test]
-    fn a_column_is_read_as_it_was_meant() {
+    fn column_definition_has_the_expected_type_and_charset() {
         for (data_type, characters, column_type) in [
             (DataType::Utf8, TEXT, ColumnType::MYSQL_TYPE_VAR_STRING),
             (DataType::Binary, BINARY, ColumnType::MYSQL_TYPE_VAR_STRING),

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_told_together_and_takes_nobodys_room() {
+    fn audit_flood_is_aggregated_without_displacing_other_clients() {
         let log = AuditLog::new(None);
         for number in 0..1_000 {
             log.note(entry("mallory", &format!("KILL {number}")));

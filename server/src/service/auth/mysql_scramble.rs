@@ -51,7 +51,7 @@ mod tests {
 
     /// The responses come from a MySQL client library.
     #[test]
-    fn what_clients_make_of_a_password_is_known_again() {
+    fn client_scrambles_verify_only_for_the_correct_password() {
         let salt = *b"0123456789abcdefghij";
         let native: [u8; 20] = Sha1::digest(Sha1::digest("hunter2")).into();
         for (password, is_his) in [("hunter2", true), ("hunter3", false)] {

@@ -209,7 +209,7 @@ mod tests {
     use crate::service::query_log::{processlist, slow_query, statements_summary};
 
     #[test]
-    fn what_replicas_say_of_their_queries_are_columns_of_databases() {
+    fn replica_query_tables_use_a_subset_of_database_columns() {
         for (name, columns) in [
             ("processlist", processlist::COLUMNS),
             ("slow_query", slow_query::COLUMNS),
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_columns_and_narrower_types_are_taken() {
+    fn fewer_columns_and_narrower_types_are_accepted() {
         let push = conformed(
             "load",
             &[("value", DataType::Float64, ""), ("name", DataType::Text, "")],
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn what_databases_have_may_have_more() {
+    fn database_tables_accept_extra_columns() {
         let columns = &[("value", DataType::Int64, "mine"), ("speed", DataType::Int64, "")];
         let push = conformed("metrics", columns, vec![1i64.into(), 2i64.into()]);
         assert_eq!(push.tables[0].rows, [[Value::Float64(1.0), Value::Int64(2)]]);

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waited_too_long_or_for_nobody_is_not_written() {
+    async fn expired_or_abandoned_pushes_are_not_written() {
         let [(entrance, mut queue), _] = two(7.into(), &ShedPushes::default());
         let mut late = std::pin::pin!(entrance.wait(push(1, 0), 0));
         assert!(late.as_mut().now_or_never().is_none());

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zeros_of_go_and_mysql_are_null_and_told() {
+    fn out_of_range_timestamps_become_null_with_a_warning() {
         // 0001-01-01, 1969-12-31 23:59:59.999999, 1970, 9999-12-31 23:59:59.999999, 10000.
         let times = [-62_135_596_800_000_000, -1, 0, 253_402_300_799_999_999, 253_402_300_800_000_000];
         let columns = [("n", DataType::Int64, ""), ("at", DataType::Timestamp, "")];

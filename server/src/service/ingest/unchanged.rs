@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_push_of_a_node_is_written_and_its_first_says_when() {
+    fn latest_deferred_push_is_written_when_the_first_is_due() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         assert!(!repeats.add(&push("a", 1, "t"), start), "nothing of it was written");
         ["a", "b"].iter().for_each(|id| repeats.written(Written::by(&push(id, 1, "t"), start).unwrap()));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_written_of_long_before_its_silence_counts() {
+    fn deferral_ends_at_half_the_node_ttl() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         let ttl = Duration::from_millis(push("a", 1, "t").node.ttl_ms.into());
         repeats.written(Written::by(&push("a", 1, "t"), start).unwrap());

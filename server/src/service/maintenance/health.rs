@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_are_slow_when_they_were_for_a_while() {
+    fn slow_writes_are_reported_only_when_sustained() {
         let mut pace = Pace::default();
         let long = Duration::from_millis(700);
         for _ in 1..SLOW_LOOKS {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_ends_soon_when_a_month_is_left() {
+    fn certificate_expiry_is_reported_30_days_ahead() {
         let (day, until) = (24 * 3_600_000_000, Duration::from_secs(100 * 24 * 3600));
         let told = [70, 71, 100, 101].map(|at| hours_left(until, ENDS_SOON, at * day));
         assert_eq!(told, [None, Some(29 * 24), Some(0), Some(0)]);

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_is_stale_then_down_and_a_push_or_a_new_leader_gives_it_its_time_again() {
+    fn inactive_node_goes_stale_then_down_unless_a_push_or_new_leader_resets_its_timer() {
         let mut state = State::default();
         let mut watch = Watch::default();
         let start = Instant::now();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_that_are_silent_at_once_none_is_forgotten() {
+    fn all_nodes_are_marked_when_many_expire_at_once() {
         let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
         let nodes = 2 * SILENCES_MAX + 1;
         let pushes = (0..nodes).map(|number| {

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_go_when_the_next_one_did_not_come_in_time() {
+    fn upload_is_abandoned_when_its_next_part_times_out() {
         let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
         part(&mut state, 1);
         assert!(watch.look(&state, start).is_empty());

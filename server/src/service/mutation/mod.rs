@@ -180,7 +180,7 @@ mod tests {
     use crate::service::query_log::{Options, QueryLog, Request};
 
     #[test]
-    fn a_key_is_of_one_user_and_one_statement() {
+    fn change_key_is_scoped_to_user_and_statement() {
         let user = |name: &str| Principal::Known(unum_proto::model::Who::User(name.parse().unwrap()));
         let key = |key: &str, who: &str, sql: &str| own_key(key, &user(who), &Query::new(sql.into(), 1_000).unwrap());
         let own = key("deploy-1", "ann", "DROP TABLE t");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_behind_an_attempt_without_an_answer_is_of_unknown_outcome() {
+    fn rejection_after_an_unanswered_attempt_reports_an_unknown_outcome() {
         let options = Options { queries_max: 9, memory_bytes_max: 9, slow_threshold: Duration::ZERO };
         let log = QueryLog::new(3.into(), Tunable::new(options));
         let request = Request {

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_waits_for_news_keeps_no_state() {
+    async fn idle_config_watch_does_not_retain_old_state() {
         let group = group_of_one().await;
         let (service, node) = (ConfigService::new(group.clone()), NodeKey::parse("tikv", "1").unwrap());
         let mut cursor = WatchCursor::default();

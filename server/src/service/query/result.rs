@@ -256,7 +256,7 @@ mod tests {
     use crate::service::query_log::{Options, QueryHandle, QueryLog, Request};
 
     #[tokio::test]
-    async fn a_replica_that_stops_is_no_internal_error() {
+    async fn shutdown_is_not_reported_as_an_internal_error() {
         let threads = Threads::new().unwrap();
         let options = Options { queries_max: 9, memory_bytes_max: 1000, slow_threshold: Duration::ZERO };
         let log = QueryLog::new(3.into(), Tunable::new(options));

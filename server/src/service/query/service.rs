@@ -217,7 +217,7 @@ mod tests {
     use crate::service::query_log::Options;
 
     #[tokio::test]
-    async fn a_query_that_ends_with_its_replica_says_so() {
+    async fn query_interrupted_by_shutdown_reports_the_shutdown() {
         let threads = Threads::new().unwrap();
         let options = Options { queries_max: 9, memory_bytes_max: 1 << 20, slow_threshold: Duration::ZERO };
         let logs = (QueryLog::new(1.into(), Tunable::new(options)), AuditLog::new(None));

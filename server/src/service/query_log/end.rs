@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_first_end_stays_and_is_told_to_all() {
+    async fn first_end_reason_wins_and_notifies_waiters() {
         let signal = EndSignal::default();
         assert!(signal.get().is_none() && !signal.token().is_cancelled());
         assert_eq!(signal.set(End::Killed), &End::Killed);

@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_leaves_places_to_others() {
+    fn one_address_cannot_use_all_query_slots() {
         let log = QueryLog::new(3.into(), Tunable::new(options(8)));
         let of = |host: &str| log.begin(Request { host: host.into(), ..request() }).unwrap();
         let mut running: Vec<_> = (0..7).map(|port| of(&format!("10.0.0.1:{port}"))).collect();

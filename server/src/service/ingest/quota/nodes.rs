@@ -102,7 +102,7 @@ mod tests {
     const OF_FOUR: usize = 4;
 
     #[test]
-    fn nodes_that_come_at_one_moment_are_counted_until_they_are_there() {
+    fn in_flight_nodes_count_toward_the_node_limit() {
         let (coming, mut state) = (Coming::default(), Arc::new(State::default()));
         let admit = |state: &Arc<State>, pushes: &[Push]| {
             let (whys, on_their_way) = coming.admit(OF_FOUR, || Arc::clone(state), pushes.iter());
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_leaves_places_for_others() {
+    fn one_address_cannot_use_the_whole_node_quota() {
         let (coming, state) = (Coming::default(), Arc::new(State::default()));
         let pushes: Vec<_> = (1..=4).map(|number| push(number, "a")).chain([push(5, "b")]).collect();
         let (whys, _on_their_way) = coming.admit(OF_FOUR, || state, pushes.iter());
