@@ -4,36 +4,36 @@
 
 use std::fmt;
 
-/// What stands in front of every broken promise, in whatever a test or a trial prints.
+/// The prefix of every message about a violated guarantee.
 pub const BROKEN: &str = "broken promise";
 
-/// A promise, by what its user sees when it is broken.
+/// A kind of guarantee violation, named by its symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Promise {
-    /// Something acknowledged is not there.
+    /// Acknowledged data is missing.
     Lost,
-    /// A part of what is whole or nothing.
+    /// An atomic operation is partly visible.
     Torn,
-    /// An answer without what was acknowledged before it was asked for.
+    /// A read missed a write that was acknowledged before it began.
     Stale,
     /// Two replicas, or two answers of one revision, that differ.
     TwoTruths,
     /// Rows that no table has.
     WrongRows,
-    /// Someone took part who must not.
+    /// An unauthorized party gained access.
     Intruder,
 }
 
 impl Promise {
-    /// The error that says that it was broken, and by what.
+    /// Builds the error for this violation.
     pub fn broken(self, what: impl fmt::Display) -> anyhow::Error {
         anyhow::anyhow!("{BROKEN} ({self}): {what}")
     }
 
-    /// An error if it was broken.
+    /// Checks a guarantee.
     ///
     /// # Errors
-    /// When `kept` is false.
+    /// Fails if `kept` is false.
     pub fn ensure(self, kept: bool, what: impl FnOnce() -> String) -> anyhow::Result<()> {
         if kept { Ok(()) } else { Err(self.broken(what())) }
     }

@@ -9,7 +9,7 @@ use unum_client::{DataType, Value};
 /// One table.
 #[derive(Debug, Clone)]
 pub struct Table {
-    /// As it is pushed: `v` is read as `cluster_v`.
+    /// The pushed name. Table `v` is queried as `cluster_v`.
     pub name: &'static str,
     /// Its columns and their types; `letters` are the slots that a column fits into.
     pub columns: &'static [Column],
@@ -24,7 +24,7 @@ pub struct Column {
     pub name: &'static str,
     /// Its type.
     pub data_type: DataType,
-    /// The slots that it is sensible in.
+    /// The generator slots that the column can fill.
     pub letters: &'static str,
 }
 
@@ -52,7 +52,7 @@ pub const MAIN: &[Column] = &[
     column("bl", DataType::Bytes, "yx"),
 ];
 
-/// Those of `cluster_w`.
+/// The columns of `cluster_w`.
 pub const SIDE: &[Column] = &[
     column("k", DataType::Int64, "ik"),
     column("v", DataType::Int64, "ik"),
@@ -61,7 +61,7 @@ pub const SIDE: &[Column] = &[
     column("f", DataType::Float64, "gndx"),
 ];
 
-/// Those of `cluster_x` and `cluster_e`.
+/// The columns of `cluster_x` and `cluster_e`.
 pub const SMALL: &[Column] = &[
     column("k", DataType::Int64, "ik"),
     column("t", DataType::Text, "tcx"),
@@ -79,7 +79,7 @@ pub fn all() -> Vec<Table> {
     ]
 }
 
-/// Each column goes round its own list; the lists are of different lengths, so that values meet in all ways.
+/// Each column cycles through its own values. The cycles differ in length, to vary the combinations.
 fn main_rows() -> Vec<Vec<Value>> {
     let (b, s, i, u) = (bools(), small_integers(), integers(), unsigned());
     let (f, d, t, n) = (tame_doubles(), doubles(), texts(), numbers_as_text());
@@ -263,7 +263,7 @@ fn json() -> Vec<Value> {
     ])
 }
 
-/// Microseconds since 1970; of no fraction that MySQL rounds up: MariaDB cuts it.
+/// Epoch microseconds. Avoids fractions that MySQL rounds up, because MariaDB truncates them.
 fn times() -> Vec<Value> {
     let mut times: Vec<Value> = [
         1_709_210_096_000_000, // 2024-02-29 12:34:56
@@ -291,7 +291,7 @@ fn bytes() -> Vec<Value> {
     values
 }
 
-/// A value as both databases read it.
+/// Formats a SQL literal that both databases accept.
 pub fn literal(value: &Value) -> String {
     match value {
         Value::Null => "NULL".to_owned(),
@@ -305,12 +305,12 @@ pub fn literal(value: &Value) -> String {
     }
 }
 
-/// A name as both databases read it.
+/// Quotes an identifier.
 pub fn literal_name(name: &str) -> String {
     format!("`{name}`")
 }
 
-/// A time as MySQL writes it: the days of 1970 and after, and before.
+/// Formats epoch microseconds, which may be negative, as a MySQL DATETIME.
 pub fn time(us: i64) -> String {
     let (seconds, fraction) = (us.div_euclid(1_000_000), us.rem_euclid(1_000_000));
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));

@@ -4,25 +4,25 @@
 
 use std::borrow::Cow;
 
-/// Whose words are wanted.
+/// The SQL dialect to render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// MySQL's, which Unum takes.
+    /// MySQL syntax, which Unum accepts.
     Unum,
-    /// MariaDB's, where it does not know MySQL's words.
+    /// MariaDB's equivalent, where it lacks the MySQL syntax.
     MariaDb,
 }
 
-/// What may be done with a node.
+/// How the shrinker may reduce a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sort {
-    /// A value: another value may stand in its place.
+    /// An expression, replaceable by another.
     Value,
-    /// It may go.
+    /// A removable part.
     Optional,
-    /// Its parts stand between separators, and at least so many have to stay.
+    /// A list with this separator and minimum length.
     List(&'static str, usize),
-    /// A whole SELECT: another one may stand in its place.
+    /// A SELECT, replaceable by another.
     Query,
     /// Only its parts may change.
     Plain,
@@ -31,25 +31,25 @@ pub enum Sort {
 /// A statement, or a part of one.
 #[derive(Debug, Clone)]
 pub enum Tree {
-    /// Words that both databases read.
+    /// SQL text that is the same in both dialects.
     Words(Cow<'static, str>),
-    /// Words that each reads in its own way.
+    /// SQL text for Unum and for MariaDB.
     Dialects(Cow<'static, str>, Cow<'static, str>),
     /// A literal, and the slot that it was made for.
     Literal(Cow<'static, str>, char),
     /// A column as the statement names it, and its bare name.
     Column(String, &'static str),
-    /// Parts that belong together, and the construct that they make: a function, an operator, a clause.
+    /// A named construct, such as a function, operator or clause, and its children.
     Node(&'static str, Sort, Vec<Tree>),
 }
 
 impl Tree {
-    /// Words.
+    /// SQL text that is the same in both dialects.
     pub fn words(words: impl Into<Cow<'static, str>>) -> Self {
         Self::Words(words.into())
     }
 
-    /// What a database is asked.
+    /// Renders the tree as SQL.
     pub fn render(&self, dialect: Dialect) -> String {
         let mut out = String::new();
         self.write(dialect, &mut out);
@@ -60,7 +60,7 @@ impl Tree {
         match self {
             Self::Words(words) => out.push_str(words),
             Self::Dialects(unum, mariadb) => out.push_str(if dialect == Dialect::Unum { unum } else { mariadb }),
-            // To MySQL both are one; to MariaDB only `0x…` is a number where a number is wanted.
+            // MySQL treats `x'…'` and `0x…` alike. MariaDB reads only `0x…` as a number in numeric contexts.
             Self::Literal(text, _) if dialect == Dialect::MariaDb && text.starts_with("x'") && text.len() > 3 => {
                 out.push_str(&text.replacen("x'", "0x", 1).replace('\'', ""));
             }
@@ -77,12 +77,12 @@ impl Tree {
         }
     }
 
-    /// Whether it is a value: one may stand for another.
+    /// Whether the tree is an expression.
     pub fn is_value(&self) -> bool {
         matches!(self, Self::Literal(..) | Self::Column(..) | Self::Node(_, Sort::Value, _))
     }
 
-    /// How much there is to read: what the shrinker makes less of.
+    /// The size measure that shrinking minimizes.
     pub fn weight(&self) -> usize {
         match self {
             Self::Words(words) => usize::from(!words.is_empty()),
@@ -94,7 +94,7 @@ impl Tree {
         }
     }
 
-    /// The constructs of it, in order, each once.
+    /// The distinct constructs, in preorder.
     pub fn constructs(&self) -> Vec<&'static str> {
         fn collect(tree: &Tree, found: &mut Vec<&'static str>) {
             if let Tree::Node(construct, _, parts) = tree {
@@ -109,7 +109,7 @@ impl Tree {
         found
     }
 
-    /// How many constructs of it are so, each as often as it is there.
+    /// Counts the occurrences of constructs that match `is_so`.
     pub fn count(&self, is_so: &impl Fn(&str) -> bool) -> usize {
         match self {
             Self::Node(construct, _, parts) => {
@@ -120,7 +120,7 @@ impl Tree {
         }
     }
 
-    /// Whether a literal of it is so.
+    /// Whether any literal matches `is_so`.
     pub fn any_literal(&self, is_so: &impl Fn(&str) -> bool) -> bool {
         match self {
             Self::Literal(text, _) => is_so(text),
@@ -129,7 +129,7 @@ impl Tree {
         }
     }
 
-    /// Whether it names that column.
+    /// Whether the tree references `column`.
     pub fn names(&self, column: &str) -> bool {
         match self {
             Self::Column(_, name) => *name == column,
@@ -138,7 +138,7 @@ impl Tree {
         }
     }
 
-    /// Whether it names a column.
+    /// Whether the tree references any column.
     pub fn has_columns(&self) -> bool {
         match self {
             Self::Column(..) => true,
@@ -147,7 +147,7 @@ impl Tree {
         }
     }
 
-    /// The same with another literal in the place of each.
+    /// A copy with each literal replaced by the result of `other`.
     #[must_use]
     pub fn with_literals(&self, other: &mut impl FnMut(&str, char) -> Cow<'static, str>) -> Self {
         match self {

@@ -27,10 +27,10 @@ impl Unum {
     pub async fn start(unumd: &str) -> anyhow::Result<Self> {
         let setup = Setup { unumd: unumd.to_owned(), ..Setup::plain(1, "") };
         let mut cluster = Cluster::prepare_with(setup)?;
-        // It ends with us, however we end.
+        // Kill the replica when this process exits for any reason.
         cluster.spawn_under(1, &["setpriv", "--pdeathsig", "KILL", "--"])?;
         cluster.wait_until_answers(1).await?;
-        // It is about SQL: the one replica need not ask itself whether it leads.
+        // Only SQL semantics are tested, so skip the leadership check on reads.
         let client = cluster.client(1)?.with_timeout(STATEMENT_TIMEOUT).with_consistency(Consistency::Stale);
         Ok(Self { client, _cluster: cluster })
     }
@@ -54,7 +54,7 @@ impl Unum {
     /// Runs a statement.
     ///
     /// # Errors
-    /// When Unum itself is gone; a refused statement is an answer.
+    /// Fails if Unum is unavailable. A rejected statement is not an error.
     pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
         match self.client.query(sql).await {
             Ok(result) => Ok(match cells(&result) {
@@ -70,7 +70,7 @@ impl Unum {
     }
 }
 
-/// What no error says to who wrote SQL: that something inside broke, what is inside, or how it is called there.
+/// Terms that reveal an internal failure or implementation detail, and must not appear in SQL errors.
 const INNER_WORDS: &[&str] = &[
     "internal error",
     "panic",
@@ -118,7 +118,7 @@ const INNER_WORDS: &[&str] = &[
     "\u{200b}",
 ];
 
-/// Whether an error is none of the statement's, or is not in its words. What it quotes was typed.
+/// Whether an error exposes internals. Ignores quoted text, which is user input.
 fn is_broken(why: &str) -> bool {
     let mut quote = None;
     let mut said = String::new();
@@ -130,12 +130,12 @@ fn is_broken(why: &str) -> bool {
             None => said.push(letter.to_ascii_lowercase()),
         }
     }
-    // What was typed may have one quote alone; then all of it counts.
+    // With unbalanced quotes, check the whole message.
     let said = if quote.is_some() { why.to_lowercase() } else { said };
     INNER_WORDS.iter().any(|word| said.contains(word))
 }
 
-/// The rows of a table that a node pushes: every so many-th.
+/// One node's share of a table's rows, assigned round-robin.
 fn share(table: &Table, node: usize, nodes: usize) -> anyhow::Result<TableSnapshot> {
     let columns: Vec<_> = table.columns.iter().map(|column| (column.name, column.data_type, "")).collect();
     let rows = table.rows.iter().skip(node).step_by(nodes);

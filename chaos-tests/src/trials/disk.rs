@@ -139,7 +139,7 @@ async fn a_disk_without_a_reserve_ends_the_process_and_it_starts_again_with_all_
     let client = cluster.client(1)?.with_timeout(Duration::from_secs(1));
     let mut pushing = publisher(&client, "a");
     pushing.push(counter(1)).await?;
-    // Whatever is left, to the last byte.
+    // Fill all remaining space.
     let ballast = cluster.member(1).data_dir.join("ballast");
     let mut file = std::fs::File::create(&ballast)?;
     while std::io::Write::write_all(&mut file, &[1; 4096]).is_ok() {}

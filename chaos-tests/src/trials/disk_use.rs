@@ -45,12 +45,12 @@ fn size(dir: &Path) -> anyhow::Result<u64> {
     Ok(bytes)
 }
 
-/// What an emptied catalog may still take: beside twice what is live of the disk, and of memory beside an empty replica.
+/// Allowances after emptying the catalog: disk above twice the live data, and memory above that of an empty replica.
 const DISK_SPARE_BYTES: f64 = 16.0 * 1024.0 * 1024.0;
 const MEMORY_SPARE_KIB: u64 = 64 * 1024;
 const GIVEN_BACK_WITHIN: Duration = Duration::from_secs(600);
 
-/// 300 MB, from so many nodes.
+/// These nodes push 300 MB in total.
 const LARGE_NODES: usize = 5_000;
 const LARGE_BYTES: usize = 60_000;
 const AT_ONCE: usize = 16;
@@ -60,7 +60,7 @@ fn memory_kib(cluster: &Cluster, id: u64) -> anyhow::Result<u64> {
     status_kib(cluster, id, "VmRSS:")
 }
 
-/// The most that it had since it was started, or since the last [`forget_peak`].
+/// Peak resident memory since startup or the last [`forget_peak`].
 fn peak_kib(cluster: &Cluster, id: u64) -> anyhow::Result<u64> {
     status_kib(cluster, id, "VmHWM:")
 }
@@ -76,7 +76,7 @@ fn forget_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
     Ok(std::fs::write(format!("/proc/{}/clear_refs", cluster.process(id)?.id()), "5")?)
 }
 
-/// Disk and memory of a catalog of 300 MB that is emptied, and what a restart takes before that.
+/// Measures the restart of a 300 MB catalog, then checks that emptying it reclaims disk and memory.
 async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     without_history(&cluster).await?;
@@ -109,7 +109,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     forget_peak(&cluster, leader)?;
     let joins = cluster.next_id();
     cluster.join(joins)?;
-    // It applies all that came after the raft snapshot, too.
+    // The new replica must also apply the entries after the snapshot.
     let answers = async || cluster.answers(joins).await.then_some(());
     until_in(GIVEN_BACK_WITHIN, "the new replica has all", answers).await?;
     tell(&format!(
@@ -120,7 +120,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     ));
 
     client.query("DROP TABLE cluster_payload").await?;
-    // What is left of five thousand nodes would be a catalog of its own.
+    // Remove the nodes too, because the metadata of 5,000 nodes is itself large.
     let are_down = async || {
         let up = client.query("SELECT 1 FROM nodes WHERE node_type = 'test' AND status <> 'down'").await.ok()?;
         (up.row_count() == 0).then_some(())

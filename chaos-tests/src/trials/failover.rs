@@ -50,7 +50,8 @@ fn show(what: &str, mut times_ms: Vec<u128>) {
     ));
 }
 
-/// Kills the leader again and again while so many writers and as many readers work; returns how long the first read and the first push at a survivor took.
+/// Kills the leader repeatedly under `clients` writers and as many readers. Returns the latencies of the first read and
+/// push after each kill.
 async fn kill_leaders(kills: usize, clients: usize) -> anyhow::Result<(Vec<u128>, Vec<u128>)> {
     let mut cluster = Cluster::start(3).await?;
     let load = Load::start(&cluster.client_of_all()?, clients, clients).await?;
@@ -106,7 +107,7 @@ async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>
     for stop in 0..times {
         let leader = cluster.leader(1 + stop as u64 % 3).await?;
         let survivors: Vec<_> = (1..=3).filter(|id| *id != leader).map(|id| cluster.member(id).addr.clone()).collect();
-        // Clients of the survivors see the gap in the lead itself, not their own reconnecting.
+        // Connect only to survivors, to measure the leaderless period rather than reconnection.
         let load = Load::start(&Client::builder(survivors).build()?, 2, 2).await?;
         let before = load.acked();
         until("the load runs", async || (load.acked() > before + 20).then_some(())).await?;
@@ -117,7 +118,7 @@ async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>
         assert_eq!(term(&cluster.client(1 + leader % 3)?).await?, term_before + 1, "one transfer, no election");
         let tally = load.stop().await?;
         assert!(tally.failures.is_empty(), "{:?}", tally.failures);
-        // Replicas that wait for each other would be parted by the end of the grace that a stop gives, after two seconds.
+        // A deadlock between replicas would last until the two-second shutdown grace period ends.
         assert!(tally.longest_push < Duration::from_millis(1_500), "a push took {:?}", tally.longest_push);
         longest.push((tally.longest_push, tally.longest_read));
         cluster.spawn(leader)?;
@@ -138,7 +139,7 @@ async fn planned_stops_measured(_: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Replicas between which the lead moves relay to each other, and must not wait for each other.
+/// During a leadership transfer, replicas relay pushes to each other and must not deadlock.
 async fn the_lead_moves_while_all_replicas_are_pushed_to_and_no_push_waits(_: u64) -> anyhow::Result<()> {
     const PUSHERS: usize = 12;
     const MOVES: usize = 30;
@@ -175,14 +176,14 @@ async fn the_lead_moves_while_all_replicas_are_pushed_to_and_no_push_waits(_: u6
         longest = longest.max(pusher.await??);
     }
     tell(&format!("longest push {longest:?}"));
-    // Replicas that wait for each other do so for the five seconds that a batch may take.
+    // A deadlock would last for the five-second batch timeout.
     assert!(longest < Duration::from_millis(2_500), "a push took {longest:?}");
     Ok(())
 }
 
 async fn a_rolling_restart_under_load_fails_no_read_and_loses_no_push(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    // So many that some names begin with all of another: writer_1 and writer_10.
+    // Use enough writers that one name is a prefix of another: writer_1 and writer_10.
     let load = Load::start(&cluster.client_of_all()?, 12, 4).await?;
     for id in 1..=3 {
         let before = load.acked();

@@ -20,7 +20,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// The public key of nobody: the base point of P-256.
+/// A valid placeholder public key: the base point of P-256.
 const PUBLIC_KEY: [u8; 65] = {
     let (x, y) = (
         0x6b17_d1f2_e12c_4247_f8bc_e6e5_63a4_40f2_u128.to_be_bytes(),
@@ -85,7 +85,7 @@ async fn change_hands(rounds: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What happens to certificates in one round.
+/// The certificate operations of one round.
 struct Changes<'a> {
     authority: &'a Authority,
     root: &'a Client,
@@ -99,7 +99,7 @@ impl Changes<'_> {
         Ok(Client::builder(self.endpoints.clone()).timeout(PATIENCE).certificates(Some(certificates)).build()?)
     }
 
-    /// An agent comes with a token for one, and another one with the same gets nothing.
+    /// Enrolls an agent with a single-use token, and checks that a second use fails.
     async fn enroll(&self) -> anyhow::Result<()> {
         let whom = Newcomers::OfType("test".parse()?);
         let token = self.root.create_enrolment_token(&whom, Duration::from_secs(60), 1).await?;
@@ -113,7 +113,7 @@ impl Changes<'_> {
         let made = client.enroll(token.secret, of("new")?).await?;
         anyhow::ensure!(made.certificates.contains("BEGIN CERTIFICATE"), "{made:?}");
         let again = client.enroll(token.secret, of("other")?).await;
-        // Refused after an attempt that nobody answered is not known to be refused.
+        // A rejection after an unanswered attempt is reported as an unknown outcome.
         let is_refused = matches!(again, Err(Error::Refused(_) | Error::OutcomeUnknown { .. }));
         anyhow::ensure!(is_refused, "the token was for one: {again:?}");
         Ok(())
@@ -126,7 +126,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// The certificate of somebody counts no more; says after how long he was cut off.
+    /// Revokes a client's certificate and returns how long it took to lose access.
     async fn revoke(&self, victim: &Client) -> anyhow::Result<Duration> {
         let name = format!("victim_{}", self.round);
         self.root.query(&format!("REVOKE CERTIFICATES OF 'node/test/{name}'")).await?;

@@ -19,7 +19,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// More pairs than anybody waits for, and no memory to speak of.
+/// A join that runs practically forever with little memory.
 const HOSTILE: &str = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 3000) \
                        SELECT count(*) FROM n a CROSS JOIN n b CROSS JOIN n c WHERE a.i + b.i * c.i = -1";
 
@@ -35,7 +35,7 @@ async fn hostile_queries_do_not_cost_the_group_its_leader(_: u64) -> anyhow::Res
     let client = cluster.client(leader)?;
     let before = number(&client, term).await;
     let time = Duration::from_secs(4);
-    // As many as a replica has threads for queries, and more, at each replica.
+    // Occupy all query threads on every replica.
     let hostile: Vec<_> = (0..6)
         .map(|at| {
             let client = cluster.client(1 + at % 3)?.with_timeout(time);

@@ -29,7 +29,7 @@ mod wan;
 
 pub use trial::{Case, Tally, Trial};
 
-/// All of them.
+/// Every trial.
 pub const ALL: &[Trial] = &[
     chaos::TRIAL,
     planted::TRIAL,

@@ -24,12 +24,12 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// More than one value of the store may have: it has to be split.
+/// Larger than the store's value limit, to force splitting.
 const PAYLOAD_BYTES: usize = 20_000;
 
 const IMAGE_MIB: u64 = 96;
 
-/// Small bounds, so that raft snapshots and purges are under way when the power goes, and stores that are written anew.
+/// Small limits, so that power cuts interrupt Raft snapshots, log purges and compactions.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 60\nraft_log_entries_kept = 20\n\
                       [storage]\ndisk_reserve_bytes = 0\ndisk_spare_bytes = 0\n";
 
@@ -43,7 +43,7 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
     for cut in 0..cuts {
         let client = cluster.client_of_all()?.with_timeout(Duration::from_secs(3));
         let load = Load::start_with(&client, 4, 0, PAYLOAD_BYTES).await?;
-        // Each cut at another place of the work.
+        // Vary the point at which the power is cut.
         let acked_at_least = 10 + (cut * 37) % 150;
         until("enough is acknowledged", async || (load.acked() > acked_at_least).then_some(())).await?;
         let acked = load.acked_by_node();

@@ -33,7 +33,7 @@ async fn leaves_nothing_after(name: &str) -> anyhow::Result<()> {
     let chaos = binary("unum-chaos")?.to_string_lossy().into_owned();
     let (temporary, out) = (format!("TMPDIR={place}"), format!("{place}/out"));
     let args = [temporary.as_str(), &chaos, "run", "--scenario", "kill-leader", "--minutes", "2", "--out", &out];
-    // `env` becomes the program: the signal is the program's.
+    // `env` execs the program, so the signal reaches it directly.
     let run = Process::spawn("env".as_ref(), &args.map(str::to_owned), &dir.path().join("log"))?;
     let replicas = async || (processes("/unumd", dir.path()) == 3).then_some(());
     until("three replicas run", replicas).await.map_err(|error| error.context(run.log()))?;

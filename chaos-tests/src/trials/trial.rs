@@ -8,29 +8,29 @@ use std::time::{Duration, Instant};
 use crate::harness::host::may_skip;
 use crate::violation::BROKEN;
 
-/// Cases that have something in common.
+/// A named group of related test cases.
 #[derive(Debug)]
 pub struct Trial {
-    /// What it is called by.
+    /// The name used on the command line and in reports.
     pub name: &'static str,
-    /// What it finds out.
+    /// A one-line description.
     pub about: &'static str,
     /// Its cases, in order.
     pub cases: &'static [Case],
 }
 
-/// What comes of a case.
+/// The future of a running case.
 pub(super) type Ran = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
-/// One thing that is tried.
+/// One test case of a trial.
 pub struct Case {
-    /// What it is called by.
+    /// The name used on the command line and in reports.
     pub name: &'static str,
     /// Whether CI runs it.
     pub in_slice: bool,
     /// How long it may take.
     pub limit: Duration,
-    /// Tries it, with this seed.
+    /// Runs the case with a seed.
     pub run: fn(u64) -> Ran,
 }
 
@@ -71,26 +71,26 @@ impl fmt::Display for NotRun {
 
 impl std::error::Error for NotRun {}
 
-/// Ends a case that cannot run here, if there is a reason.
+/// Skips the case if `why` is set.
 pub(super) fn cannot_run(why: Option<String>) -> anyhow::Result<()> {
     why.map_or(Ok(()), |why| Err(NotRun(why).into()))
 }
 
-/// How many cases came to what.
+/// Case counts by result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// They held.
+    /// Cases that passed.
     pub passed: usize,
-    /// They did not.
+    /// Cases that failed.
     pub failed: usize,
-    /// They cannot run here.
+    /// Cases with missing prerequisites.
     pub skipped: usize,
-    /// A promise to users was broken.
+    /// Whether any failure violated a guarantee.
     pub broken: bool,
 }
 
 impl Trial {
-    /// Runs those of its cases that are wanted, in turn, and says what came of each.
+    /// Runs the selected cases in order, reporting each result through `say`.
     pub fn run(&self, wanted: impl Fn(&Case) -> bool, seed: u64, say: impl Fn(&str)) -> Tally {
         let mut tally = Tally::default();
         for case in self.cases.iter().filter(|case| wanted(case)) {
@@ -119,7 +119,7 @@ impl Trial {
 }
 
 impl Case {
-    /// Runs it on threads of its own: what panics there is a failure of this case alone.
+    /// Runs the case in its own runtime, so that a panic fails only this case.
     fn run_alone(&self, seed: u64) -> anyhow::Result<()> {
         let (run, limit) = (self.run, self.limit);
         let threads = std::thread::spawn(move || {

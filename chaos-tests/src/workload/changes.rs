@@ -16,10 +16,10 @@ const NODE_TYPE: &str = "chaos_config";
 const NODE: &str = "one";
 const SETTING: &str = "log.level";
 
-/// Between two changes, at most; they take several commits each.
+/// Maximum pause between changes, each of which takes several commits.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Is the node, until it is told to stop. Says when the cluster knows it.
+/// Runs the node whose setting is changed. Sets `known` once it is published.
 pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
     let key = NodeKey::parse(NODE_TYPE, NODE).expect("a legal key");
     let table = || config_table([ConfigEntry::new(SETTING, "0", ConfigType::Text)]).expect("a legal table");
@@ -40,7 +40,7 @@ pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut c
     }
 }
 
-/// Changes the setting of the node that the cluster knows until it is told to stop.
+/// Changes the node's setting repeatedly until stopped.
 pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
     let mut client = endpoints.client();
     while context.goes_on().await {
@@ -52,7 +52,7 @@ pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut contex
         }
         tokio::time::sleep(PAUSE_MAX.mul_f64(context.random.random())).await;
         let Some(since) = look(&client, &context).await else { continue };
-        // Now and then long enough that another change is made meanwhile, from its commit to its end.
+        // Sometimes pause long enough for a competing change to complete.
         context.rest_now_and_then(PAUSE_MAX).await;
         let value: u32 = context.random.random();
         let sql = format!("SET CONFIG '{NODE_TYPE}/{NODE}' {SETTING} = '{value}' IF REVISION = {since}");
@@ -69,7 +69,7 @@ pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut contex
     }
 }
 
-/// Looks for the newest change; at which revision it looked.
+/// Records a read of the latest change, and returns the read's revision.
 async fn look(client: &Client, context: &Context) -> Option<u64> {
     let begin_us = context.recorder.now_us();
     // A trial may change the settings of other node types meanwhile.

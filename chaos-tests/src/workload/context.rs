@@ -10,14 +10,14 @@ use unum_client::{Certificates, Client, DataType, Error, NodeDescription, NodeKe
 
 use crate::history::{Outcome, Recorder};
 
-/// The time that one operation has: longer than a failover, so that those that a replica's end interrupts are answered by
-/// another one, and shorter than most partitions, so that there are some that fail.
+/// The operation timeout. It exceeds a failover, so that interrupted operations complete elsewhere, but is shorter than
+/// most partitions, so that some fail.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Between two operations of one client, at most: a cluster at its limit finds fewer interleavings.
+/// Maximum pause between a client's operations. A saturated cluster produces fewer interleavings.
 pub(super) const PAUSE_MAX: Duration = Duration::from_millis(20);
 
-/// Node type of all that push.
+/// The node type of all workload publishers.
 pub(super) const NODE_TYPE: &str = "chaos";
 
 /// Nodes from this number on are removed now and then.
@@ -28,13 +28,13 @@ pub fn is_removable(node: u32) -> bool {
     node >= FIRST_REMOVABLE
 }
 
-/// What each client has.
+/// The state of one workload client.
 pub(super) struct Context {
     pub(super) client: u32,
     pub(super) random: SmallRng,
     pub(super) stop: Arc<AtomicBool>,
     pub(super) recorder: Arc<Recorder>,
-    /// How often the cluster was founded anew, and how often this client has heard so.
+    /// The number of recoveries into a new cluster. `heard` is the last value that this client saw.
     pub(super) clusters: Arc<AtomicU32>,
     pub(super) heard: u32,
 }
@@ -46,7 +46,7 @@ impl Context {
         !self.stop.load(Ordering::SeqCst)
     }
 
-    /// Whether there is another cluster than before: its clients are new ones, as an operator starts them.
+    /// Whether a new cluster has replaced the old one since the last call. The caller must then create new clients.
     pub(super) fn is_new_cluster(&mut self) -> bool {
         let clusters = self.clusters.load(Ordering::SeqCst);
         std::mem::replace(&mut self.heard, clusters) != clusters
@@ -56,7 +56,7 @@ impl Context {
         self.random.random_range(0..many) == 0
     }
 
-    /// One time in four waits a random while.
+    /// Sleeps for a random time with probability 1/4.
     pub(super) async fn rest_now_and_then(&mut self, at_most: Duration) {
         if self.one_in(4) {
             tokio::time::sleep(at_most.mul_f64(self.random.random())).await;
@@ -64,16 +64,16 @@ impl Context {
     }
 }
 
-/// As whom clients come to a cluster that asks.
+/// The workload's credentials when authentication is enabled.
 #[derive(Debug, Clone)]
 pub struct User {
-    /// His name.
+    /// The user name.
     pub name: String,
-    /// His password.
+    /// The user's password.
     pub password: String,
-    /// Whom he believes.
+    /// The trusted CA.
     pub believed: Certificates,
-    /// What is shown by those who speak the protocol themselves.
+    /// The client certificate for workloads that use raw gRPC.
     pub shown: Certificates,
 }
 
@@ -88,19 +88,19 @@ pub(super) fn client_of(endpoints: Vec<String>, user: Option<&User>) -> Result<C
     }
 }
 
-/// Where a client finds all replicas, each another one first.
+/// All replica addresses, rotated so that clients start at different replicas.
 #[derive(Debug, Clone)]
 pub(super) struct Endpoints(Vec<String>, Option<User>);
 
 impl Endpoints {
-    /// Those of these replicas.
+    /// Rotates the addresses by `turn`.
     pub(super) fn new(replicas: &[(u64, String)], user: Option<&User>, turn: usize) -> Self {
         let mut endpoints: Vec<String> = replicas.iter().map(|(_, addr)| addr.clone()).collect();
         endpoints.rotate_left(turn % replicas.len());
         Self(endpoints, user.cloned())
     }
 
-    /// A client that knows no cluster yet.
+    /// A new client that is not yet bound to a cluster ID.
     pub(super) fn client(&self) -> Client {
         client_of(self.0.clone(), self.1.as_ref()).expect("the addresses of replicas")
     }
@@ -129,7 +129,7 @@ pub(super) fn tables(node: u32, value: u64) -> Vec<TableSnapshot> {
     vec![table("register_a"), table("register_b"), super::ledger::table(value)]
 }
 
-/// What an error of the SDK says of an operation that ended just now. A deadline says that nothing was done.
+/// Maps an SDK error to an outcome. A deadline error guarantees that the operation had no effect.
 pub(super) fn failed(recorder: &Recorder, error: &Error) -> Outcome {
     let why = error.to_string();
     match error {
@@ -138,7 +138,7 @@ pub(super) fn failed(recorder: &Recorder, error: &Error) -> Outcome {
         Error::Refused(_) | Error::NameHeld(_) | Error::NotPermitted(_) => {
             Outcome::Refused { end_us: recorder.now_us(), why }
         }
-        // Nothing was done there; where no group began anew, writes do not come back.
+        // These had no effect. An unexpected `OtherCluster` is detected because writes never resume.
         Error::OtherCluster(_) | Error::Unreachable { .. } | Error::Deadline { .. } => Outcome::Failed { why },
     }
 }

@@ -19,14 +19,14 @@ use unum_proto::wire::ingest_client::IngestClient;
 use super::context::{Context, TIMEOUT, key, tables};
 use crate::history::{Action, Operation, Outcome, Recorder};
 
-/// Its only one: it never dies.
+/// This writer never restarts, so it has one epoch.
 const EPOCH: u64 = 1;
 
-/// One push in so many is sent once more when it is old, after so long at most.
+/// One push in `LATE_ONE_IN` is resent after a delay of up to `LATE_MAX`.
 const LATE_ONE_IN: u32 = 4;
 const LATE_MAX: Duration = Duration::from_millis(300);
 
-/// Late copies that are on their way at once, at most.
+/// Maximum number of delayed duplicates in flight.
 const LATE_COPIES_MAX: usize = 16;
 
 /// Pushes the node's next value until it is told to stop.
@@ -35,7 +35,7 @@ pub(super) async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u
     let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
     while context.goes_on().await {
         value += 1;
-        // Made once: a copy is the same to the byte, with the time of its rows.
+        // Build the push once, so that duplicates are identical, including timestamps.
         let has_deltas =
             FeatureLevel::new(level.load(Ordering::SeqCst)) >= FeatureLevel::V2 && !context.is_new_cluster();
         let push = push(node, value, base_revision.filter(|_| has_deltas));
@@ -85,13 +85,14 @@ struct DuplicatePush {
 }
 
 impl DuplicatePush {
-    /// Sends the push to two replicas at one moment; its revision if one of them acknowledged it. The better answer is that of
-    /// the write, the other one that of a copy.
+    /// Sends the push to two replicas concurrently, and returns its revision if either acknowledges it. Records the
+    /// stronger outcome as the write and the other as a duplicate.
     async fn at_once(&self, addrs: &[String], recorder: &Recorder) -> Option<u64> {
         let begin_us = recorder.now_us();
         let other = addrs.get(1).unwrap_or(&addrs[0]);
         let (one, other) = tokio::join!(self.send(&addrs[0], recorder), self.send(other, recorder));
-        // What was not acknowledged may have been done by either; what was refused by one is not done by the other.
+        // Without an acknowledgement, either replica may have applied the push. If one rejected it, the other does not
+        // apply it.
         let known = |outcome: &Outcome| match outcome {
             Outcome::Done { .. } => 4,
             Outcome::Nonsense { .. } => 3,

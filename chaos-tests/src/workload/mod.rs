@@ -32,7 +32,7 @@ use self::context::{Context, Endpoints};
 pub use self::context::{FIRST_REMOVABLE, User, is_removable};
 use crate::history::{Operation, Recorder};
 
-/// Who loads the cluster.
+/// The number of clients of each kind.
 #[derive(Debug, Clone, Copy)]
 pub struct Workload {
     /// Nodes, each with one writer.
@@ -61,10 +61,11 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Starts all clients at the replicas of these ids and addresses, as that user if they ask. The seed decides what they do, the machine when.
+    /// Starts the clients against `replicas`, authenticating as `user` if given. The seed determines their actions but
+    /// not the timing.
     ///
     /// # Errors
-    /// When an address is none.
+    /// Fails on an invalid address.
     pub fn start(
         replicas: &[(u64, String)],
         user: Option<&User>,
@@ -129,15 +130,15 @@ impl Traffic {
         &self.recorder
     }
 
-    /// There is another cluster at the same places: all clients go on with that one.
+    /// Switches all clients to the new cluster at the same addresses.
     pub fn follow(&self) {
         self.clusters.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Stops all; returns what they did.
+    /// Stops the clients and returns the history.
     ///
     /// # Errors
-    /// When a client panicked.
+    /// Fails if a client panicked.
     pub async fn stop(mut self) -> anyhow::Result<Vec<Operation>> {
         self.stop.store(true, Ordering::SeqCst);
         while let Some(ended) = self.tasks.join_next().await {

@@ -10,7 +10,7 @@ use super::context::{Context, NODE_TYPE, User, client_of, failed, id};
 use super::ledger;
 use crate::history::{Action, Operation, Outcome, Seen};
 
-/// One read in so many is made by a client that knows nothing: a session would hide a replica that has gone back.
+/// One in this many reads uses a new session, because session consistency would mask a replica that regressed.
 const STRANGER_ONE_IN: u32 = 4;
 
 /// A reader's client of one replica: a session that spans several would hide one that is behind.
@@ -23,16 +23,16 @@ pub(super) struct At {
 }
 
 impl At {
-    /// A client of the replica of this id at this address.
+    /// Creates a client for one replica.
     ///
     /// # Errors
-    /// When the address is none.
+    /// Fails on an invalid address.
     pub(super) fn new(replica: u64, addr: &str, user: Option<&User>) -> Result<Self, Error> {
         let client = client_of(vec![addr.to_owned()], user)?;
         Ok(Self { replica, addr: addr.to_owned(), user: user.cloned(), client })
     }
 
-    /// Goes on as somebody who knows nothing of the cluster.
+    /// Starts a new session.
     fn forget(&mut self) {
         let client = client_of(vec![self.addr.clone()], self.user.as_ref());
         self.client = client.expect("an address that was one before");
@@ -50,7 +50,7 @@ pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU
             replicas[chosen].forget();
         }
         let At { replica, client: known, .. } = &mut replicas[chosen];
-        // As often one node as some or all.
+        // Read one, some or all nodes with equal probability.
         let mut nodes: Vec<u32> = match context.random.random_range(0..3) {
             0 => vec![context.random.random_range(0..all)],
             1 => (0..all).filter(|_| context.random.random()).collect(),
@@ -60,7 +60,7 @@ pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU
         let begin_us = context.recorder.now_us();
         let (seen, outcome) = match ask(known, &nodes).await {
             Ok((seen, revision)) => (seen, Outcome::Done { end_us: context.recorder.now_us(), revision }),
-            // A read changes nothing, so that nothing is known of it is as good as that it failed.
+            // A read has no effect, so an unknown outcome counts as a failure.
             Err(error) => match failed(&context.recorder, &error) {
                 Outcome::Unknown { why } => (Vec::new(), Outcome::Failed { why }),
                 outcome => (Vec::new(), outcome),
@@ -71,11 +71,11 @@ pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU
     }
 }
 
-/// What the nodes had, and the revision.
+/// Reads the nodes' values and the revision.
 async fn ask(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> {
     let ids: Vec<String> = nodes.iter().map(|node| format!("'{}'", id(*node))).collect();
     let wanted = if ids.is_empty() { "1 = 0".to_owned() } else { format!("node_id IN ({})", ids.join(", ")) };
-    // Not a join: of half a push it would show nothing. No other type of node pushes this: what has one is in the wrong place.
+    // A join would hide a partial push. Also select other node types, since any such row is misattributed.
     let half = |table| {
         format!(
             "SELECT '{table}' AS half, node_type, node_id, value, owner, revision FROM cluster_register_{table} \
@@ -121,7 +121,7 @@ fn check_ledger(seen: &Seen, mut rows: Vec<(u64, u64)>) -> Result<(), Error> {
     Err(Error::Protocol(format!("the ledger of {seen:?} has {rows:?} instead of {expected:?}")))
 }
 
-/// What two tables say of one push.
+/// Combines the rows that one push wrote to two tables.
 fn whole(node: u32, one: Option<Seen>, other: Option<Seen>) -> Result<Seen, Error> {
     match (one, other) {
         (Some(one), Some(other)) if one.value == other.value && one != other => {

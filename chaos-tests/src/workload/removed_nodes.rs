@@ -9,11 +9,10 @@ use unum_client::{Change, Error};
 use super::context::{Context, Endpoints, agent, failed, key, tables};
 use crate::history::{Action, Operation, Outcome};
 
-/// A rest in an epoch or between two, at most.
+/// Maximum pause before or after a removal.
 const REST_MAX: Duration = Duration::from_millis(2500);
 
-/// Pushes and is removed until it is told to stop. `nodes[number]` is who it is: after an operation of unknown
-/// outcome it is somebody else.
+/// Alternately pushes and removes the node `nodes[number]`. Switches to a new node after an unknown outcome.
 pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: usize, mut context: Context) {
     let (mut client, mut epochs) = (endpoints.client(), 0);
     while context.goes_on().await {
@@ -26,7 +25,7 @@ pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: u
         let pushed = agent(&client, node).push(tables(node, epochs)).await;
         let action = Action::Write { node, value: epochs, epoch: epochs as u32 };
         let mut known = context.take_down(begin_us, action, pushed.map(|ack| ack.revision));
-        // Somebody may look in between, or be cut off with the node and not hear that it is removed.
+        // Allow time for a read, or for a replica to be partitioned and miss the removal.
         context.rest_now_and_then(REST_MAX).await;
         let goes_on = context.goes_on().await;
         if known && goes_on {
@@ -35,7 +34,7 @@ pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: u
             known = context.take_down(begin_us, Action::Remove { node }, removed.map(|_| 0));
         }
         if known {
-            // Long enough that a replica may have missed all of its epoch, and that somebody looks for its ghost.
+            // Allow time for a replica to miss the node's whole lifetime, and for a reader to find leftover rows.
             context.rest_now_and_then(REST_MAX).await;
         }
         if !known {
@@ -45,7 +44,7 @@ pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: u
 }
 
 impl Context {
-    /// Takes an operation down; false if its outcome is not known.
+    /// Records an operation. Returns `false` if its outcome is unknown.
     fn take_down(&self, begin_us: u64, action: Action, done: Result<u64, Error>) -> bool {
         let outcome = match done {
             Ok(revision) => Outcome::Done { end_us: self.recorder.now_us(), revision },

@@ -12,14 +12,14 @@ use super::context::{Context, Endpoints, agent, failed, tables};
 use super::ledger;
 use crate::history::{Action, Operation, Outcome, Recorder};
 
-/// An agent dies after so many pushes on average, with a push on its way.
+/// The mean number of pushes before a simulated agent crash.
 const PUSHES_OF_AN_EPOCH: u32 = 60;
 
-/// The first epoch is shorter, and its agent always goes on: a slow machine makes few pushes, and shall see a ghost, too.
+/// The first epoch is shorter and its agent always keeps pushing, so that even slow runs test fencing.
 const PUSHES_OF_THE_FIRST_EPOCH: u32 = 6;
 
-/// What an agent that was taken for dead still tries: all but the last beside the one that took its name, and the last
-/// when that one was acknowledged.
+/// Pushes by a superseded agent. All but the last race with its successor; the last follows the successor's first
+/// acknowledgement.
 const PUSHES_OF_A_GHOST: u64 = 3;
 
 /// One push in this many is cancelled, after `CANCEL_MAX` at most. The next delta then has a base that may be outdated.
@@ -35,7 +35,7 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
     let mut publisher = agent(&client, node);
     let (mut value, mut epoch, mut begins_epoch) = (0, 1, true);
     let mut ghosts = JoinSet::new();
-    // Who waits for the first acknowledgement of this epoch.
+    // Notifies the superseded agent of this epoch's first acknowledgement.
     let mut haunted: Option<oneshot::Sender<()>> = None;
     while context.goes_on().await {
         value += 1;
@@ -43,7 +43,7 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
         let pushes = if epoch == 1 { PUSHES_OF_THE_FIRST_EPOCH } else { PUSHES_OF_AN_EPOCH };
         if context.is_new_cluster() {
             client = endpoints.client();
-            // It has the name at once: it is the same process.
+            // The new publisher gets the lease immediately, because it is in the same process.
             publisher = agent(&client, node);
             epoch += 1;
             (haunted, begins_epoch) = (None, true);
@@ -54,12 +54,13 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
             push.cancel(&mut publisher, after, &context.recorder).await;
             continue;
         }
-        // One of which no push was acknowledged may have no epoch yet, and would take the name later than the one that comes after it.
+        // Do not crash before the first acknowledgement: the agent may have no epoch yet, and could acquire the lease
+        // after its successor.
         if begins_epoch || !dies || !context.one_in(pushes) {
             let acknowledged = push.send(&mut publisher, &context.recorder).await;
             begins_epoch &= !acknowledged;
             if acknowledged && let Some(ghost) = haunted.take() {
-                // It waits for this; one that has panicked says so when it is joined.
+                // Sending fails only if the task panicked, which joining it reports.
                 let _ = ghost.send(());
             }
             if acknowledged && dies && context.one_in(ALTERED_ONE_IN) {
@@ -70,10 +71,10 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
         let mut old = std::mem::replace(&mut publisher, agent(&client, node));
         (epoch, begins_epoch) = (epoch + 1, true);
         if epoch > 2 && context.one_in(2) {
-            // It dies with a push on its way, which may still arrive: nobody will know.
+            // Crash with a push in flight, leaving its outcome unknown.
             push.cancel(&mut old, Duration::from_micros(500), &context.recorder).await;
         } else {
-            // It goes on beside the new one, and does not know that it is too old. Its values are its own.
+            // The superseded agent keeps pushing, with values reserved for it.
             let (first, replaced) = oneshot::channel();
             haunted = Some(first);
             let ghost = Arc::clone(&context.recorder);
@@ -81,7 +82,7 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
             value += PUSHES_OF_A_GHOST;
         }
     }
-    // Nobody is acknowledged any more, and what ghosts did has to be in the history, too.
+    // Unblock the superseded agents and wait for them to record their operations.
     drop(haunted);
     ghosts.join_all().await;
 }

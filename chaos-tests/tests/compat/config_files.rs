@@ -24,11 +24,11 @@ use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
 
 const CHANGES_DEFAULT: usize = 39;
 
-/// A file as it is shipped: its kind, where it is, and how its lines may end.
+/// A stock configuration file and its format.
 struct Shipped {
     kind: &'static str,
     path: PathBuf,
-    /// What the judge needs besides Python.
+    /// The program that the reference parser needs besides Python.
     needs: &'static str,
 }
 
@@ -53,7 +53,7 @@ fn shipped() -> Vec<Shipped> {
     ]
 }
 
-/// A Python that asks the programs.
+/// A Python process that parses files with the real programs.
 struct Judge {
     process: Child,
     to: ChildStdin,
@@ -75,7 +75,7 @@ impl Judge {
         Ok(Self { process, to, from: BufReader::new(from) })
     }
 
-    /// What a file says; an error says why the program refuses it.
+    /// The file's settings as the real program reads them, or its rejection message.
     fn ask(&mut self, kind: &str, path: &Path) -> anyhow::Result<Result<Said, String>> {
         writeln!(self.to, "{kind} {}", path.display())?;
         let mut line = String::new();
@@ -97,7 +97,7 @@ impl Drop for Judge {
     }
 }
 
-/// A PostgreSQL server that says what it reads in its file.
+/// A PostgreSQL server used as the reference parser.
 struct Postgres {
     dir: tempfile::TempDir,
     server: Option<Child>,
@@ -119,7 +119,7 @@ impl Postgres {
         let (dir, data) = (postgres.dir.path().display().to_string(), postgres.data().display().to_string());
         sh(&format!("chown postgres {dir} && chmod 755 {dir}"))?;
         sh(&format!("runuser -u postgres -- {}/initdb -D {data} -A trust -N >/dev/null", Self::BIN))?;
-        // What is read of its file has no part in how it runs.
+        // Pass the server's own settings as arguments, so that file edits do not affect it.
         let command = format!("{}/postgres -D {data} -k {dir} -c listen_addresses= -c fsync=off", Self::BIN);
         let mut server = Command::new("runuser");
         server.args(["-u", "postgres", "--", "sh", "-c", &format!("exec {command}")]);
@@ -139,7 +139,7 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // Its own number: `runuser` is another process.
+        // Use the server's PID, because our child is `runuser`.
         if let Ok(text) = std::fs::read_to_string(self.data().join("postmaster.pid"))
             && let Some(pid) = text.lines().next()
         {
@@ -151,7 +151,7 @@ impl Drop for Postgres {
     }
 }
 
-/// Texts that mean something to somebody.
+/// Strings with special meaning in at least one format.
 const ODD: [&str; 84] = [
     "",
     "x",
@@ -239,7 +239,7 @@ const ODD: [&str; 84] = [
     "\u{7f}",
 ];
 
-/// Settings of sshd whose values it shows as they are, and some of these.
+/// Settings that sshd prints verbatim, with sample values.
 const SSH: [(&str, &[&str]); 10] = [
     ("Port", &["2222", "22", "65535", "banana"]),
     ("PermitRootLogin", &["yes", "no", "forced-commands-only"]),
@@ -253,7 +253,7 @@ const SSH: [(&str, &[&str]); 10] = [
     ("TCPKeepAlive", &["yes", "no"]),
 ];
 
-/// Settings of Redis, and values that it takes; of those without any it takes every text.
+/// Redis settings with valid values. An empty list means any string.
 const REDIS: [(&str, &[&str]); 11] = [
     ("timeout", &["0", "90"]),
     ("tcp-keepalive", &["60", "300"]),
@@ -306,7 +306,7 @@ fn value(rng: &mut StdRng, kind: &str, entry: &ConfigEntry) -> String {
     }
 }
 
-/// The key as the judge has it.
+/// The key as the reference parser reports it.
 fn judged_key(kind: &str, key: &str) -> String {
     match kind {
         "ssh" => key.to_lowercase(),
@@ -314,7 +314,7 @@ fn judged_key(kind: &str, key: &str) -> String {
     }
 }
 
-/// Whether what the judge says is the value; what it was before says of what type it has to be.
+/// Whether the reference parser read `wanted`, with the same type as `before`.
 fn is_value(kind: &str, before: Option<&(String, String)>, now: &(String, String), wanted: &str) -> bool {
     let (of, text) = now;
     let truth = |text: &str| ["true", "on", "yes", "1"].contains(&text.to_lowercase().as_str());
@@ -324,13 +324,13 @@ fn is_value(kind: &str, before: Option<&(String, String)>, now: &(String, String
         ("toml" | "yaml", "bool") => truth(text) == truth(wanted),
         ("toml" | "yaml", "int") => text.parse::<i128>().ok() == wanted.parse().ok(),
         ("toml" | "yaml", "float") => text.parse::<f64>().ok() == wanted.parse().ok(),
-        // In forms of their own, which the same type stands for.
+        // These are printed in a different format, so compare only the type.
         ("toml" | "yaml", "date" | "datetime" | "time") => true,
         ("nginx", _) => {
             let words: Vec<String> = serde_json::from_str(text).unwrap_or_default();
             words.join(" ") == wanted || words.len() > 1
         }
-        // What it shows, it shows without the quotes that it took.
+        // sshd prints values without their quotes.
         ("ssh", _) => text == wanted || text.replace(['"', '\\'], "") == wanted.replace(['"', '\\'], ""),
         ("mysql", _) => *text == wanted.replace("\r\n", "\n") || text == wanted,
         _ => text == wanted,
@@ -369,7 +369,7 @@ async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
         found
     };
     let files: Vec<Shipped> = shipped().into_iter().filter(there).collect();
-    // Where sshd keeps its own: without it, it reads nothing.
+    // sshd refuses to run without this directory.
     let _ = std::fs::create_dir("/run/sshd");
     let dir = tempfile::tempdir()?;
     let program = Program::at(binary("unum")?);
@@ -377,13 +377,13 @@ async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
     let mut faults = Vec::new();
     for turn in 0..changes {
         let shipped = &files[turn % files.len()];
-        // Of each file its own: the same changes of it, whichever others are there.
+        // Seed per file, so that its edits do not depend on which other files exist.
         let name = shipped.path.file_name().context("a name")?.to_string_lossy().into_owned();
         let own = name.bytes().fold(7u64, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
         let round = (turn / files.len()) as u64;
         let mut rng = StdRng::seed_from_u64(seed.wrapping_mul(1_000_003) ^ own ^ (round << 32));
         let mut original = std::fs::read(&shipped.path)?;
-        // Every fourth file comes from Windows.
+        // Use CRLF line endings in every fourth round.
         if turn / files.len() % 4 == 3 && shipped.kind != "ssh" && !original.contains(&b'\r') {
             original = String::from_utf8(original)?.replace('\n', "\r\n").into_bytes();
         }
@@ -420,7 +420,7 @@ async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
                 count.changed += 1;
                 let key = judged_key(shipped.kind, &entry.key);
                 match judge.ask(shipped.kind, &path)? {
-                    // A value that the program does not take is not a file that cannot be read.
+                    // These programs also reject invalid values, which does not mean that the syntax is broken.
                     Err(_) if ["ssh", "redis"].contains(&shipped.kind) => {}
                     Err(why) if shipped.kind == "postgresql" && why.contains("invalid name syntax") => {}
                     Err(why) => faults.push(format!("{case}: the file is broken: {why}")),

@@ -37,7 +37,7 @@ async fn curl_asks_over_tls_by_password_and_by_certificate() -> anyhow::Result<(
         Ok(said.stdout)
     };
     let who = ["-d", "SELECT CURRENT_USER() AS who"];
-    // The second time it is known.
+    // The second request uses the cached login.
     for _ in 0..2 {
         assert_eq!(ask(&[&["-u", "ann:correct: horse"], &who[..]].concat())?, "who\r\nann\r\n 200");
     }

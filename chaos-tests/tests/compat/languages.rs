@@ -9,10 +9,10 @@ use unum_chaos_tests::harness::third_party;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/mysql_clients");
 
-/// What the page for our own protocol shows is what is tried.
+/// The gRPC example is taken from the manual, so that it stays correct.
 const PAGE: &str = include_str!("../../../docs/CLIENTS.md");
 
-/// A program that asks as a language's clients do: how it is run, and what it needs.
+/// A test client in one language: its command and prerequisites.
 struct Program {
     language: &'static str,
     command: Vec<String>,

@@ -14,11 +14,11 @@ use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::harness::third_party;
 
-/// What thirty clients sent to a MariaDB, and how that answered: with rows, with nothing (done), or with an error of that number. What is known from
-/// the sources of a client only was answered somehow.
+/// Statements that thirty clients sent to MariaDB, with its response: `rows`, `done` or an error number. Those taken
+/// only from a client's source code are marked `answered`.
 const STATEMENTS: &str = include_str!("mysql_clients/statements.tsv");
 
-/// What is refused here, by its number and how the reason begins.
+/// Expected rejections, by error number and message prefix.
 const REFUSED: [(u16, &str); 34] = [
     // MySQL's own tables, and those that MariaDB has besides.
     (1049, "unknown schema mysql"),
@@ -33,10 +33,10 @@ const REFUSED: [(u16, &str); 34] = [
     (1193, "unknown variable query_cache_size"),
     (1193, "unknown variable innodb_page_size"),
     (1305, "unknown function load_file"),
-    // What the recorded server had in its tables.
+    // Tables and columns specific to the recorded server.
     (1146, "unknown table unum.slow_nodes"),
     (1146, "unknown table unum.column_stats"),
-    // Until a replica has had a slow one.
+    // This table exists only after the first slow query.
     (1146, "unknown table unum.cluster_slow_query"),
     (1146, "unknown table unum.general_log"),
     (1146, "unknown table unum.user"),
@@ -46,7 +46,7 @@ const REFUSED: [(u16, &str); 34] = [
     (1054, "unknown column seq"),
     (1054, "unknown column up_since"),
     (1054, "unknown column qid"),
-    // Neither replication nor files.
+    // Unum has no MySQL replication or storage files.
     (1064, "SHOW SLAVE STATUS is not supported"),
     (1064, "SHOW MASTER STATUS is not supported"),
     (1064, "SHOW ENGINE INNODB STATUS is not supported"),
@@ -96,7 +96,7 @@ async fn what_a_client_binds_comes_back_as_it_was() -> anyhow::Result<()> {
     }
     let long = "ä🦀x".repeat(140_000);
     assert_eq!(client.exec_first::<String, _, _>("SELECT ?", (&long,)).await?.as_ref(), Some(&long));
-    // As text and in binary it is the same.
+    // The text and binary protocols return the same values.
     let sql = "SELECT true, 18446744073709551615, 1.50, 2e-7, CAST('2024-02-29 23:59:59.5' AS DATETIME(3)), DATE '0999-01-02', \
                CAST('-810:59:59' AS TIME), NULL, x'00ff', JSON_OBJECT('a', 1)";
     let text: (Option<String>, Option<String>, String, f64) =
@@ -192,7 +192,7 @@ async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
     let password = at(&cluster.member(1).mysql_addr)?.pass(Some("secret"));
     assert_eq!(code(&Conn::new(password).await.expect_err("nobody has a password")), 1045);
 
-    // Statements of one text, up to the one that fails; and what is SET stays.
+    // A multi-statement query runs up to the first failure, and its SETs persist.
     let mut answered = client.query_iter("SET @a = 7; SELECT @a + 1; USE unum; SELECT nope").await?;
     answered.collect::<Row>().await?;
     assert_eq!(answered.collect::<i64>().await?, [8]);
@@ -203,7 +203,7 @@ async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
     client.query_drop("SELECT 1 / 0").await?;
     assert_eq!(client.get_warnings(), 1);
 
-    // Who asks nothing is connected all the same.
+    // Idle connections appear in the process list.
     let id = client.id();
     let idle = format!(
         "SELECT count(*) FROM information_schema.processlist WHERE id = {id} AND command = 'Sleep' AND db = 'unum' AND info IS NULL"
@@ -261,7 +261,7 @@ async fn whoever_has_a_password_shows_it_over_tls() -> anyhow::Result<()> {
     let mut ann = open("ann", "correct horse").await??;
     let denied = ann.query_drop("CREATE USER eve").await.expect_err("she is a reader");
     assert_eq!(code(&denied), 1142);
-    // Another password ends what the one before had opened.
+    // Changing the password invalidates existing sessions.
     root.query("ALTER USER ann IDENTIFIED BY 'another one'").await?;
     assert_fails(ann.query_drop("SELECT id FROM nodes").await, "the password of ann has changed");
     assert_eq!(code(&open("ann", "correct horse").await?.expect_err("it was changed")), 1045);
@@ -276,7 +276,7 @@ const MANY: usize = 500;
 async fn hundreds_of_connections_are_served_and_go_on_elsewhere() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
-    // All at once they take their time on a busy machine.
+    // This many concurrent queries are slow on a busy machine.
     let patient = |addr: &str| at(addr).map(|opts| opts.setup(vec!["SET max_execution_time = 60000"]));
     let opts = patient(&cluster.member(leader).mysql_addr)?;
     let mut all = try_join_all((0..MANY).map(|_| Conn::new(opts.clone()))).await?;
@@ -356,7 +356,7 @@ async fn mycli_asks_in_a_terminal() -> anyhow::Result<()> {
     }
     let cluster = Cluster::start(1).await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
-    // It keeps its settings and what was typed at home.
+    // mycli writes its settings and history to `$HOME`.
     let home = cluster.dir().display();
     let typing = Terminal::start(&format!("env HOME={home} mycli -h {host} -P {port} -u ann unum"), "unum>").await?;
     typing.send("SELECT 6 * 7;", "Enter")?;
@@ -372,7 +372,7 @@ async fn what_clients_send_is_answered_as_by_a_mysql() -> anyhow::Result<()> {
         let (expected, statement) = line.split_once('\t').expect("two columns");
         let statement = statement.replace("\\n", "\n").replace("\\t", "\t");
         let answer = match statement.contains('?') && !statement.contains('\'') {
-            // It was prepared.
+            // The original client prepared this statement.
             true => client.prep(&statement).await.map(|_| expected),
             false => match client.query_iter(&statement).await {
                 Ok(answer) => {
@@ -383,7 +383,7 @@ async fn what_clients_send_is_answered_as_by_a_mysql() -> anyhow::Result<()> {
             },
         };
         if statement.to_lowercase().contains("sql_mode") {
-            // The next one came from another client.
+            // Reset the mode, because the next statement may come from another client.
             client.query_drop("SET sql_mode = DEFAULT").await?;
         }
         let is_as_there = match &answer {

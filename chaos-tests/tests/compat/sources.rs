@@ -8,12 +8,12 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Client;
 
-/// What each user may do, as docs/SOURCES.md has it.
+/// The grants documented in docs/SOURCES.md.
 const GRANTS: &str = "CREATE USER unum@'%' IDENTIFIED BY 'hush'; GRANT PROCESS, SLAVE MONITOR ON *.* TO unum@'%'; \
     GRANT SELECT ON performance_schema.* TO unum@'%'; GRANT SELECT ON mysql.slow_log TO unum@'%'; CREATE DATABASE app; \
     GRANT SELECT ON app.* TO unum@'%'";
 
-/// One of each, the cluster, and an agent that reads them.
+/// A Unum cluster and one database of each kind.
 struct Site {
     cluster: Cluster,
     client: Client,
@@ -24,7 +24,7 @@ struct Site {
 }
 
 impl Site {
-    /// None if there are no databases here: why was told.
+    /// Reports a skip and returns `None` if the databases are not installed.
     async fn start() -> anyhow::Result<Option<Self>> {
         if let Some(why) = databases::unavailable() {
             skip(&why);
@@ -49,7 +49,7 @@ impl Site {
         self.dir.path().join(name).to_string_lossy().into_owned()
     }
 
-    /// `agent.toml`; `more` is said of the MariaDB.
+    /// Renders `agent.toml`, adding `more` to the MariaDB source.
     fn file(&self, more: &str) -> String {
         let (maria, postgres, redis) = (self.maria.port, self.postgres.port, self.redis.port);
         let (endpoints, password, state) =
@@ -130,7 +130,7 @@ async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
     )
     .await?;
 
-    // Slow queries of all of them, without what they are about.
+    // Slow queries from every database appear with their literals redacted.
     let long = (
         maria.begin("SELECT SLEEP(1.2), 'secret'")?,
         postgres.begin("SELECT pg_sleep(2.5), 'secret'")?,
@@ -146,7 +146,7 @@ async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
     let seconds = "SELECT query_time >= 1.1 AND query_time < 1.9 AS n FROM cluster_slow_query WHERE node_id = 'maria' AND query LIKE '%SLEEP%'";
     site.until_rows("it took as long as it did", seconds, &["1"]).await?;
 
-    // The log of slow queries is where the server says, also when it says so anew, and through its rotation.
+    // The agent follows the slow log through changes of destination and rotation.
     let logged = "SELECT COUNT(*) AS n FROM cluster_slow_query WHERE node_id = 'maria' AND query LIKE '%AS logged%'";
     let _ends_last = maria.begin("SELECT SLEEP(1.5) AS logged")?;
     maria.ask("SELECT SLEEP(0.6) AS logged")?;
@@ -161,7 +161,7 @@ async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
     site.until_rows("it is in the next file", logged, &["4"]).await?;
     maria.ask("SET GLOBAL log_output = 'TABLE'")?;
 
-    // Who waits for whom, by the numbers that the databases have.
+    // Lock waits use the databases' own session IDs.
     maria.ask("CREATE TABLE app.t (a INT PRIMARY KEY, b INT) ENGINE = InnoDB; INSERT INTO app.t VALUES (1, 1)")?;
     postgres.ask("CREATE TABLE t (a INT)")?;
     let _holds = (
@@ -169,7 +169,7 @@ async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
         postgres.begin("BEGIN; LOCK TABLE t; SELECT pg_sleep(100)")?,
     );
     let holders = (
-        // Asked more often than ten times a second, INNODB_TRX never has anything new.
+        // INNODB_TRX is never refreshed if it is polled more than ten times per second.
         until("one holds the row", async || {
             let sleeps = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(100)'";
             maria.ask(sleeps).ok().filter(|id| !id.is_empty())
@@ -240,7 +240,7 @@ async fn who_copies_from_whom_is_a_table() -> anyhow::Result<()> {
     let peers = "SELECT peer FROM cluster_replication WHERE role = 'replica' AND lag_s < 60 ORDER BY node_id";
     site.until_rows("from whom", peers, &[&of(&site.maria), &of(&site.postgres), &of(&site.redis)]).await?;
 
-    // One stops at a statement that it cannot run, the others lose who they copy from.
+    // MariaDB's replica stops on a conflicting statement. The other replicas lose their primary.
     site.maria.ask("CREATE TABLE app.own (a INT PRIMARY KEY)")?;
     let copied = async || maria.ask("INSERT INTO app.own VALUES (1)").ok();
     until("the table is there", copied).await?;
@@ -272,14 +272,14 @@ async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
     let note = "SELECT message LIKE '%max_connections will be lost when the database restarts%' AS n FROM cluster_sources WHERE node_id = 'maria'";
     site.until_rows("it is told that a restart forgets it", note, &["1"]).await?;
     done(&set("SET CONFIG mariadb innodb_page_size = 8192").await, "rejected");
-    // What the server makes of it is no success, and does not stay.
+    // A value that the server adjusts is rejected and reverted.
     done(
         &set("SET CONFIG mariadb max_connections = 1").await,
         "adjusted the value to 10, so the previous value was restored",
     );
     assert_eq!(site.maria.ask("SELECT @@GLOBAL.max_connections")?, "123");
 
-    // Without the right the grant is told, and with it the value is the server's.
+    // Without the privilege, the error names the grant. With it, the value is applied.
     done(&set("SET CONFIG postgres work_mem = '8MiB'").await, "GRANT ALTER SYSTEM ON PARAMETER work_mem TO unum");
     site.postgres.ask("ALTER ROLE unum SUPERUSER")?;
     done(&set("SET CONFIG postgres work_mem = '9MiB'").await, "applied");
@@ -287,7 +287,7 @@ async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
     done(&set("SET CONFIG postgres idle_in_transaction_session_timeout = '2m'").await, "applied");
     assert_eq!(site.postgres.ask("SHOW idle_in_transaction_session_timeout")?, "2min");
     done(&set("SET CONFIG postgres max_connections = 77").await, "needs restart");
-    // Lists are names, not one name.
+    // A list is set as separate elements, not as one quoted name.
     done(&set("SET CONFIG postgres search_path = 'public, pg_catalog'").await, "applied");
     assert_eq!(site.postgres.ask("SHOW search_path")?, "public, pg_catalog");
     done(&set("SET CONFIG postgres session_preload_libraries = 'auto_explain, pg_stat_statements'").await, "applied");
@@ -303,7 +303,7 @@ async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
     site.postgres.serve(&[]).await?;
     assert_eq!(site.postgres.ask("SHOW max_connections")?, "77");
 
-    // What was wanted while nobody was there is set by whoever comes back.
+    // A change made while the agent is down is applied when it restarts.
     assert_eq!(agent.terminate(PATIENCE)?, Some(0));
     site.rows("SET CONFIG mariadb max_connections = 124").await;
     let _agent = site.agent(&site.file(""))?;
@@ -331,7 +331,7 @@ async fn a_source_that_fails_costs_only_itself_and_a_file_is_read_again() -> any
     site.maria.serve(&[]).await?;
     site.until_rows("it is well again", states, &["maria ok", "pg ok", "redis ok"]).await?;
 
-    // A mistake is told, and nothing changes; a node that is gone from the file gives its name back.
+    // An invalid file is logged and ignored. A node removed from the file releases its lease.
     std::fs::write(&path, file.replace("kind = \"redis\"", "kind = \"reddish\""))?;
     until("the mistake is told", async || agent.log().contains("unknown variant `reddish`").then_some(())).await?;
     site.until_rows("all go on", &up, &["maria up", "pg up", "redis up"]).await?;
@@ -342,7 +342,7 @@ async fn a_source_that_fails_costs_only_itself_and_a_file_is_read_again() -> any
     site.until_rows("the file counts", released, &["maria live", "other live", "pg released", "redis released"])
         .await?;
 
-    // What it would publish, and what is missing.
+    // `--check` lists the available and missing tables.
     site.maria.ask("REVOKE SELECT ON performance_schema.* FROM unum@'%'")?;
     std::fs::write(&path, &file)?;
     let checked = run(&binary("unum")?, &["agent", "--config", &path, "--check"], "")?;

@@ -9,15 +9,15 @@ use unum_chaos_tests::harness::hung_mount;
 use unum_chaos_tests::harness::hung_mount::HungMount;
 use unum_client::Client;
 
-/// How long a mount hangs under an agent, in seconds: ten minutes, if somebody says so.
+/// The environment variable that extends the hang, for example to ten minutes.
 const HANG_SECONDS: &str = "UNUM_HANG_SECONDS";
 const HANG_DEFAULT: u64 = 5;
 
-/// SIGTERM is obeyed within this time, whatever hangs; what a busy machine needs beside is not the agent's.
+/// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
 const END_LIMIT: Duration = Duration::from_secs(1);
 const BUSY: Duration = Duration::from_secs(4);
 
-/// A mount that hangs, or a word on why this host has none.
+/// Creates a hung mount, or reports a skip.
 fn hung(dir: &Path) -> anyhow::Result<Option<HungMount>> {
     match hung_mount::unavailable() {
         Some(why) => {
@@ -28,7 +28,7 @@ fn hung(dir: &Path) -> anyhow::Result<Option<HungMount>> {
     }
 }
 
-/// The processes that a process started, and theirs; and the bytes that all of them have resident.
+/// The number of descendants of a process, and the resident memory of the whole tree.
 fn children(of: u32) -> (usize, u64) {
     let text = |pid: u32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
     let (mut open, mut count, mut bytes) = (vec![of], 0, 0);
@@ -58,7 +58,7 @@ async fn count(client: &Client, sql: &str) -> Option<i64> {
 async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
-    // The mount goes first, if this fails: what stands in it could not be ended.
+    // Declare the mount last so that it is dropped first. Processes blocked in it cannot be killed.
     let mut running: Option<Process> = None;
     let lists: Option<Process>;
     let Some(mount) = hung(dir.path())? else { return Ok(()) };
@@ -83,7 +83,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let null = "SELECT COUNT(*) AS n FROM cluster_hardware WHERE node_id = '1' AND device_name = 'hung' AND name = 'total' AND value IS NULL";
     until("its space is NULL", async || count(&client, null).await.filter(|rows| *rows == 1)).await?;
 
-    // A command that stands in the mount: it is killed and does not end, and no other one is started.
+    // A command blocked in the mount survives the kill, and no second instance may start.
     let mut listing = args[..args.len() - 2].to_vec();
     let list = format!("cat {}/list", mount.path().display());
     listing.extend(["--config-timeout", "200ms", "--config-from", &list].map(str::to_owned));
@@ -105,7 +105,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
         let (now, _) = children(agent);
         assert!(now <= processes + 1, "{now} processes, and {processes} at first");
     }
-    // It pushes as often as it can on a machine that may be busy: again and again, that is.
+    // Require only continued pushes, because the rate depends on the machine's load.
     until("it pushes", async || count(&client, sequence).await.filter(|now| *now > before + 5)).await?;
     let (now, bytes_now) = children(agent);
     tell(&format!(
@@ -123,7 +123,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let began = Instant::now();
     assert_eq!(running.take().expect("it runs").terminate(PATIENCE)?, Some(0));
     assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
-    // What was left behind keeps nothing from the next one: it has the name, and pushes.
+    // Leftover blocked children must not keep the next agent from acquiring the lease.
     running = Some(spawn()?);
     let epoch = count(&client, sequence).await;
     until("the next agent pushes", async || count(&client, sequence).await.filter(|now| Some(*now) != epoch)).await?;
@@ -136,7 +136,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
 async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut cluster = Cluster::prepare(1, "")?;
-    // The mount goes first, if this fails: what stands in it could not be ended.
+    // Declare the mount last so that it is dropped first. Processes blocked in it cannot be killed.
     let Some(mount) = hung(dir.path())? else { return Ok(()) };
     let enter = mount.enter();
     let enter: Vec<&str> = enter.iter().map(String::as_str).collect();
@@ -148,14 +148,14 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
     let began = Instant::now();
     assert_eq!(cluster.stop(1)?, Some(0));
     assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
-    // The same port and the same directory, while what it left behind still stands in the mount.
+    // Restart with the same port and directory while the old children are still blocked.
     cluster.spawn_under(1, &enter)?;
     cluster.wait_until_answers(1).await?;
     assert_eq!(cluster.stop(1)?, Some(0));
     Ok(())
 }
 
-/// As of any daemon: its files are read again, and it goes on.
+/// SIGHUP reloads the files without stopping the agent.
 #[tokio::test(flavor = "multi_thread")]
 async fn sighup_makes_an_agent_read_again() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -163,7 +163,7 @@ async fn sighup_makes_an_agent_read_again() -> anyhow::Result<()> {
     let file = dir.path().join("a.toml");
     std::fs::write(&file, "level = 1\n")?;
     let file_name = file.display().to_string();
-    // An hour: nothing comes of its own.
+    // With a one-hour interval, only the signal can trigger a read.
     let words =
         ["agent", "--node-type", "tikv", "--id", "1", "--interval", "1h", "--config-file", &file_name, "--endpoints"];
     let mut args: Vec<String> = words.map(str::to_owned).to_vec();
@@ -180,7 +180,7 @@ async fn sighup_makes_an_agent_read_again() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a command prints is a table of the agent's own node; one that fails is told, and costs only itself.
+/// A failing command is reported and does not affect the other tables.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_tables_of_the_agents_own_node() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -189,7 +189,7 @@ async fn commands_print_tables_of_the_agents_own_node() -> anyhow::Result<()> {
     let tables = [
         "mounts=df -k -P".to_owned(),
         r#"pods=echo '{"items": [{"name": "a"}, {"name": "b"}], "kind": "List"}'"#.to_owned(),
-        // Fails, until somebody mends it.
+        // Fails until the switch file exists.
         format!("odd=test -e {switch} && printf 'a;b\\n1;2\\n' || {{ echo broken >&2; exit 3; }}"),
         "hangs=sleep 600".to_owned(),
     ];

@@ -14,7 +14,7 @@ fn unumd(args: &[&str]) -> anyhow::Result<Finished> {
     run(&binary("unumd")?, args, "")
 }
 
-/// Starts a replica of another group at the addresses of one that does not run any more.
+/// Starts a replica of a new cluster at a stopped replica's addresses.
 fn serve(cluster: &Cluster, at: u64, id: &str, data_dir: &str, entry: [&str; 2]) -> anyhow::Result<Process> {
     let member = cluster.member(at);
     let addresses = [
@@ -38,7 +38,7 @@ async fn until_counts(cluster: &Cluster, at: u64, expected: i64) -> anyhow::Resu
     until(&format!("the new group counts {expected}"), count).await.map(drop)
 }
 
-/// The hash of a state, as it is shown.
+/// Extracts the state hash from command output.
 fn hash(text: &str) -> &str {
     let rest = text.split_once("state hash ").unwrap_or_else(|| panic!("no hash is in {text}")).1;
     &rest[..16]
@@ -54,7 +54,7 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     assert_eq!(saved.code, Some(0), "{saved:?}");
     let inspected = run(&binary("unum")?, &["backup", "inspect", &file], "")?;
     assert_eq!((inspected.code, &inspected.stdout), (Some(0), &saved.stdout), "{inspected:?}");
-    // It is as of then.
+    // This later push must not be in the backup.
     publisher(&cluster.client(1)?, "a").push(counter(8)).await?;
     for id in 1..=3 {
         cluster.kill(id)?;
@@ -84,7 +84,7 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
     publisher(&cluster.client(1)?, "a").push(counter(9)).await?;
     until_counts(&cluster, 2, 9).await?;
 
-    // One that comes back with its old directory is a stranger to them.
+    // A replica with its old data directory cannot join the restored cluster.
     cluster.spawn(3)?;
     let stranger = async || cluster.log(3).contains("replica started").then_some(());
     until("the old one runs", stranger).await?;
@@ -118,7 +118,7 @@ async fn a_damaged_backup_is_told_and_restores_nothing() -> anyhow::Result<()> {
     assert_eq!(unum(&cluster, &["backup", "save", &name])?.code, Some(0));
     let whole = std::fs::read(&file)?;
     let mut flipped = whole.clone();
-    // Of the header's own bytes.
+    // Corrupt the header.
     flipped[20] ^= 1;
     let damages = [(&whole[..whole.len() - 8], "truncated in block"), (&flipped, "is damaged"), (b"", "too short")];
     for (damaged, told) in damages {
@@ -141,7 +141,7 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
     for value in 1..=20 {
         pushing.push(counter(value)).await?;
     }
-    // One that lags, one that is gone for good, and the last.
+    // One replica lags, one is permanently lost, and one has all writes.
     cluster.kill(2)?;
     pushing.push(counter(21)).await?;
     cluster.kill(3)?;
@@ -160,7 +160,7 @@ async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowle
     until_counts(&cluster, 1, 22).await?;
     drop(replica);
 
-    // The two groups have nothing to say about each other.
+    // Recovery rejects directories from different clusters.
     let again = cluster.dir().join("again").display().to_string();
     let found = ["--new-cluster", "--to", &again, "--id", "1", "--initial-cluster", &members];
     let refused = unumd(&[&["recover", "--data-dir", &dirs[0], "--data-dir", &to][..], &found].concat())?;

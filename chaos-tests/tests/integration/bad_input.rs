@@ -3,7 +3,7 @@
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until};
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Table};
 
-/// As sysexits.h has them.
+/// Exit codes from sysexits.h.
 const USAGE: i32 = 64;
 const TRY_AGAIN: i32 = 75;
 const CONFIGURATION: i32 = 78;
@@ -54,7 +54,7 @@ async fn a_replica_that_cannot_start_says_why_and_how_to_mend_it() -> anyhow::Re
         &["cannot listen on 127.0.0.1", "choose another --listen"],
     );
     refused(&unumd(&other)?, TRY_AGAIN, &["it is in use by process", "choose another --data-dir"]);
-    // A directory that is new, and a way into a group that is none.
+    // An empty data directory with invalid bootstrap or join arguments.
     let new = |id: &str, entry: &[&str]| {
         let mut args = with(&with(&other, "--data-dir", &elsewhere), "--id", id);
         args.retain(|arg| !["--single", "--advertise", "127.0.0.1:1"].contains(&arg.as_str()));
@@ -148,7 +148,7 @@ async fn a_wrong_push_is_refused_and_changes_nothing() -> anyhow::Result<()> {
     let reserved = Table::new("nodes", &[("v", DataType::Int64, "")]).unwrap_err().to_string();
     assert!(reserved.contains("\"nodes\" is reserved"), "{reserved}");
 
-    // A second publisher of the name takes over; the older is told by whom.
+    // A second publisher takes over, and the first one's error identifies it.
     let mut second = publisher("a");
     second.push(table(DataType::Int64, 2i64.into())).await?;
     let older = message(&mut first, table(DataType::Int64, 3i64.into())).await;
@@ -211,9 +211,9 @@ async fn the_http_port_tells_health_readiness_and_metrics() -> anyhow::Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn the_longest_chains_that_are_legal_are_answered_and_longer_ones_refused() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    // The longest take seconds to plan where nothing is optimized.
+    // The longest chains take seconds to plan in a debug build.
     let client = cluster.client(1)?.with_timeout(std::time::Duration::from_secs(60));
-    // Each is a tree as deep as it is long: one past the bound once cost the replica its stack.
+    // Each chain parses to a tree as deep as it is long. An overlong one once overflowed the stack.
     let chains: [fn(usize) -> String; 4] = [
         |count| format!("SELECT 1{}", " + 1".repeat(count)),
         |count| format!("SELECT count(*) FROM nodes WHERE id = 'a'{}", " OR id = 'b'".repeat(count / 2)),

@@ -46,7 +46,7 @@ async fn every_work_runs_and_says_what_it_did() -> anyhow::Result<()> {
     }
     let table = run(&binary("unum")?, &[&["bench", "scan", "--nodes", NODES], &cluster_args[..]].concat(), "")?;
     assert!(table.stdout.contains("| scan "), "{}", table.stdout);
-    // Nobody listens there: an error, and no figures.
+    // An unreachable endpoint gives an error and no measurements.
     let args = ["bench", "scan", "--nodes", NODES, "--endpoints", "127.0.0.1:1", "--timeout", "1s"];
     let nobody = run(&binary("unum")?, &args, "")?;
     assert_eq!((nobody.code, nobody.stdout.as_str()), (Some(3), ""), "{}", nobody.stderr);

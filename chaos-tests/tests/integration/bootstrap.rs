@@ -12,7 +12,7 @@ fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
     run(&binary("unum")?, &[args, &["--endpoints", &cluster.endpoints().join(",")]].concat(), "")
 }
 
-/// Waits until a replica serves, and waits itself for its group.
+/// Waits until a replica is running and awaiting bootstrap.
 async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
     let waits = async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.contains("run `unum init` once"));
     let ready = until("it waits", waits).await?;
@@ -45,11 +45,11 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
     cluster.spawn(3)?;
     cluster.wait_until_answers(3).await?;
     assert_eq!(read_counter(&cluster.client(3)?, "a").await?, 7);
-    // It counts: with it there is a majority.
+    // Replica 3 now counts toward the quorum.
     cluster.kill(1)?;
     publisher(&cluster.client(2)?, "a").push(counter(8)).await?;
 
-    // Without its directory it is not itself any more.
+    // A wiped replica cannot reuse its ID.
     cluster.kill(3)?;
     std::fs::remove_dir_all(&cluster.member(3).data_dir)?;
     cluster.spawn(1)?;
@@ -60,12 +60,12 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
     Ok(())
 }
 
-/// Two of three lost their disks, and the third is away: nobody can know that there was a group.
+/// With two of three replicas wiped and the third down, no running replica knows of the old cluster.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    // A replica knows the directory of another one when it has heard of it twice.
+    // A replica records a peer's data directory ID after seeing it twice.
     let client = cluster.client(3)?;
     for value in 1..=2 {
         let revision = publisher(&client, "a").push(counter(value)).await?.revision;
@@ -83,7 +83,7 @@ async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Res
     for id in [1, 2] {
         until_waits(&cluster, id).await?;
     }
-    // The one that is left knows them, and they are not who they were.
+    // The surviving replica detects that the others were wiped.
     cluster.spawn(3)?;
     for id in [1, 2] {
         let (code, log) = cluster.wait_until_ended(id).await?;
@@ -107,7 +107,7 @@ async fn founders_have_to_know_the_same_ones() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Several operators at once, each at another founder.
+/// Each request goes to a different initial member.
 #[tokio::test(flavor = "multi_thread")]
 async fn of_several_foundings_one_comes_to_be() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
@@ -131,7 +131,7 @@ async fn of_several_foundings_one_comes_to_be() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// As after a restore: the same address, and another group.
+/// As after a restore, a different cluster appears at the same address.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -155,14 +155,14 @@ async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow
     assert!(matches!(pushed, Err(Error::OtherCluster(_))), "{pushed:?}");
     let (code, log) = until("the agent ends", async || agent.ended().ok().flatten()).await?;
     assert!(code == Some(1) && log.contains("this client is pinned to cluster"), "{log}");
-    // Nothing of it was done.
+    // The rejected requests had no effect.
     let nodes =
         cluster.client(1)?.with_timeout(Duration::from_secs(10)).query("SELECT 1 FROM nodes WHERE id = 'a'").await?;
     assert_eq!(nodes.row_count(), 0);
     Ok(())
 }
 
-/// Who is at a founder's address now may be another replica, and shows a certificate of its own.
+/// The initial members' addresses may now belong to other replicas with different certificates.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_founder_without_its_disk_hears_of_the_group_from_whoever_has_the_others_places() -> anyhow::Result<()> {

@@ -16,7 +16,7 @@ use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::replica_client::ReplicaClient;
 use unum_proto::wire::{PromisedRequest, RaftMessage};
 
-/// How long somebody tries whom nobody answers.
+/// The timeout for requests that are expected to fail.
 const TRIES_FOR: Duration = Duration::from_secs(2);
 
 fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Result<Client> {
@@ -39,12 +39,12 @@ async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Resu
     cluster.join_at_one_that_answers().await?;
     cluster.join(joined)?;
     cluster.wait_until_answers(joined).await?;
-    // The user's name is the one that he has shown.
+    // The certificate determines the user name, not the client's claim.
     let client = cluster.client(other)?.with_user("somebody else");
     let shown = client.query("SHOW PROCESSLIST").await?;
     assert_eq!(shown.rows().next().expect("its own").get::<String>("User")?, "root");
 
-    // Renewed, it is shown without a restart.
+    // A renewed certificate is served without a restart.
     let shown = async || -> anyhow::Result<Vec<u8>> {
         let socket = TcpStream::connect(&cluster.member(other).addr).await?;
         let stream = authority.operator()?.connect(None, socket).await?;
@@ -56,7 +56,7 @@ async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Resu
     cluster.signal(other, "HUP")?;
     until("the new one is shown", async || shown().await.ok().filter(|now| *now != before)).await?;
 
-    // One that ends soon is told of, at each replica.
+    // A certificate near expiry raises an alarm that every replica shows.
     let told = async || -> Option<String> {
         let told =
             cluster.client(joined).ok()?.query("SELECT * FROM alarms WHERE alarm = 'certificate_ends'").await.ok()?;
@@ -81,7 +81,7 @@ async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Resu
     let got_nowhere =
         matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. });
     assert!(got_nowhere, "{error}");
-    // An agent speaks for its own node.
+    // An agent may push only for its own node.
     let agent = client(&cluster, Some(authority.certificates("node/test/a")?))?;
     let key = unum_client::NodeKey::parse("test", "a")?;
     let node = unum_client::NodeDescription::new(key);
@@ -96,7 +96,7 @@ async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Resu
     }
     assert_eq!(read_counter(&cluster.client(1)?, "a").await?, 7);
 
-    // Nobody but a replica speaks where replicas do, and each as itself.
+    // Only replicas may use the peer port, each under its own ID.
     let promised = async |certificates: Certificates| -> Result<(), Status> {
         let mut replica = ReplicaClient::new(peer(&cluster, certificates));
         let cluster_id = cluster_id(&cluster).await;
@@ -104,7 +104,7 @@ async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Resu
     };
     promised(authority.certificates("replica/2")?).await?;
     for stranger in [authority.operator()?, others.certificates("replica/2")?] {
-        // Told when it has shown its own certificate: the connection is there for a moment.
+        // The certificate is rejected after the client's handshake completes, so the error code varies.
         let code = promised(stranger).await.unwrap_err().code();
         assert!(matches!(code, Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal), "{code}");
     }
@@ -112,7 +112,7 @@ async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Resu
     let lied = ReplicaClient::new(peer(&cluster, authority.certificates("replica/2")?)).vote(message).await;
     assert_eq!(lied.unwrap_err().code(), Code::PermissionDenied);
 
-    // Who was closed is not opened by leaving something out.
+    // Omitting `--certs` must not disable authentication on a secured cluster.
     assert_eq!(cluster.stop(1)?, Some(0));
     let args = cluster.serve_args(1);
     let at = args.iter().position(|arg| arg == "--certs").expect("it has some");
@@ -141,7 +141,7 @@ async fn cluster_id(cluster: &Cluster) -> u64 {
     status.cluster_id.expect("it is founded").get()
 }
 
-/// As an operator does it, with the words of docs/SECURITY.md.
+/// Uses the commands from docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_has_certificates_of_its_own() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
@@ -159,7 +159,7 @@ async fn an_agent_has_certificates_of_its_own() -> anyhow::Result<()> {
     until("the agent is published", is_there).await
 }
 
-/// Passes on what comes to another address, and keeps all of it.
+/// Starts a TCP proxy that records all traffic.
 async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
     async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, seen: Arc<Mutex<Vec<u8>>>) -> std::io::Result<()> {
         let mut part = vec![0; 64 * 1024];
@@ -192,7 +192,7 @@ fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
         let path = entry?.path();
         let found = match path.is_dir() {
             true => has(&path, bytes)?,
-            // One that goes meanwhile has nothing any more.
+            // Ignore files that are deleted during the scan.
             false => std::fs::read(&path).is_ok_and(|all| memchr::memmem::find(&all, bytes).is_some()),
         };
         if found {
@@ -202,7 +202,7 @@ fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// Sets passwords on a node while it is there and while it is not; says where else they were seen.
+/// Sets passwords while a node is online and offline. Returns the places where they leaked.
 async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static str>> {
     const NODE: &str = "basic-tikv-0.basic-tikv-peer.tidb-cluster.svc.cluster.local";
     const PASSWORDS: [&str; 2] = ["canary-while-there", "canary-while-away"];
@@ -235,7 +235,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
         (state == "applied" && std::fs::read_to_string(&file).ok()?.contains(password)).then_some(())
     };
     let first = agent()?;
-    // It is refused as long as the agent has not told its key.
+    // The statement is rejected until the agent has published its key.
     until("a password is taken", async || set(PASSWORDS[0], "").await.ok()).await?;
     until("it is set", async || is_applied(PASSWORDS[0]).await).await?;
     anyhow::ensure!(first.terminate(PATIENCE)? == Some(0), "the agent ends");
@@ -248,7 +248,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
     let mut seen = Vec::new();
     for password in PASSWORDS.map(str::as_bytes) {
         let wire = wire.lock().expect("nobody panics with it");
-        // What the replicas keep, their logs, and the backup.
+        // Search the data directories, the logs and the backup.
         seen.extend(has(cluster.dir(), password)?.then_some("a file"));
         seen.extend(memchr::memmem::find(&wire, password).map(|_| "the wire"));
         seen.extend(memchr::memmem::find(&std::fs::read(&log)?, password).map(|_| "the agent's log"));
@@ -261,7 +261,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
 async fn a_password_is_read_by_its_node_alone() -> anyhow::Result<()> {
     let (closed, open) = tokio::try_join!(seen_of_passwords(true), seen_of_passwords(false))?;
     assert!(closed.is_empty(), "{closed:?}");
-    // Whoever looks finds it where there is something to be found.
+    // Control: without certificates, the same search finds the passwords.
     assert_eq!(open, ["a file", "the wire", "a file", "the wire"]);
     Ok(())
 }

@@ -14,7 +14,7 @@ use unum_chaos_tests::history::{Action, Operation, Outcome, Seen};
 const NODES: u32 = 2;
 const HISTORIES: u64 = 5_000;
 
-/// Registers as the general checker knows them.
+/// The register model for the generic linearizability checker.
 struct Registers;
 
 #[derive(Debug, Clone)]
@@ -34,7 +34,7 @@ impl Specification for Registers {
     fn apply(op: &Op, state: &Self::State) -> (bool, Self::State) {
         match op {
             Op::Write(node, value) => {
-                // A node's pushes have a sequence: one that comes late is refused, and takes no part.
+                // A node's pushes are sequenced, so a late one is rejected and has no effect.
                 let mut next = state.clone();
                 let before = next.insert(*node, *value);
                 let in_order = before.is_none_or(|before| before < *value);
@@ -48,8 +48,8 @@ impl Specification for Registers {
     }
 }
 
-/// A history that is often right and often just not: reads look a little before they begin or after they end, or at each
-/// node at another moment, and some writes have no known outcome.
+/// Generates a history that is either linearizable or nearly so. Reads may observe state just outside their interval or
+/// at different times per node, and some writes have unknown outcomes.
 fn random_history(seed: u64) -> Vec<Operation> {
     let mut random = SmallRng::seed_from_u64(seed);
     let mut history = Vec::new();
@@ -99,11 +99,12 @@ fn random_history(seed: u64) -> Vec<Operation> {
     history
 }
 
-/// The same for the general checker: what nobody saw of unknown outcome is left out, what was seen ends last.
+/// Converts a history for the generic checker. Writes with unknown outcomes are dropped if unobserved, and otherwise
+/// complete last.
 fn events(history: &[Operation]) -> History<Op> {
     let seen =
         |node: u32, value: u64| history.iter().flat_map(Operation::seen).any(|s| (s.node, s.value) == (node, value));
-    // At one moment calls come first: what ends when another begins is at the same time as it.
+    // Sort calls before returns at equal times, so that touching operations are concurrent.
     let mut events: Vec<(u64, u8, usize, Op)> = Vec::new();
     for (process, operation) in history.iter().enumerate() {
         let (op, end_us) = match (&operation.action, operation.done()) {

@@ -113,7 +113,7 @@ async fn an_agent_goes_on_through_the_leaders_death() -> anyhow::Result<()> {
 async fn without_a_majority_there_is_an_error_at_the_deadline_and_no_stale_row() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
-    // A planted bug is seen: with a majority the same query does answer.
+    // Control: the same query succeeds with a quorum.
     assert_eq!(read_counter(&cluster.client(3)?, "a").await?, 7);
     cluster.kill(1)?;
     cluster.kill(2)?;
@@ -123,7 +123,7 @@ async fn without_a_majority_there_is_an_error_at_the_deadline_and_no_stale_row()
     assert!(why.contains("replica 3 could not confirm the read with a quorum"), "{why}");
     let waited = asked.elapsed();
     assert!((Duration::from_millis(1100)..PATIENCE).contains(&waited), "{waited:?}");
-    // Of a change, too: it would be made in the caller's own time, however long its nodes may take.
+    // A change also fails at the client's deadline, regardless of its WAIT time.
     let why = told_of_no_majority(&client, "SET CONFIG unum sql.queries_max = 9 WAIT 1h").await?;
     assert!(why.contains("could not confirm the read with a quorum"), "{why}");
     let args = ["sql", "--timeout", "1s", "--endpoints", &cluster.member(3).addr, "-e", "SELECT 1"];
@@ -154,8 +154,8 @@ async fn all_replicas_stop_on_sigterm_and_continue_from_their_directories() -> a
     Ok(())
 }
 
-/// What it had acknowledged may be more than what it finds applied: openraft would let it lead on, and answer reads from
-/// less.
+/// A restarted leader may have acknowledged more than it has applied. openraft would let it resume leading and serve
+/// stale reads.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_leader_that_restarts_at_once_is_elected_before_it_answers() -> anyhow::Result<()> {
@@ -199,7 +199,7 @@ async fn a_replica_that_missed_more_than_the_log_keeps_catches_up_by_raft_snapsh
     cluster.spawn(away)?;
     cluster.wait_until_answers(away).await?;
     assert_eq!(read_counter(&cluster.client(away)?, "a").await?, 300);
-    // And it keeps what it was sent.
+    // The installed state survives a restart.
     cluster.kill(away)?;
     cluster.spawn(away)?;
     cluster.wait_until_answers(away).await?;

@@ -64,17 +64,17 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Damages one place; says which.
+/// Corrupts a random location and returns a description of it.
 fn damage(dir: &Path, case: u64) -> anyhow::Result<String> {
     let mut random = Random::new(case);
     let mut all = Vec::new();
     files(dir, &mut all)?;
     all.retain(|path| path.file_name().is_none_or(|name| name != "LOCK"));
-    // Large files are hit as often as small ones: each file has its own meaning.
+    // Choose files uniformly regardless of size, because each has a distinct role.
     let path = &all[random.below(all.len() as u64) as usize];
     let mut bytes = std::fs::read(path)?;
     let kind = [Damage::FlipBit, Damage::FlipBit, Damage::ZeroPage, Damage::Truncate][random.below(4) as usize];
-    // Where there is something: most of sled's file may be untouched zeroes.
+    // Skip the trailing zeros, which may be most of sled's file.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1) as u64;
     if used == 0 {
         return Ok(format!("{} is empty", path.display()));
@@ -100,27 +100,27 @@ fn check(dir: &Path, key_file: Option<&Path>) -> anyhow::Result<Finished> {
     run(&binary("unumd")?, &args, "")
 }
 
-/// What is in the directory, log included: vote, log with its chain, and the state that the whole log leads to. The
-/// catalog's own records may be behind the log, because they are not synced with it; what they lack is applied again.
+/// The report lines that must match: the vote, the log with its hash chain, and the state after replay. The stored
+/// catalog may lag, because it is not synced with the log.
 fn contents(report: &str) -> Vec<&str> {
     let behind = |line: &&str| line.starts_with("revision ") || line.ends_with(" tables");
     let rest = |line| log(line).map_or(line, |(_, rest)| rest);
     report.lines().filter(|line| !behind(line)).map(rest).collect()
 }
 
-/// The first entry of the log, and what else its line says.
+/// Splits the report's log line into the first index and the rest.
 fn log(line: &str) -> Option<(u64, &str)> {
     let (first, rest) = line.strip_prefix("log entries ")?.split_once(' ')?;
     Some((first.parse().ok()?, rest))
 }
 
-/// Whether the log begins where it did, or before: a purge is not synced, and one that is undone is done again.
+/// The log may start earlier than before, because purges are not synced and are simply repeated.
 fn begins_no_later(damaged: &str, whole: &str) -> bool {
     let first = |report: &str| report.lines().find_map(log).map(|(first, _)| first);
     first(damaged).zip(first(whole)).is_some_and(|(damaged, whole)| damaged <= whole)
 }
 
-/// What came of one case: it was detected, or harmless, or it is a bug.
+/// Classifies the damage as detected or harmless. Any other result is a bug.
 fn judge(whole: &str, finished: &Finished) -> Result<&'static str, String> {
     match finished.code {
         Some(0) if contents(&finished.stdout) == contents(whole) && begins_no_later(&finished.stdout, whole) => {
@@ -134,7 +134,7 @@ fn judge(whole: &str, finished: &Finished) -> Result<&'static str, String> {
     }
 }
 
-/// A directory with some history: purged log, raft snapshots, tables that grew, a vote. Beside it what opens it.
+/// Builds a data directory with a purged log, Raft snapshots, grown tables and a vote.
 async fn stopped_replica(dir: &Path, encrypted: bool) -> anyhow::Result<Original> {
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 20\n";
     let mut cluster = Cluster::prepare_with(Setup { encrypted, ..Setup::plain(1, config) })?;
@@ -157,11 +157,11 @@ async fn stopped_replica(dir: &Path, encrypted: bool) -> anyhow::Result<Original
     Ok(Original { dir: dir.to_owned(), key_file, whole: whole.stdout })
 }
 
-/// What is damaged.
+/// An intact data directory, which each case copies and damages.
 struct Original {
     dir: PathBuf,
     key_file: Option<PathBuf>,
-    /// What a look says of it.
+    /// The output of `unumd check` for the intact directory.
     whole: String,
 }
 
@@ -185,7 +185,7 @@ async fn detected_cases(cases: Range<u64>) -> anyhow::Result<u64> {
     let (plain, encrypted) = (dir.path().join("plain"), dir.path().join("encrypted"));
     let originals = Arc::new([stopped_replica(&plain, false).await?, stopped_replica(&encrypted, true).await?]);
 
-    // The judge itself: a state that lost a push and still checks would be seen.
+    // Control: `judge` must detect a state that changed silently.
     let whole = &originals[0].whole;
     let finished = |stdout: String| Finished { code: Some(0), stdout, stderr: String::new() };
     assert_fails(judge(whole, &finished(whole.replace("state hash", "state hash 1"))), "silently other");
@@ -199,7 +199,7 @@ async fn detected_cases(cases: Range<u64>) -> anyhow::Result<u64> {
         tokio::task::spawn_blocking(move || -> anyhow::Result<Vec<(String, Result<&'static str, String>)>> {
             let mut judged = Vec::new();
             for case in (cases.start + worker..cases.end).step_by(WORKERS as usize) {
-                // Every other one of a worker.
+                // Each worker alternates between the two originals.
                 let original = &originals[(case / WORKERS % 2) as usize];
                 let damaged = dir.join(case.to_string());
                 copy(&original.dir, &damaged)?;
@@ -226,12 +226,12 @@ async fn detected_cases(cases: Range<u64>) -> anyhow::Result<u64> {
     Ok(detected)
 }
 
-/// A node that says so much that its push is known on the disk, where nothing hides it.
+/// A distinctive node ID to search for on disk.
 const CANARY: &str = "canary-of-a-push";
 
-/// Three replicas whose directories have it; says in how many of their files it is found.
+/// Pushes the canary to three replicas and counts the files that contain it.
 async fn files_with_a_push(encrypted: bool) -> anyhow::Result<(Cluster, usize)> {
-    // Small entries are not compressed, and raft snapshots are: those are encrypted all the same.
+    // The canary is visible in small log entries, which are uncompressed. Compressed Raft snapshots are encrypted too.
     let mut cluster = Cluster::prepare_with(Setup { encrypted, ..Setup::plain(3, "") })?;
     cluster.start_all().await?;
     publisher(&cluster.client(1)?, CANARY).push(counter(7)).await?;
@@ -258,7 +258,7 @@ async fn an_encrypted_directory_says_nothing_and_its_key_can_be_replaced() -> an
     write_key_file(&key_file, "")?;
     let refused = check(&cluster.member(1).data_dir, Some(&key_file))?;
     assert!(refused.code == Some(78) && refused.stderr.contains("no key in"), "{refused:?}");
-    // A new key, and the former one for one more start.
+    // Rotate the key: start once with both keys, then with only the new one.
     write_key_file(&key_file, &former)?;
     let new = std::fs::read_to_string(&key_file)?;
     for keys in [new.as_str(), new.lines().next().expect("it has two")] {

@@ -9,17 +9,17 @@ use unum_chaos_tests::harness::host::skip;
 use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::Client;
 
-/// A busy machine elects nobody.
+/// Long timeouts prevent spurious elections on a busy machine.
 const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
 
-/// How long the group has nothing to do but to keep its leader: longer than any election.
+/// An idle period longer than any election timeout.
 const IDLE: Duration = Duration::from_secs(7);
 
 async fn term(client: &Client) -> Option<u64> {
     client.query("SELECT max(term) AS term FROM replicas").await.ok()?.rows().next()?.get("term").ok()
 }
 
-/// A group whose names are gone keeps its connections; when its leader dies, the others elect one, and no more.
+/// Connections survive the loss of DNS records, and a leader failure then causes only one election.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
 async fn names_that_are_gone_end_no_connection_and_cause_no_election() -> anyhow::Result<()> {
@@ -66,7 +66,7 @@ async fn names_that_are_gone_end_no_connection_and_cause_no_election() -> anyhow
     publisher(&client, "a").push(counter(1)).await?;
     let before = until("there is a term", async || term(&client).await).await?;
 
-    // In its place, for it is mounted.
+    // Overwrite in place, because the file is bind-mounted.
     std::fs::write(&hosts, "127.0.0.1 localhost\n")?;
     tokio::time::sleep(IDLE).await;
     assert_eq!(until("there is a term", async || term(&client).await).await?, before, "no election");

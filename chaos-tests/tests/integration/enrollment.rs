@@ -21,7 +21,7 @@ fn token(args: &[&str]) -> anyhow::Result<String> {
     Ok(made.stdout.trim().to_owned())
 }
 
-/// The arguments of a replica that comes with nothing but a token, for a directory of its own.
+/// The arguments for a new replica that enrolls with a token.
 fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyhow::Result<Vec<String>> {
     let (data, certs) = (dir.join("data").display().to_string(), dir.join("certs").display().to_string());
     let (peers, http) = (free_address()?, free_address()?);
@@ -30,7 +30,7 @@ fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyho
     Ok(args.iter().chain(&more).map(|arg| (*arg).to_owned()).collect())
 }
 
-/// With the words of docs/SECURITY.md.
+/// Uses the commands from docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
@@ -38,7 +38,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     let root = authority.issue("user/root")?.display().to_string();
     let all = cluster.client_of_all()?;
     publisher(&all, "a").push(counter(7)).await?;
-    // It has the whole catalog: who changes members alone lets nobody in.
+    // A replica receives the whole catalog, so the right to change membership is not enough to enroll one.
     all.query("CREATE USER ann").await?;
     all.query("GRANT operator, PUSH AS ALL TO ann").await?;
     let ann = authority.issue("user/ann")?.display().to_string();
@@ -58,7 +58,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     let reads = async || read_counter(&there, "a").await.ok().filter(|value| *value == 7).map(drop);
     until("the new replica answers", reads).await?;
 
-    // The same token lets in neither another replica nor this one elsewhere.
+    // The token works neither for another ID nor a second time.
     for (id, why) in [("5", ", not for replica/5"), ("4", "used up")] {
         let other = dir.join(format!("other-{id}"));
         std::fs::create_dir(&other)?;
@@ -68,14 +68,14 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
         assert!(!refused.stderr.contains(&token) && !other.join("data").exists(), "{refused:?}");
     }
 
-    // Its word counts at the others, and names who signed for it.
+    // Other replicas accept the new replica's signatures, whose chain identifies its issuer.
     let certificates = Certificates::read(&dir.join("certs"))?;
     let vouched = certificates.vouch(&"anything").expect("it is a replica's");
     let (what, signers) = authority.certificates("replica/1")?.vouched::<String>(&vouched)?;
     let signers: Vec<Who> = signers.into_iter().map(|signer| signer.who).collect();
     assert_eq!((what.as_str(), signers), ("anything", vec![Who::Replica(4.into()), Who::Replica(signer.into())]));
 
-    // Nor does a replica speak with whoever stands on a certificate that was revoked.
+    // Replicas also reject a peer whose issuer was revoked.
     for is_revoked in [false, true] {
         let caller = authority.certificates("replica/1")?;
         caller.refuse(move |shown| is_revoked && shown.who == Who::Replica(signer.into()));
@@ -86,12 +86,12 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
         assert_eq!(refused.is_some_and(|why| why.contains("that was revoked")), is_revoked);
     }
 
-    // Started again it needs no token any more, and is the same.
+    // A restart keeps the identity and needs no valid token.
     drop(first);
     let _again = Process::spawn(&binary("unumd")?, &args, &dir.join("log"))?;
     until("it is there again", reads).await?;
 
-    // What a replica has signed counts as long as its own certificates do.
+    // Revoking a replica also invalidates the certificates that it issued.
     let leaders = cluster.member(leader).addr.clone();
     let as_new = Client::builder([leaders]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
     as_new.status().await?;
@@ -100,7 +100,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     until("whom a revoked replica has let in is out", is_out).await
 }
 
-/// As an operator does it, with the words of docs/SECURITY.md; and the leader dies between two agents.
+/// Uses the commands from docs/SECURITY.md, and kills the leader between two enrollments.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()> {
@@ -128,7 +128,7 @@ async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()
     let _second = Process::spawn(&binary("unum")?, &args("b"), &dir.join("b.log"))?;
     until("the second agent is published", async || is_there("b").await).await?;
 
-    // There are no more uses, and whoever has certificates needs none.
+    // The token is exhausted, but already enrolled agents do not need it.
     let third = args("c");
     let refused = run(&binary("unum")?, &third.iter().map(String::as_str).collect::<Vec<_>>(), "")?;
     assert!(refused.code == Some(1) && refused.stderr.contains("used up"), "{refused:?}");
@@ -138,7 +138,7 @@ async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()
         async || std::fs::read_to_string(dir.join("a2.log")).ok()?.contains("registered as publisher").then_some(());
     until("the first agent is there again", log).await?;
 
-    // Another node is another use, also with the key of one that has one.
+    // Enrolling another node needs another use, even with a known key.
     let key = [vec![4], vec![9; 64]].concat();
     let secret = token.parse::<EnrolmentToken>()?.secret;
     let newcomer =
@@ -149,7 +149,7 @@ async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()
         assert!(refused.to_string().contains("used up"), "{refused}");
     }
 
-    // Its certificate is its node's alone, and makes another one of the same.
+    // The certificate is valid only for its own node, and can renew itself.
     let certificates = Certificates::read(&dir.join("certs-a"))?;
     let agent = Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
     is_denied("another node", publisher(&agent, "a").push(counter(1)).await.map(drop));

@@ -16,7 +16,7 @@ const IDENTITIES: &str = r#"
 "user/root" = "cn:Unum operators"
 "#;
 
-/// An authority, in its directory.
+/// An external CA, stored in a directory.
 struct Company(PathBuf);
 
 impl Company {
@@ -66,7 +66,7 @@ impl Company {
         self.openssl(&["x509", "-req", "-in"], &file("csr"), &more)
     }
 
-    /// Puts somebody's certificates into a directory, in the place of what is there.
+    /// Issues certificates into `to`, replacing its contents.
     fn issue(&self, subject: &str, name: &str, to: &Path) -> anyhow::Result<Certificates> {
         let file = to.file_name().context("a directory")?.to_string_lossy().into_owned();
         let extensions = format!("extendedKeyUsage=clientAuth,serverAuth\nsubjectAltName={name}");
@@ -112,7 +112,7 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     let refused = publisher(&agent, "b").push(counter(7)).await;
     assert!(matches!(refused, Err(Error::NotPermitted(_))), "{refused:?}");
 
-    // A user has what he was granted, by his certificate or by a password that any replica vouches for.
+    // Grants apply with certificate authentication, and with a password at any replica.
     root.query("CREATE USER ann").await?;
     root.query("CREATE USER bob IDENTIFIED BY 'correct horse'").await?;
     root.query("GRANT reader TO ann, bob").await?;
@@ -135,7 +135,7 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     let done = run(&binary("unum")?, &args, "")?;
     assert_eq!(done.code, Some(0), "{done:?}");
 
-    // Whom no rule of the replicas names is nobody to them, whoever has signed for him, and whatever he says himself.
+    // A validly signed certificate must also match the replicas' identity rules. The client's own rules are irrelevant.
     let web = cluster.dir().join("web");
     let nobody = company.issue("/O=Corp", "DNS:www.corp.example", &web).unwrap_err().to_string();
     assert!(nobody.contains("no rule in identities.toml matches the certificate's names: dns:"), "{nobody}");
@@ -145,7 +145,7 @@ async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()>
     let is_out =
         matches!(refused, Err(Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. }));
     assert!(is_out, "{refused:?}");
-    // Who is called root is not root by that.
+    // A certificate named "root" does not map to the root user.
     let root_by_name = company.issue("/O=Corp", "email:root@corp.example", &cluster.dir().join("called-root"));
     let error = root_by_name.unwrap_err().to_string();
     assert!(error.contains("cannot map to user root"), "{error}");

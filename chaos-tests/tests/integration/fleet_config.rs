@@ -124,13 +124,13 @@ async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_
     let _pd_2 = agents.pd("pd_2", FAILS)?;
     published(&client, 4).await?;
 
-    // What would be is told, and nothing is done.
+    // A dry run reports the changes without making them.
     let dry = client.query("SET CONFIG tikv log.level = 'info' DRY RUN").await?;
     let old_new: Vec<(String, String)> = column(&dry, "old")?.into_iter().zip(column(&dry, "desired")?).collect();
     assert_eq!(old_new, [("warn".into(), "info".into()), ("warn".into(), "info".into())]);
     assert_eq!(client.query("SELECT * FROM config_changes").await?.row_count(), 0);
 
-    // One of two is away.
+    // One of the two agents is down.
     tikv_2.kill()?;
     let first = client.query("SET CONFIG tikv log.level = 'info' WAIT 3s").await?;
     let level = change_of(&first)?;
@@ -138,7 +138,7 @@ async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_
     assert_eq!(agents.text("tikv_1")?, TOML.replace("\"warn\" # quiet", "\"info\" # quiet"));
     assert_eq!(agents.text("tikv_2")?, TOML);
 
-    // The leader dies between the commit and the nodes.
+    // The leader fails after the commit, before the nodes apply the change.
     let at = cluster.leader(1).await?;
     let limit =
         client.query("UPDATE cluster_config SET value = 8 WHERE node_type = 'pd' AND `key` = 'schedule.limit'").await?;
@@ -150,12 +150,12 @@ async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_
     let failed = client.query(&format!("{failed} {limit}")).await?;
     assert!(column::<String>(&failed, "error")?[0].contains("exited with status 1: the disk is full"), "{failed:?}");
 
-    // Who was away gets what it missed.
+    // A restarted agent applies the change that it missed.
     let _tikv_2 = agents.tikv("tikv_2")?;
     until_states(&client, level, &["tikv_1 applied", "tikv_2 applied"]).await?;
     assert!(agents.text("tikv_2")?.contains("level = \"info\" # quiet"));
 
-    // All of it is in the tables, on every replica and through restarts.
+    // The change history is on every replica and survives restarts.
     cluster.spawn(at)?;
     cluster.wait_until_answers(at).await?;
     for id in 1..=3 {
@@ -180,7 +180,7 @@ async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_
         assert_eq!(texts(&client, history).await?, ["warn 0 0".to_owned(), format!("info {level} 1")]);
     }
 
-    // And back again.
+    // A rollback restores the original files.
     let back = client.query(&format!("ROLLBACK CHANGE {level} WAIT 30s")).await?;
     assert_eq!(column::<String>(&back, "state")?, ["applied", "applied"], "{back:?}");
     assert_eq!((agents.text("tikv_1")?, agents.text("tikv_2")?), (TOML.to_owned(), TOML.to_owned()));
@@ -248,7 +248,7 @@ async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyh
     }
     assert_eq!(client.query("SELECT * FROM config_changes").await?.row_count(), 0);
 
-    // A change in progress keeps others from its settings, until it is cancelled.
+    // A change in progress blocks others on the same keys until it is cancelled.
     tikv_2.kill()?;
     let open = change_of(&client.query("SET CONFIG 'tikv_2' log.level = 'info'").await?)?;
     let why = refusal(&client, "SET CONFIG tikv log.level = 'debug'").await;
@@ -262,12 +262,12 @@ async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyh
     let resumed = client.query(&format!("RESUME CHANGE {change} WAIT 30s")).await?;
     assert_eq!(column::<String>(&resumed, "state")?, ["applied", "applied"]);
 
-    // The same change key is the same change.
+    // CHANGE KEY makes the statement idempotent.
     let sql = "SET CONFIG tikv log.level = 'error' CHANGE KEY 'once' WAIT 30s";
     let once = change_of(&client.query(sql).await?)?;
     assert_eq!(change_of(&client.query(sql).await?)?, once);
 
-    // Of two who read the same revision one wins.
+    // Only one of two changes conditional on the same revision succeeds.
     let seen = client.query("SELECT * FROM cluster_config").await?.revision;
     let race = |value: &str| {
         let client = client.clone();
@@ -295,7 +295,7 @@ async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
         texts(&client, own).await.ok().filter(|ids| ids.len() == 1)
     })
     .await?;
-    // From here on nothing is slow: those that look for it would push it out of the table.
+    // Raise the threshold, so that polling does not evict the rows under test.
     client.query("SET CONFIG unum sql.slow_query_threshold_ms = 100000 WAIT 30s").await?;
     let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE 'SET CONFIG tikv%'";
     until("it is among the slow ones", async || {
@@ -342,7 +342,7 @@ async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
         let client = cluster.client(id)?;
         let error = client.query(many).await.expect_err("it has more than 100 rows");
         assert!(error.to_string().contains("more than 100 rows"), "{error}");
-        // Those that look for it among them.
+        // The polling queries themselves are now logged as slow.
         let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE '%FROM slow_query%'";
         until("every query is slow now", async || {
             let result = client.query(slow).await.ok()?;
@@ -354,16 +354,16 @@ async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
     assert!(why.contains("is not a valid integer value"), "{why}");
     let why = refusal(&client, "SET CONFIG unum sql.queries_max = 1").await;
     assert!(why.contains("invalid setting for unum/unum_1") && why.contains("SET CONFIG accepts 8 to"), "{why}");
-    // Legal by itself, and not beside the others.
+    // The value is valid alone but conflicts with related settings.
     let why = refusal(&client, "SET CONFIG unum raft.heartbeat_interval_ms = 2000").await;
     assert!(why.contains("are not ascending"), "{why}");
-    // Nor beside those of the others.
+    // Values must also be consistent with those of the other replicas.
     let slow =
         "raft.heartbeat_interval_ms = 500, raft.election_timeout_min_ms = 900, raft.election_timeout_max_ms = 2000";
     let why = refusal(&client, &format!("SET CONFIG 'unum_2' {slow}")).await;
     assert!(why.contains("500 at unum/unum_2") && why.contains("must be less than"), "{why}");
 
-    // What needs a restart says so until there was one.
+    // The state is "needs restart" until the replica restarts.
     let set = client.query("SET CONFIG unum raft.heartbeat_interval_ms = 50 WAIT 30s").await?;
     assert_eq!(column::<String>(&set, "state")?, ["needs restart"; 3]);
     let change = change_of(&set)?;
@@ -382,7 +382,7 @@ async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The host's facts go on, and a row tells until it is over.
+/// Host tables are still pushed, and the problem is reported until it clears.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -401,13 +401,13 @@ async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyh
         result.rows().next()?.get("sequence").ok()
     };
     let now = pushed().await.unwrap_or_default();
-    // So many keys that no push has room for them.
+    // Too many keys for one push.
     says(
         "i=0; while [ $i -lt 9000 ]; do echo key$i=0123456789012345678901234567890123456789012345678901234; i=$((i+1)); done",
     )?;
     until("the row tells of the limit", async || told("publish fewer keys").await).await?;
     until("the host's facts go on", async || pushed().await.filter(|sequence| *sequence > now)).await?;
-    // It holds its output and prints without end.
+    // A background process keeps the command's stdout open.
     says("sleep 600 & echo a=1")?;
     let keys =
         async || texts(&client, "SELECT CONCAT(`key`, '=', value) FROM cluster_config WHERE node_id = 'pd_1'").await;
@@ -423,7 +423,7 @@ async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyh
     Ok(())
 }
 
-/// A secret is planted wherever a node has one, and looked for wherever somebody could see it.
+/// Plants canary secrets in every input and searches every output for them.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
@@ -441,7 +441,7 @@ async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
     let (client, agents) = (cluster.client_of_all()?, Agents::new(&cluster)?);
     let file = "[db]\npassword = \"canary-file\"\nurl = \"mysql://me:canary-url@db/x\"\nlevel = \"warn\"\n";
     std::fs::write(agents.file("tikv_1"), file)?;
-    // The hook says all that it was told, and fails.
+    // The hook echoes all of its input to stderr and fails.
     let hook = "cat >&2; echo \" $UNUM_CONFIG_VALUE curl -u me:x 'https://a:canary-stderr@b/' \" >&2; exit 1";
     let path = agents.file("tikv_1").display().to_string();
     let tikv = agents.start("tikv", "tikv_1", &["--config-file".into(), path, "--on-config".into(), hook.into()])?;

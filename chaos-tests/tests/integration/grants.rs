@@ -36,7 +36,7 @@ async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Resul
     let node = publisher(&root, "a").node().key.clone();
     let (read, config) = ("SELECT * FROM cluster_node_infos", "SELECT * FROM cluster_config");
 
-    // Whoever has a certificate and is no user may do nothing.
+    // A certificate without a matching user has no privileges.
     for replica in 1..=3 {
         let ann = user(&cluster, &authority, "ann", replica)?;
         for sql in ["SELECT 1", read, "SHOW TABLES", "KILL 1", "SET CONFIG ALL log.level = 'info'"] {
@@ -82,7 +82,7 @@ async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Resul
     publisher(&ann, "b").push(counter(8)).await?;
     ann.change(Change::RemoveNode { node: NodeKey::parse(node.node_type.as_str(), "b")? }).await?;
 
-    // What is taken away at one replica is gone at all of them when that is done.
+    // Once REVOKE returns, it is effective on every replica.
     for replica in 1..=3 {
         all(&root, &["REVOKE reader FROM ann"]).await?;
         is_denied(read, user(&cluster, &authority, "ann", replica)?.query(read).await);
@@ -92,7 +92,7 @@ async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Resul
     all(&root, &["DROP USER ann"]).await?;
     is_denied("whoever was a user", ann.query("SELECT 1").await);
 
-    // What is not granted at this moment is not made use of, and a setting is not guessed at.
+    // Inactive roles grant nothing, and settings cannot be probed without access.
     all(&root, &["CREATE USER op", "GRANT operator TO op", "CREATE USER powerless"]).await?;
     let op = user(&cluster, &authority, "op", 2)?;
     all(&op, &["SET ROLE NONE"]).await?;
@@ -105,7 +105,7 @@ async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Resul
         assert!(matches!(&denied, Error::NotPermitted(why) if !why.contains("did you mean")), "{guess}: {denied}");
     }
 
-    // All of it is told of, and to whom that is granted.
+    // Denials appear in the audit log, which requires the AUDIT privilege.
     all(&root, &["CREATE USER auditor", "GRANT AUDIT TO auditor"]).await?;
     let auditor = user(&cluster, &authority, "auditor", 3)?;
     let told = "SELECT count(*) AS times FROM cluster_audit_log WHERE user = 'ann' AND outcome = 'refused'";
@@ -152,7 +152,7 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
     for _ in 0..3 {
         let shown = carl.query("SELECT current_user() AS me, count(*) AS nodes FROM nodes").await?;
         assert_eq!(shown.rows().next().expect("a row").get::<String>("me")?, "carl");
-        // The token is good at the next one, too.
+        // The session token is also valid at the next replica.
         carl.rotate();
     }
     is_denied("settings", carl.query("SELECT * FROM cluster_config").await);
@@ -166,11 +166,11 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
     assert!(altered.warnings.is_empty(), "{:?}", altered.warnings);
     let is_over = async || matches!(carl.query("SELECT 1").await, Err(Error::NotPermitted(_))).then_some(());
     until("the token of the password before is over", is_over).await?;
-    // Typed without quotes it does not parse, and is told of without it.
+    // An unquoted password is a syntax error, which must be logged without the password.
     assert_fails(root.query("CREATE USER x IDENTIFIED BY unquoted9secret").await, "Expected: a password in quotes");
     all(&client("another-1")?, &["SELECT 1", "ALTER USER CURRENT_USER() IDENTIFIED BY 'his-own-2'"]).await?;
 
-    // On no disk, and in no log.
+    // Passwords appear in no data file or log.
     let dir = cluster.dir().to_owned();
     for replica in 1..=3 {
         cluster.stop(replica)?;
@@ -206,7 +206,7 @@ async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones(
         let endpoint = cluster.member(replica).addr.clone();
         Ok(Client::builder([endpoint]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?)
     };
-    // Two streams that are there, and one user.
+    // Set up two publishers and a user before the revocation.
     let mut publishers = [publisher(&agent(2)?, "a"), publisher(&agent(3)?, "a")];
     publishers[0].push(counter(1)).await?;
     all(&root, &["CREATE USER ann", "GRANT reader TO ann"]).await?;
@@ -225,7 +225,7 @@ async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones(
     is_denied("a new connection", agent(1)?.status().await);
     all(&root, &["SELECT 1"]).await?;
 
-    // Certificates say when they were made in whole seconds: one of the same second counts no more either.
+    // Issue times have one-second resolution, so certificates from the same second are revoked too.
     until("new certificates count", async || {
         authority.issue("node/test/a").ok()?;
         publisher(&agent(3).ok()?, "a").push(counter(3)).await.ok()
@@ -234,7 +234,7 @@ async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones(
     Ok(())
 }
 
-/// What statements are is hidden from whoever may know how long they took.
+/// The user may read statement durations but not their text.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_was_granted_columns_sees_no_others() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
@@ -247,7 +247,7 @@ async fn who_was_granted_columns_sees_no_others() -> anyhow::Result<()> {
     let ann = user(&cluster, &authority, "ann", 1)?;
     let of_all = "SELECT * FROM cluster_ran";
     let by_node = "SELECT * FROM cluster_ran WHERE node_id = 'a'";
-    // What was planned for somebody who sees more serves nobody else.
+    // A plan cached for a more privileged user must not be reused.
     for _ in 0..3 {
         for sql in [
             of_all,

@@ -26,7 +26,7 @@ impl Stage {
         self.cluster.client(1)
     }
 
-    /// An agent, behind these words.
+    /// Starts an agent with the command prefix `before`.
     fn agent(&self, id: &str, before: &[String], more: &[&str]) -> anyhow::Result<Process> {
         let mut words = before.to_vec();
         words.push(binary("unum")?.display().to_string());
@@ -81,7 +81,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
     let namespace = Namespace::new(&["mount"])?;
     let at = |name: &str| stage.dir.path().join(name);
     let text = |path: &Path| path.to_string_lossy().into_owned();
-    // A file system with a reserve for root, half full, at a place with an odd name; bound elsewhere; under a layer.
+    // A half-full file system with reserved blocks and an unusual path, plus a bind mount and an overlay.
     let image = at("image");
     make_ext4(&image, 64)?;
     let odd = stage.dir.path().join(OsStr::from_bytes(b"a b\\c\n\xff'd"));
@@ -108,7 +108,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
     let client = stage.client()?;
     let percent: f64 = fact(&client, "a", "disk").await?;
     let total: u64 = fact(&client, "a", "disk_total").await?;
-    // The root's alone: neither the loop device, which is in a file on it, nor what lies in memory, nor layers or bounds.
+    // Only the root disk counts, not loop devices, tmpfs, overlays or bind mounts.
     let after = df(&namespace, Path::new("/"))?;
     let said = |[_, used, available]: [u64; 3]| 100.0 * used as f64 / (used + available) as f64;
     let (low, high) = (said(before).min(said(after)), said(before).max(said(after)));
@@ -120,7 +120,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
     let expected = df(&namespace, &odd)?.map(|bytes| bytes.to_string()).join(",");
     let shown = until("the file system is there", async || row::<String>(&client, of_loop).await).await?;
     assert_eq!(shown, expected);
-    // Of all that was mounted here it is the only device, where its path is shorter.
+    // Of the test's mounts, only the loop device is listed, under its shortest path.
     let dir = text(stage.dir.path());
     let paths = format!(
         "SELECT GROUP_CONCAT(value) AS v FROM cluster_hardware WHERE node_id = 'a' AND name = 'path' AND value LIKE '{dir}%'"
@@ -130,7 +130,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where a file of the kernel cannot be read, there is nothing to say: 0 would be a lie.
+/// An unreadable kernel file must yield NULL, because 0 would look like a measurement.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
 async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
@@ -153,7 +153,7 @@ async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
         let namespace = Namespace::new(&["mount"])?;
         let empty = stage.dir.path().join("empty");
         std::fs::write(&empty, "")?;
-        // A process's own files cannot be covered: all of /proc is, by one where they are not.
+        // Per-process files cannot be masked individually, so mask all of /proc.
         if *file == "/proc/self/mountinfo" || *file == "/proc/net/dev" {
             namespace.sh(&["mount", "-t", "tmpfs", "none", "/proc"])?;
         } else {
@@ -171,7 +171,7 @@ async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A group of version 1 or 2 for a test; removed with it.
+/// A v1 or v2 cgroup that is removed on drop.
 struct Group(PathBuf);
 
 impl Group {
@@ -218,7 +218,7 @@ async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
     };
     let stage = Stage::new().await?;
     let client = stage.client()?;
-    // The shell goes into the groups, and becomes the agent.
+    // The shell joins the cgroups and execs the agent.
     let into: Vec<String> =
         groups.iter().map(|group| format!("echo $$ > {}/cgroup.procs; ", group.0.display())).collect();
     let words = ["sh".to_owned(), "-c".to_owned(), format!("{}exec \"$@\"", into.concat()), "sh".to_owned()];
@@ -241,8 +241,7 @@ async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What goes through a bridge and a container's device goes through the card, too; and the address is the one that the default
-/// route has now.
+/// Bridge and veth traffic also crosses the NIC. The published address must track the current default route.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root and socat"]
 async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
@@ -257,7 +256,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
         "link set lo up",
         "link add first type veth peer name other1",
         "link add second type veth peer name other2",
-        // The first in any order of addresses, and no route leads there.
+        // A decoy with the lowest address and no default route.
         "link add docker0 type bridge",
         "addr add 10.9.0.1/24 dev docker0",
         "addr add 10.11.0.5/24 dev first",
@@ -271,7 +270,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
     ] {
         ip(words)?;
     }
-    // The replica is outside: a door leads there, by a socket in the file system.
+    // Reach the replica outside the namespace through a Unix socket.
     let door = stage.dir.path().join("door");
     let endpoint = stage.cluster.endpoints().remove(0);
     let outside = [format!("UNIX-LISTEN:{},fork", door.display()), format!("TCP:{endpoint}")];
@@ -296,7 +295,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// As in a container whose first process is the agent: nobody else waits for what a hook leaves behind.
+/// As PID 1 in a container, the agent must reap the orphans of its hooks.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
 async fn an_agent_that_is_the_first_process_reaps_what_it_inherits() -> anyhow::Result<()> {
@@ -316,7 +315,7 @@ async fn an_agent_that_is_the_first_process_reaps_what_it_inherits() -> anyhow::
     let zombies = "SELECT COUNT(*) AS v FROM cluster_processes WHERE node_id = 'first' AND state = 'zombie'";
     let count: i64 = row(&client, zombies).await.context("a count")?;
     assert!(count <= 3, "{count} zombies of {processes} processes at first");
-    // `unshare` passes the signal on to nobody: the agent's own number is asked for.
+    // `unshare` does not forward signals, so signal the agent directly.
     let children = Command::new("ps").args(["-o", "pid=", "--ppid", &agent.id().to_string()]).output()?;
     let pid = String::from_utf8(children.stdout)?.trim().to_owned();
     sh("kill", &["-TERM", &pid])?;

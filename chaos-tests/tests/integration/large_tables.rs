@@ -31,7 +31,7 @@ async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<(String, i64)>> 
     result.rows().map(|row| Ok((row.get("generation")?, row.get("n")?))).collect()
 }
 
-/// Thirty parts. Whoever reads meanwhile sees all rows of one push, at one revision, and none of another.
+/// The push has thirty parts. Concurrent readers must see the rows of exactly one push, at one revision.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_large_table_is_seen_whole_or_not_at_all() -> anyhow::Result<()> {
@@ -73,7 +73,7 @@ async fn a_large_table_is_seen_whole_or_not_at_all() -> anyhow::Result<()> {
     is_over.store(true, Ordering::Relaxed);
     assert_eq!(reader.await??, ["first", "second"]);
 
-    // All of it is on disk, too, and says the same after a restart; a smaller one leaves nothing of it behind.
+    // The table survives a restart, and a smaller push replaces it completely.
     for id in 1..=3 {
         cluster.kill(id)?;
     }
@@ -139,7 +139,7 @@ async fn rows_are_added_to_a_log_and_the_first_ones_go() -> anyhow::Result<()> {
     let nonsense = push(&cluster, "events", &file, &["--append", "--keep", "much"])?;
     assert!(nonsense.code == Some(2) && nonsense.stderr.contains("'10000 rows'"), "{nonsense:?}");
 
-    // A file that grows, while somebody watches it.
+    // Append to a watched file.
     std::fs::write(&file, "n\n1\n")?;
     let (endpoints, file_name) = (cluster.endpoints().join(","), file.display().to_string());
     let state = cluster.dir().join("state").display().to_string();
@@ -160,7 +160,7 @@ async fn rows_are_added_to_a_log_and_the_first_ones_go() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A publisher that has gone leaves no parts behind: its name goes to another one, and the rows are as they were.
+/// When another publisher takes the lease, incomplete parts are discarded and the rows stay unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_of_a_publisher_that_has_gone_are_dropped() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;

@@ -23,7 +23,7 @@ async fn role(cluster: &Cluster, id: u64) -> Option<String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyhow::Result<()> {
-    // The log begins after the newcomer's own time: it catches up by a raft snapshot that does not know it yet.
+    // The log is purged, so the new replica catches up from a snapshot whose membership does not include it.
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
     let mut cluster = Cluster::start_with(3, config).await?;
     let mut pushing = publisher(&cluster.client(1)?, "a");
@@ -35,7 +35,7 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
     cluster.join(4)?;
     cluster.wait_until_answers(4).await?;
     assert_eq!(role(&cluster, 4).await.as_deref(), Some("learner"));
-    // A learner answers as fresh as the others.
+    // A learner also serves linearizable reads.
     publisher(&cluster.client(2)?, "a").push(counter(8)).await?;
     assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 8);
 
@@ -46,7 +46,7 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
     .await?;
     assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));
 
-    // The leader takes itself out: another one leads, and the process that is not wanted any more ends itself.
+    // Removing the leader moves leadership, and the removed process exits.
     let leader = cluster.leader(2).await?;
     let removed = unum(&cluster, &["member", "remove", &leader.to_string()])?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
@@ -83,7 +83,7 @@ async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Resu
     assert!(log.contains(&format!("replica {wiped} is registered with another data directory")), "{log}");
     assert!(log.contains("with --join and an unused id"), "{log}");
 
-    // What the message says is what helps.
+    // The remedy in the error message works.
     let removed = unum(&cluster, &["member", "remove", &wiped.to_string()])?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
     cluster.members.rotate_left(usize::from(wiped == 1));
@@ -160,7 +160,7 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
         let why = format!("and the leader cannot reach replica {dead}");
         refused(unum(&cluster, &["member", "remove", &healthy.to_string()])?, &why);
     }
-    // All of it goes on: nothing was begun.
+    // The rejected change left the cluster working.
     publisher(&cluster.client(alive)?, "a").push(counter(7)).await?;
 
     cluster.join_at_one_that_answers().await?;
@@ -180,7 +180,7 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
         (removed.code == Some(0)).then_some(())
     })
     .await?;
-    // Two that answer are left.
+    // Two healthy voters remain after this removal.
     until("the leader may leave", async || {
         let removed = unum(&cluster, &["member", "remove", &leader.to_string()]).ok()?;
         (removed.code == Some(0)).then_some(())
@@ -190,8 +190,8 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
     Ok(())
 }
 
-/// The change of two voters to three needs both of the two until its second step: whoever hears before that it is made, and takes the leader
-/// away, has a group that elects nobody.
+/// Growing from two voters to three needs both old voters until joint consensus ends. If completion were reported
+/// earlier, stopping the leader would lose quorum.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(2).await?;
@@ -199,17 +199,17 @@ async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it()
     cluster.wait_until_answers(3).await?;
     until("the change is made, after it was interrupted", async || {
         if role(&cluster, 3).await? != "learner" {
-            // On a busy machine it was finished after the last look.
+            // On a busy machine, the change may have completed since the last poll.
             return Some(());
         }
         let leader = cluster.leader(1).await.ok()?;
-        // Nothing is decided without it, and the leader resigns.
+        // Without the other voter, the leader cannot commit and steps down.
         cluster.signal(3 - leader, "STOP").ok()?;
         let asked = cluster.client(leader).ok()?.with_timeout(Duration::from_secs(1));
         let interrupted = asked.change(Change::PromoteMember { id: 3.into(), force: true }).await;
         cluster.signal(3 - leader, "CONT").ok()?;
         assert_unanswered(interrupted);
-        // Where the leader had resigned before it was asked, there is nothing to finish.
+        // If the leader stepped down before the request, no change was started.
         until_in(Duration::from_secs(8), "nobody asks again", async || {
             (role(&cluster, 3).await? != "learner").then_some(())
         })
@@ -262,7 +262,7 @@ async fn replicas_show_how_far_they_are_and_the_same_state_hash() -> anyhow::Res
     for row in rows.rows() {
         assert!(row.get::<Option<u64>>("lag")?.is_some());
     }
-    // Their own publishing goes on, so equal revisions are met now and then: then the hashes are equal.
+    // Replicas keep publishing, so compare hashes when two report the same revision.
     until("two replicas report the same revision", async || {
         let sql = "SELECT a.state_hash AS a, b.state_hash AS b FROM replicas a JOIN replicas b \
                    ON a.applied = b.applied AND a.id < b.id";
@@ -282,7 +282,7 @@ async fn an_unknown_outcome_is_told_apart_from_nothing_done() -> anyhow::Result<
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.kill(id)?;
     }
-    // The leader alone writes the change to its log and cannot say what will become of it.
+    // The isolated leader appends the change but cannot know whether it will commit.
     let client = cluster.client(leader)?.with_timeout(Duration::from_millis(1_500));
     let change = Change::add_member(9.into(), "127.0.0.1:1")?;
     let error = client.change(change).await.unwrap_err();
@@ -322,7 +322,7 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
     for id in 1..=3 {
         assert_eq!(cluster.stop(id)?, Some(0));
     }
-    // All at once: nobody is where the group knows him.
+    // Move all replicas at once, so that every stored address is stale.
     cluster.move_all()?;
     cluster.start_all().await?;
     assert_eq!(read_counter(&cluster.client(2)?, "a").await?, 7);
@@ -333,7 +333,7 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
     let all = async || places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop);
     until("the group knows where they are", all).await?;
 
-    // Each has the place of another one.
+    // Rotate the addresses among the replicas.
     for id in 1..=3 {
         cluster.kill(id)?;
     }
@@ -349,7 +349,7 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
     })
     .await?;
 
-    // One, by hand.
+    // Move one replica and update its address manually.
     let moved = 1 + cluster.leader(1).await? % 3;
     let old = cluster.member(moved).peer_addr.clone();
     cluster.kill(moved)?;
@@ -367,7 +367,7 @@ async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// By a reserve that no disk has.
+/// Simulates a full disk with a 1 TiB reserve.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn leader_with_a_full_disk_transfers_leadership_every_time() -> anyhow::Result<()> {

@@ -25,7 +25,7 @@ async fn a_silent_node_keeps_its_rows_marked_through_a_change_of_leader() -> any
     until("it is stale", async || status(&client, "silent").await.filter(|status| status == "stale")).await?;
     until("it is down", async || status(&client, "silent").await.filter(|status| status == "down")).await?;
 
-    // Its rows stay, and every one says so; the result counts it.
+    // The rows remain, marked as down, and the result's node counts reflect that.
     let result = client.query("SELECT value, status FROM cluster_counter").await?;
     let row = result.rows().next().expect("the row is still there");
     assert_eq!((row.get::<i64>("value")?, row.get::<String>("status")?), (7, "down".into()));
@@ -39,7 +39,7 @@ async fn a_silent_node_keeps_its_rows_marked_through_a_change_of_leader() -> any
     Ok(())
 }
 
-/// What says nothing new costs no log entries, but that the node was heard of now and then; its rows are there all the time.
+/// Unchanged pushes write only occasional heartbeat entries to the log, and the rows stay visible.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_table_that_does_not_change_is_there_and_heard_of() -> anyhow::Result<()> {
@@ -59,12 +59,12 @@ async fn a_table_that_does_not_change_is_there_and_heard_of() -> anyhow::Result<
     let repeated = (1..=3).filter_map(|id| cluster.metric(id, "unum_pushes_repeated_total")).sum::<f64>();
     assert!(repeated > f64::from(PUSHES / 2), "{repeated} of {PUSHES} pushes had no entry of their own");
 
-    // Whoever was told of it may end.
+    // Kill the leader that received the heartbeats.
     cluster.kill(cluster.leader(1).await?)?;
     publisher.push(counter(7)).await?;
     until("the row shows that it was heard of", async || heard_of().await.ok().filter(|at| *at > first)).await?;
 
-    // What is not there any more comes back with the next push.
+    // An unchanged push recreates a dropped table.
     client.query("DROP TABLE cluster_counter").await?;
     publisher.push(counter(7)).await?;
     assert_eq!(read_counter(&client, "a").await?, 7);
@@ -111,7 +111,7 @@ async fn a_removed_node_comes_back_with_a_new_epoch_only() -> anyhow::Result<()>
 struct Agents<'a>(&'a Cluster);
 
 impl Agents<'_> {
-    /// One whose node is called stale long after the test.
+    /// Starts an agent whose TTL outlasts the test.
     fn start(&self, ip: &str, name: &str, more: &[&str]) -> anyhow::Result<Process> {
         let args = ["agent", "--node-type", "tikv", "--id", "one", "--interval", "50ms", "--ttl", "1h", "--ip", ip];
         let addr = self.0.member(1).addr.as_str();
@@ -142,7 +142,7 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
     let first = agents.until_pushes("10.0.0.1", 0).await?;
     let mut newer = agents.start("10.0.0.2", "newer", &[])?;
 
-    // Rows say who, where, since when.
+    // `publishers` shows the lease holder and its rival.
     let rival = async || -> Option<(String, String, i64)> {
         let sql = "SELECT ip, rival_ip, rival_since >= since AS later FROM publishers WHERE node_id = 'one' AND rival_ip > ''";
         let result = client.query(sql).await.ok()?;
@@ -161,18 +161,18 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
     assert!(older.ended()?.is_none() && newer.ended()?.is_none(), "both live");
     assert_eq!(agents.pushed().await?, ("10.0.0.1".into(), first), "the older one has the name");
 
-    // A third one takes over; the older one ends, and says who has the name.
+    // A third agent takes over. The first exits and names the new holder.
     let third = agents.start("10.0.0.3", "third", &["--take-over"])?;
     let second = agents.until_pushes("10.0.0.3", first).await?;
     let (code, log) = until("the older one gives up", async || older.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
     assert!(log.contains("node tikv/one is held by epoch") && log.contains("ip 10.0.0.3"), "{log}");
 
-    // One that stops gives the name back, and the one that waits has it long before the TTL is over.
+    // A stopping agent releases the lease, so the waiting one need not wait for the TTL.
     assert_eq!(third.terminate(PATIENCE)?, Some(0));
     let third = agents.until_pushes("10.0.0.2", second).await?;
 
-    // So does a name that is freed by hand: the agent that had it ends, for it was removed.
+    // Removing the node also frees the lease, and its agent exits.
     let removed = run(&binary("unum")?, &["node", "remove", "tikv/one", "--endpoints", &cluster.member(1).addr], "")?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
     let (code, log) = until("it ends", async || newer.ended().ok().flatten()).await?;
@@ -184,7 +184,7 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
     Ok(())
 }
 
-/// The TTL is an hour: it is not what frees the name.
+/// The TTL is an hour, so the lease cannot have expired.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_that_was_killed_has_its_name_back_when_it_is_started_again() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -197,7 +197,7 @@ async fn an_agent_that_was_killed_has_its_name_back_when_it_is_started_again() -
     }
     let agent = agents.start("10.0.0.1", "agent", &[])?;
     agents.until_pushes("10.0.0.1", epoch).await?;
-    // A second one with the state of the first.
+    // A second agent cannot use the same state directory.
     let mut copy = agents.start("10.0.0.2", "agent", &[])?;
     let (code, log) = until("the copy is refused", async || copy.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
@@ -214,7 +214,7 @@ async fn a_session_never_goes_back_and_a_stale_read_needs_no_majority() -> anyho
     let follower = 1 + leader % 3;
     let other = 1 + follower % 3;
 
-    // What a client has pushed or seen is in each of its later answers, at every level and every replica.
+    // Read-your-writes and monotonic reads hold at every consistency level and replica.
     let client = cluster.client_of_all()?.with_consistency(Consistency::Stale);
     let mut pushing = publisher(&client, "a");
     for value in 1..=20 {
@@ -226,7 +226,7 @@ async fn a_session_never_goes_back_and_a_stale_read_needs_no_majority() -> anyho
     let seen = client.query("SELECT 1").await?.revision;
     assert!(client.clone().query("SELECT 1").await?.revision >= seen, "clones are one session");
 
-    // Without a majority a stale read answers, a bounded one as long as a recent round vouches for it.
+    // Without a quorum, stale reads succeed. Bounded reads succeed while the last confirmation is recent enough.
     let at_follower = cluster.client(follower)?;
     read_counter(&at_follower, "a").await?;
     cluster.kill(leader)?;
@@ -238,7 +238,7 @@ async fn a_session_never_goes_back_and_a_stale_read_needs_no_majority() -> anyho
     let too_fresh = bounded(Duration::from_millis(1))?.with_timeout(Duration::from_millis(800));
     told_of_no_majority(&too_fresh, "SELECT value FROM cluster_counter").await?;
 
-    // And never older than the session: it has seen a revision that this replica does not have.
+    // A read is never older than the revision that its session has seen.
     let ahead = client;
     let revision = cluster.client(follower)?.with_consistency(Consistency::Stale).query("SELECT 1").await?.revision;
     assert!(revision >= seen);
@@ -256,7 +256,7 @@ async fn an_unknown_consistency_is_refused_with_the_value_and_the_remedy() -> an
     Ok(())
 }
 
-/// A table that agents publish has its schema in the code, whoever comes first.
+/// Built-in tables have fixed schemas, regardless of which publisher pushes first.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -273,7 +273,7 @@ async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
     assert_eq!(refused.code, Some(1), "{refused:?}");
     assert!(refused.stderr.contains("load has no column speed; use its columns (device_type"), "{refused:?}");
 
-    // Of several tables only the refused one is left out, and a row tells.
+    // Only the rejected table is omitted from the push, and the problem is reported.
     let wrong = Table::new("load", &[("speed", DataType::Int64, "")])?.row([1i64.into()]).snapshot();
     let mut agent = client.publisher(NodeDescription::new(NodeKey::parse("db", "agent")?));
     let ack = agent.push([vec![wrong.clone()], counter(7)].concat()).await?;
@@ -285,7 +285,7 @@ async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
     assert!(matches!(agent.push_whole([vec![wrong], counter(8)].concat()).await, Err(Error::Refused(_))));
     assert_eq!(read_counter(&client, "agent").await?, 7);
 
-    // The agent itself, through the same table.
+    // The real host tables are still accepted.
     let mut tables = HostTables::new(&Program::at(binary("unum")?), 0);
     let tables = tables.collect(agent.node()).await?.tables;
     assert_eq!(agent.push(tables).await?.refused, []);
@@ -295,7 +295,7 @@ async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the first push had says nothing of what comes later.
+/// The first push does not fix the column types.
 #[tokio::test(flavor = "multi_thread")]
 async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -328,7 +328,7 @@ async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
     client.query("ALTER TABLE cluster_metrics MODIFY a BIGINT").await?;
     client.query("ALTER TABLE cluster_metrics DROP COLUMN b").await?;
     assert_eq!(shown(client.query(types).await?)?, "BIGINT,TEXT");
-    // It is on disk: the replica holds it against the state hash.
+    // Restart to verify the persisted state against the state hash.
     cluster.stop(1)?;
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await?;
@@ -337,7 +337,7 @@ async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A table a day, by nodes that come and go.
+/// Simulates short-lived nodes that create one table per day.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn what_nobody_has_anything_in_goes_after_a_time() -> anyhow::Result<()> {
@@ -355,18 +355,18 @@ async fn what_nobody_has_anything_in_goes_after_a_time() -> anyhow::Result<()> {
         "SELECT GROUP_CONCAT(column_name ORDER BY column_name) AS l FROM columns WHERE table_name = 'day_1'";
     assert_eq!(left(TABLES).await.as_deref(), Some("day_1,day_2,day_3"));
 
-    // As it comes, for a month: they are shown, and stay.
+    // By default, unused tables and columns are kept for a month.
     let removed = Change::RemoveNode { node: NodeKey::parse("db", "2")? };
     client.change(removed).await?;
     let gone = async |sql: &'static str, expected: &'static str| left(sql).await.filter(|left| left == expected);
-    // A replica that has not published its settings is not meant.
+    // SET CONFIG skips replicas that have not published their settings.
     const PUBLISHED: &str =
         "SELECT CAST(COUNT(*) AS CHAR) AS l FROM cluster_config WHERE `key` = 'limits.unused_kept_ms'";
     until("all replicas have published their settings", async || gone(PUBLISHED, "3").await).await?;
     client.query("SET CONFIG unum limits.unused_kept_ms = 3000").await?;
     until("the table is gone", async || gone(TABLES, "day_1,day_2").await).await?;
     until("the column is gone", async || gone(COLUMNS, "a,b").await).await?;
-    // What has rows stays, and what is pushed again is there again.
+    // Tables with rows remain, and a push recreates expired tables and columns.
     stays.push_whole(vec![table("day_3", "a\n1\n")?, table("day_1", "a,b,c\n1,2,9\n")?]).await?;
     assert_eq!(left(TABLES).await.as_deref(), Some("day_1,day_2,day_3"));
     assert_eq!(left(COLUMNS).await.as_deref(), Some("a,b,c"));
@@ -411,7 +411,7 @@ async fn nodes_that_are_down_for_long_are_removed_at_once_and_come_back_by_a_pus
     }
     assert_eq!((nodes("down").await, nodes("up").await), (Some(vec![]), Some(vec!["here".into()])));
 
-    // It was only cut off.
+    // A node that was only partitioned can push again.
     gone.push(Vec::new()).await?;
     until_down().await?;
     client.query("SET CONFIG unum nodes.reap_after_ms = 1").await?;

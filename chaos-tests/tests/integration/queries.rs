@@ -6,7 +6,7 @@ use std::time::Duration;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
 use unum_client::{Client, Error};
 
-/// More pairs than anybody waits for, and no memory to speak of.
+/// A join that runs practically forever with little memory.
 const HOSTILE: &str = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 3000) \
                        SELECT count(*) FROM n a CROSS JOIN n b CROSS JOIN n c WHERE a.i + b.i * c.i = -1";
 
@@ -51,7 +51,7 @@ async fn a_query_is_killed_from_any_replica_and_when_its_caller_goes() -> anyhow
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_word_between_two_replicas_may_be_a_kill() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
-    // Between two followers nothing was said before on the connection that KILL takes.
+    // The two followers have not yet used the connection that KILL needs.
     let leader = cluster.leader(1).await?;
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let at = cluster.client(followers[0])?;
@@ -79,7 +79,7 @@ async fn what_ran_is_in_the_tables_of_every_replica() -> anyhow::Result<()> {
     let failed = "SELECT count(*) AS n FROM information_schema.cluster_slow_query WHERE instance = 'unum_1' \
                   AND user = 'dba' AND NOT succ AND query LIKE 'SELECT nonsense%'";
     until("the failed one among the slow", async || number(&at_2, failed).await.filter(|n| *n == 1)).await?;
-    // `T` is the answering replica's own.
+    // Without the `cluster_` prefix, a table has only the local replica's rows.
     assert_eq!(number(&at_2, "SELECT count(*) AS n FROM slow_query WHERE user = 'dba'").await, Some(0));
     let roles = at_2.query("SELECT role, count(*) AS n FROM cluster_raft_status GROUP BY role ORDER BY role").await?;
     let roles: Vec<(String, i64)> =
@@ -110,7 +110,7 @@ async fn more_queries_than_a_replica_runs_at_a_time_are_refused_with_the_setting
     Ok(())
 }
 
-/// Joins that look at more pairs than anybody waits for, of the kinds that DataFusion never interrupts by itself.
+/// Practically endless joins, of the kinds in which DataFusion never yields.
 const ENDLESS_JOINS: [&str; 2] = [
     "SELECT count(*) FROM information_schema.columns a, information_schema.columns b, information_schema.columns c \
      WHERE CONCAT(a.column_name, b.column_name, c.column_name) = '-'",
@@ -133,7 +133,7 @@ async fn endless_joins_leave_the_threads_to_others() -> anyhow::Result<()> {
             .collect();
         let running =
             "SELECT count(*) AS n FROM information_schema.processlist WHERE time >= 1 AND state = 'sending rows'";
-        // One that ends by itself would be waited for in vain.
+        // Stop waiting if a query finishes early.
         let all_run = async || match endless.iter().any(tokio::task::JoinHandle::is_finished) {
             true => Some(false),
             false => number(&client, running).await.filter(|n| *n == 3).map(|_| true),
@@ -163,7 +163,7 @@ async fn a_query_ends_though_its_caller_does_not_read() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let running = "SELECT id AS n FROM information_schema.processlist WHERE info LIKE 'SELECT ''unread''%'";
-    // More than all buffers on the way hold, and fewer rows than the limit.
+    // The result exceeds all network buffers but not the row limit.
     let sql = "SELECT 'unread', REPEAT('x', 500) FROM information_schema.columns a, information_schema.columns b";
     for (timeout, killed) in [("60s", true), ("10s", false)] {
         let args = ["sql", "-e", sql, "--format", "csv", "--timeout", timeout, "--endpoints", &cluster.endpoints()[0]];

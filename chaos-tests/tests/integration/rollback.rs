@@ -9,17 +9,17 @@ use unum_client::Consistency;
 
 const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
 
-/// How long nothing may be answered that was answered otherwise before.
+/// How long to check that no read contradicts an earlier one.
 const WATCHED: Duration = Duration::from_secs(8);
 
-/// As somebody copies it.
+/// Restores a copy of the data directory, as an operator would.
 fn copy_back(cluster: &Cluster, id: u64, saved: &Path) -> anyhow::Result<()> {
     let dir = &cluster.member(id).data_dir;
     std::fs::remove_dir_all(dir)?;
     Ok(std::fs::rename(saved, dir)?)
 }
 
-/// A follower, and the other one.
+/// Returns the leader and the two followers.
 async fn followers(cluster: &Cluster) -> anyhow::Result<(u64, u64, u64)> {
     let leader = cluster.leader(1).await?;
     Ok((leader, 1 + leader % 3, 1 + (leader + 1) % 3))
@@ -38,15 +38,15 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
         pushing.push(counter(value)).await?;
     }
     let revision = pushing.push(counter(22)).await?.revision;
-    // It gets all at once, and nothing comes after that.
+    // The replica catches up in one batch, with no later entries.
     cluster.spawn(past)?;
-    // Who hears in its own time how far another one is remembers that.
+    // Wait until a peer has seen this replica's progress, which it then remembers.
     let client = cluster.client(other)?;
     let known = format!("SELECT 1 FROM replicas WHERE id = {past} AND applied >= {revision}");
     let is_known = async || client.query(&known).await.ok().filter(|rows| rows.row_count() == 1).map(drop);
     until("the others know what it has", is_known).await?;
 
-    // Who leads would give it all again before it has heard what it had.
+    // Stop the leader, which would otherwise resend the entries before the rollback is detected.
     cluster.kill(leader)?;
     cluster.kill(past)?;
     cluster.roll_back(past, &saved)?;
@@ -61,15 +61,16 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
     .await?;
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
-    // It counts again.
+    // The replica counts toward the quorum again.
     cluster.kill(other)?;
     pushing.push(counter(23)).await?;
     Ok(())
 }
 
-/// Three that are killed: the leader has all that was acknowledged, another one had it, and a directory of before, and the third was away.
+/// Prepares three stopped replicas: a leader with all writes, a follower with a saved older directory, and a follower
+/// that missed the writes.
 async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
-    // A busy machine elects nobody in between.
+    // Long timeouts prevent spurious elections on a busy machine.
     let mut cluster = Cluster::start_with(3, PATIENT).await?;
     let (leader, past, away) = followers(&cluster).await?;
     let mut pushing = publisher(&cluster.client(leader)?, "a");
@@ -87,7 +88,7 @@ async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
     Ok((cluster, [leader, past, away], saved))
 }
 
-/// The only one that has what was acknowledged is away: with a copied directory there is no majority without it.
+/// While the only replica with all writes is down, a copied directory must not complete a quorum.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Result<()> {
@@ -111,8 +112,8 @@ async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Res
     Ok(())
 }
 
-/// Nobody can know that a machine was put back while the only one that has the rest is away. When that one returns, it does not answer with what the
-/// group never had.
+/// A machine rollback is undetectable while the only replica with the lost writes is down. When that replica returns,
+/// it must not serve its diverged state.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow::Result<()> {
@@ -128,7 +129,7 @@ async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow
     }
 
     cluster.spawn(leader)?;
-    // The pushes of 2 to 20, and what replicas said of themselves meanwhile.
+    // The count covers pushes 2 to 20, plus the replicas' own.
     let counted = async || {
         let sql = format!("SELECT value FROM alarms WHERE alarm = 'left_behind' AND replica = {leader}");
         client.query(&sql).await.ok()?.rows().next()?.get::<u64>("value").ok().filter(|value| *value >= 19)

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
 use unum_client::Client;
 
-/// How soon a process ends that is asked to; what a busy machine needs beside is not its own.
+/// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
 const END_LIMIT: Duration = Duration::from_secs(1);
 const BUSY: Duration = Duration::from_secs(4);
 
-/// Runs what follows with all that it says going to a pipe which is held open, and read by nobody.
+/// A shell wrapper that sends all output to an open pipe that is never read.
 const READ_BY_NOBODY: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
 
 async fn number(client: &Client, sql: &str) -> Option<i64> {
@@ -34,7 +34,7 @@ async fn a_log_that_nobody_reads_holds_up_nobody() -> anyhow::Result<()> {
     let agent = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "20ms", "--endpoints"].map(str::to_owned);
     let args = [&words[..], &agent[..], &[cluster.endpoints().join(",")]].concat();
     let agent = Process::spawn(Path::new("env"), &args, &cluster.dir().join("agent.log"))?;
-    // Each says more than a page, and a pipe has sixteen.
+    // Each push logs more than one page, and a pipe holds sixteen.
     let (client, sequence) = (cluster.client(1)?, "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'");
     until("the agent pushes", async || number(&client, sequence).await.filter(|now| *now > 100)).await?;
     let began = Instant::now();
@@ -44,7 +44,7 @@ async fn a_log_that_nobody_reads_holds_up_nobody() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A group that takes a connection and says nothing: the start waits for it.
+/// The join target accepts connections but never responds, which blocks startup.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_ends_while_it_starts() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
@@ -54,13 +54,13 @@ async fn a_replica_ends_while_it_starts() -> anyhow::Result<()> {
     let mut args = cluster.serve_args(1);
     args.splice(position.., ["--join".to_owned(), at]);
     let replica = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("joins.log"))?;
-    // It asks: so it is in the midst of its start.
+    // The connection shows that startup has reached the join.
     let asked = tokio::task::spawn_blocking(move || silent.accept());
     let _connection = tokio::time::timeout(PATIENCE, asked).await???;
     let began = Instant::now();
     assert_eq!(replica.terminate(PATIENCE)?, Some(0));
     assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
-    // The directory is as good as before.
+    // The data directory is still usable.
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await
 }
@@ -73,7 +73,7 @@ async fn signals_have_a_replica_read_its_file_and_say_how_it_is() -> anyhow::Res
     let client = cluster.client(1)?;
     let rows = "SELECT CAST(value AS SIGNED) AS n FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
     until("the first value is there", async || number(&client, rows).await.filter(|rows| *rows == 1000)).await?;
-    // What is wrong changes nothing.
+    // An invalid file changes no setting.
     std::fs::write(file, "[sql]\nresult_rows_max = 500\nqueries_max = 0\n")?;
     cluster.signal(1, "HUP")?;
     until("it is refused", async || cluster.log(1).contains("sql.queries_max is 0; use 1 or more").then_some(()))
@@ -94,7 +94,7 @@ async fn signals_have_a_replica_read_its_file_and_say_how_it_is() -> anyhow::Res
     .await
 }
 
-/// As systemd(1) has it: a socket in the environment, and a word a line.
+/// The sd_notify protocol: a socket named in the environment, and one assignment per line.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_manager_hears_how_a_replica_is() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use unum_chaos_tests::harness::cluster::{Finished, Process, binary, ports, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
 
-/// Runs `unum` as somebody whose profiles are in that directory.
+/// Runs `unum` with its profiles under `home`.
 fn unum(home: &Path, args: &[&str]) -> anyhow::Result<Finished> {
     let program = binary("unum")?.display().to_string();
     let config = format!("XDG_CONFIG_HOME={}", home.display());
@@ -22,14 +22,14 @@ async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
     let setup = ["setup", "--replicas", &hosts.join(","), "--out", &out_text];
     let done = unum(&home, &setup)?;
     assert_eq!(done.code, Some(0), "{done:?}");
-    // What is there is somebody's.
+    // Setup does not overwrite existing output.
     let again = unum(&home, &setup)?;
     assert!(again.code == Some(1) && again.stderr.contains("--out"), "{again:?}");
 
     let mut replicas = Vec::new();
     for id in 1..=3 {
         let folder = out.join(format!("replica-{id}"));
-        // As its unit does, but for the directory, which is one of this host.
+        // Start as the systemd unit does, but with a local data directory.
         let (at, program) = (folder.display().to_string(), binary("unumd")?.display().to_string());
         let words = ["-C", &at, &program, "serve", "--config", "unumd.toml", "--data-dir", "data"].map(str::to_owned);
         replicas.push(Process::spawn(&PathBuf::from("env"), &words, &folder.join("log"))?);
@@ -41,7 +41,7 @@ async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
     let made =
         unum(&home, &["sql", "--bail", "-e", "CREATE USER bob IDENTIFIED BY 'a b'", "-e", "GRANT reader TO bob"])?;
     assert_eq!(made.code, Some(0), "{made:?}");
-    // He is not taken for the owner of the profile's certificate.
+    // A password user is not authenticated as the owner of the profile's certificate.
     assert!(asked("bob")?.stdout.contains("bob"), "{:?}", asked("bob")?);
     assert_eq!(asked("ann")?.code, Some(4));
     let wrong = unum(&home, &["status", "--profile", "other"])?;

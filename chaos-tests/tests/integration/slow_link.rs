@@ -19,7 +19,7 @@ const SNAPSHOT_ENTRIES: i64 = 50;
 const NODES: usize = 80;
 const NODE_BYTES: usize = 60 * 1024;
 
-/// A link to an address. One connection breaks, when it has carried so much.
+/// Starts a TCP proxy that breaks one connection after `breaks_at` bytes.
 async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) -> anyhow::Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let addr = listener.local_addr()?.to_string();
@@ -35,7 +35,7 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
                         tokio::time::sleep(TURN.mul_f64(read as f64 / TURN_BYTES as f64)).await;
                         own += read as u64;
                         carried.fetch_add(read as u64, Ordering::Relaxed);
-                        // Only the first that comes so far.
+                        // Break only the first connection that reaches the limit.
                         let limit = breaks_at.load(Ordering::Relaxed);
                         if own > limit && breaks_at.swap(u64::MAX, Ordering::Relaxed) == limit {
                             return;
@@ -45,7 +45,7 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
                         }
                     }
                 };
-                // Whichever ends, both connections do.
+                // Close both connections when either direction ends.
                 tokio::select! {
                     () = there => {}
                     _ = tokio::io::copy(&mut from_far, &mut to_near) => {}
@@ -60,7 +60,7 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
 #[ignore = "slow tier"]
 async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     let config = format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 5\n");
-    // What encrypts holds back what a link does not take at once.
+    // Use TLS, which buffers data that a slow link cannot take immediately.
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, &config) })?;
     cluster.start_all().await?;
     let authority = cluster.authority.clone().expect("it has one");
@@ -70,7 +70,7 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
         let ack = publisher(&client, &format!("n{node}")).push(counter_with(node as i64, NODE_BYTES)).await?;
         assert_eq!(ack.refused, []);
     }
-    // All of it is in a raft snapshot, and little comes after.
+    // Push until a Raft snapshot covers the large data, leaving only a short log.
     let built = |cluster: &Cluster| cluster.metric(1, "unum_raft_snapshots_asked_total").unwrap_or(0.0);
     let before = built(&cluster);
     let mut small = publisher(&client, "small");

@@ -11,7 +11,7 @@ use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_client::rows::{self, Format};
 use unum_client::{Client, Error, NodeDescription, NodeKey};
 
-/// A node with one setting and nobody who sets it.
+/// Publishes a node with settings but no configuration handler.
 async fn silent_node(client: &Client) -> anyhow::Result<()> {
     let mut publisher = client.publisher(NodeDescription::new(NodeKey::parse("tikv", "tikv_1")?));
     let entries = [("log.level", "warn"), ("security.password", "hush")]
@@ -25,17 +25,17 @@ async fn number(client: &Client, sql: &str) -> Option<i64> {
     result.rows().next()?.get("n").ok()
 }
 
-/// What a connection through [`proxy`] does with what the replica says.
+/// How [`proxy`] treats the replica's replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Replies {
     Pass,
-    /// They are lost, and the connection seems to live.
+    /// Replies are dropped while the connection stays open.
     Lost,
     /// The connection is broken.
     Broken,
 }
 
-/// A way to a replica on which replies can be lost.
+/// Starts a TCP proxy that can drop replies.
 async fn proxy(to: String, replies: watch::Receiver<Replies>) -> anyhow::Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let addr = listener.local_addr()?.to_string();
@@ -98,7 +98,7 @@ async fn a_change_whose_answer_is_lost_is_made_once_whatever_stands_before_it() 
     {
         let (switch, replies) = watch::channel(Replies::Pass);
         let through = proxy(cluster.member(1).addr.clone(), replies).await?;
-        // The second way to the replica is asked when the first one has lost an answer.
+        // The client retries on the direct endpoint after the proxy loses the reply.
         let client =
             Client::builder([through, cluster.member(1).addr.clone()]).timeout(Duration::from_secs(60)).build()?;
         client.query("SELECT 1").await?;
@@ -126,7 +126,7 @@ async fn of_a_statement_that_does_not_parse_nothing_is_shown() -> anyhow::Result
         "SELECT count(*) AS n FROM cluster_config WHERE node_type = 'unum' AND `key` = 'sql.slow_query_threshold_ms'";
     until("the replica has published its settings", async || number(&client, own).await.filter(|n| *n == 1)).await?;
     let hidden = [
-        // They do not parse.
+        // Syntax errors.
         "-- why\nSET CONFIG tikv security.password 'marked-1'",
         "/* why */ UPDATE cluster_config SET value 'marked-2' WHERE `key` = 'security.password'",
         "; SET CONFIG tikv security.password = 'marked-3' MAYBE",
@@ -134,22 +134,22 @@ async fn of_a_statement_that_does_not_parse_nothing_is_shown() -> anyhow::Result
         "SET PASSWORD = 'marked-5'",
         "CREATE USER x IDENTIFIED BY 'marked-6' MAYBE",
         "SELECT 'marked-7",
-        // They do, and are refused with their values in the error.
+        // These parse, but are rejected with their values in the error.
         "SET CONFIG nobody security.password = 'marked-8'",
         "/* marked-9 */ SET CONFIG tikv security.passwort = marked_9 -- marked-9",
     ];
     for sql in hidden {
         client.query(sql).await.expect_err(sql);
     }
-    // And one that is done.
+    // These succeed.
     client.query("/* marked-a */ SET CONFIG tikv security.password = 12marked_b -- marked-a").await?;
     client.query("CREATE USER x IDENTIFIED BY 'marked-c'").await?;
-    // From here on nothing is slow: what looks for them would push them out of the table.
+    // Raise the threshold, so that polling does not evict the rows under test.
     client.query("SET CONFIG unum sql.slow_query_threshold_ms = 100000 WAIT 30s").await?;
     let slow = "SELECT count(*) AS n FROM slow_query WHERE NOT succ";
     until("they are among the slow ones", async || number(&client, slow).await.filter(|n| *n == hidden.len() as i64))
         .await?;
-    // What can be shown is. It came last: the replica may have published the others before it.
+    // The successful statement is shown redacted. It ran last, so it may be published later.
     let shown = "SELECT count(*) AS n FROM slow_query WHERE query LIKE 'SET CONFIG tikv security.password = %'";
     until("so is the one that was done", async || number(&client, shown).await.filter(|n| *n == 1)).await?;
     for table in
@@ -178,7 +178,7 @@ async fn a_table_is_dropped_once_and_stays_dropped() -> anyhow::Result<()> {
     let asked = tokio::spawn(async move { client.query("DROP TABLE cluster_metrics").await });
     let listed = "SELECT count(*) AS n FROM information_schema.tables WHERE table_name = 'cluster_metrics'";
     until("the table is gone", async || number(&direct, listed).await.filter(|n| *n == 0)).await?;
-    // It comes again, and its column is of another type; then the statement is sent again.
+    // Recreate the table with another column type, then trigger the retry.
     publisher.push_whole(vec![table("a\nx\n")?]).await?;
     switch.send(Replies::Broken)?;
     assert_eq!(asked.await??.row_count(), 0);
@@ -189,7 +189,7 @@ async fn a_table_is_dropped_once_and_stays_dropped() -> anyhow::Result<()> {
     direct.query("DROP TABLE `cluster_METRICS`").await?;
     let error = direct.query(count).await.expect_err("it is gone").to_string();
     assert!(error.contains("unknown table unum.cluster_metrics"), "{error}");
-    // What was dropped, and which changes were made, is on disk: the replica holds it against the state hash.
+    // Restart to verify the persisted state against the state hash.
     cluster.stop(1)?;
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await?;
@@ -202,7 +202,7 @@ async fn a_change_that_is_killed_is_not_sent_again() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
     silent_node(&direct).await?;
-    // Twice the same replica: it could be sent again at once.
+    // List the replica twice, so that an immediate retry would be possible.
     let addr = cluster.member(1).addr.clone();
     let client = Client::builder([addr.clone(), addr]).timeout(Duration::from_secs(60)).build()?;
     let asked = tokio::spawn(async move { client.query("SET CONFIG tikv log.level = 'info' WAIT 1h").await });
@@ -224,7 +224,7 @@ async fn wait_gives_a_statement_that_much_more_time() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     silent_node(&client).await?;
-    // Nobody answers: the whole time is waited, which is longer than the statement may take otherwise.
+    // No agent responds, so the statement waits longer than its normal timeout.
     let hasty = client.clone().with_timeout(Duration::from_secs(2));
     let asked = Instant::now();
     let result = hasty.query("SET CONFIG tikv log.level = 'info' WAIT 4s").await?;

@@ -13,13 +13,13 @@ use tokio::net::{TcpListener, TcpStream};
 use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
 use unum_client::Client;
 
-/// What a stub answers to a request: a status and a body, or nothing for ever.
+/// A stub's HTTP status and body. `None` never responds.
 type Answer = Option<(u16, String)>;
 
 /// The method that a stub sees when a PD follower is told not to forward the request.
 const LOCAL_GET: &str = "LOCAL GET";
 
-/// A program that answers on a port, one connection a request.
+/// An HTTP stub that serves one request per connection.
 struct Stub {
     port: u16,
     task: tokio::task::JoinHandle<()>,
@@ -77,7 +77,7 @@ async fn serve(stream: TcpStream, answer: &(dyn Fn(&str, &str, &str) -> Answer +
     Ok(())
 }
 
-/// Three members of PD: who leads, if anybody does, and what was set.
+/// The shared state of the stub PD members.
 #[derive(Debug, Default)]
 struct Pds {
     leader: Option<&'static str>,
@@ -87,12 +87,12 @@ struct Pds {
 const CLUSTER: &str = "7712817627188788360";
 
 fn member(name: &str) -> Json {
-    // Beyond what a double can tell apart.
+    // This ID is not exactly representable as a double.
     json!({ "name": name, "member_id": 4776639847118839820u64, "client_urls": ["http://10.0.0.1:2379"], "peer_urls": [],
         "binary_version": "v8.5.6", "health": true })
 }
 
-/// What a member answers: nearly everything is the leader's word, and nothing says so.
+/// A PD member's response. Like real PD, it silently forwards most requests to the leader.
 fn pd(pds: &Mutex<Pds>, own: &str, method: &str, path: &str, body: &str) -> Answer {
     let mut pds = pds.lock().expect("nobody panics");
     let all = || ["pd_1", "pd_2"].map(member);
@@ -184,7 +184,7 @@ fn node(node_type: &str, id: &str, port: u16) -> String {
     )
 }
 
-/// Two agents, each with a member on its host: no row says `pd_2` that is `pd_1`'s, and what is the cluster's has one owner.
+/// With one agent per member, rows are attributed to the right member and the cluster's tables have one publisher.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyhow::Result<()> {
     let agent = Agent::new().await?;
@@ -223,12 +223,12 @@ async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyho
     let before = clusters(4);
     agent.until(settings, &[&[before[0].as_str(), &before[1]], &own[..]].concat()).await?;
 
-    // What is the cluster's is set once, at whoever leads.
+    // A cluster-wide setting is applied once, at the leader.
     let set = agent.rows(&format!("SET CONFIG 'pd/{CLUSTER}' schedule.leader-schedule-limit = 8 WAIT 20s")).await;
     assert!(set.len() == 1 && set[0].contains("applied"), "{set:?}");
     assert_eq!(pds.lock().expect("nobody panics").limit, 8);
 
-    // Without a leader a member's own part goes on, and the cluster's rows stay as they were.
+    // Without a leader, member data is still published and the cluster's rows stay unchanged.
     pds.lock().expect("nobody panics").leader = None;
     let told = "SELECT node_id, state, message LIKE '%available again once PD has a leader%' AS why FROM cluster_sources ORDER BY node_id";
     agent.until(told, &["pd_1 partial 1", "pd_2 partial 1"]).await?;
@@ -281,7 +281,7 @@ async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself(
         })
     })
     .await?;
-    // One that takes every request and answers none, and one whose answer is none.
+    // One stub hangs, and one returns an invalid response.
     let hangs = Stub::start(|_, _, _| None).await?;
     let odd = Stub::start(|_, _, _| Some((200, "<html>proxy</html>".into()))).await?;
     let nodes = [

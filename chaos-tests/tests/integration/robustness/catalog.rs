@@ -41,7 +41,7 @@ async fn no_push_takes_from_others_what_the_catalog_says_of_them() -> anyhow::Re
 async fn times_that_are_none_are_null_and_told() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
-    // 0001-01-01, as Go writes nothing.
+    // 0001-01-01, Go's zero time.
     let never = Value::Timestamp(-62_135_596_800_000_000);
     let columns = [("at", DataType::Timestamp, "")];
     let rows = vec![vec![never], vec![Value::Timestamp(i64::MAX)], vec![Value::Timestamp(1)]];
@@ -67,14 +67,14 @@ async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
         refused[0].why.contains("node test/greedy already uses") && refused[0].why.contains("node_bytes_max"),
         "{refused:?}"
     );
-    // What is there may be pushed again.
+    // Replacing an existing table is allowed at the quota.
     assert!(greedy.push(vec![large("t0")?]).await?.refused.is_empty());
     let mut why = String::new();
     for number in 0..16 {
         let ack = publisher(&client, &format!("n{number}")).push(vec![large("t")?]).await?;
         why.extend(ack.refused.into_iter().map(|refusal| refusal.why));
     }
-    // All are of one address, which leaves a quarter to others.
+    // All publishers share one address, which may use only three quarters of the catalog.
     assert!(why.contains("address") && why.contains("catalog_usage"), "{why}");
     let is_raised = async || client.status().await.ok()?.alarms.concat().contains("catalog_full").then_some(());
     until("catalog_full accompanies the rejections", is_raised).await?;
@@ -89,7 +89,7 @@ async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
             .extend(publisher(&client, "wide").push(vec![table(&format!("w{number}"), &wide, vec![])?]).await?.refused);
     }
     assert!(refused[0].why.contains("limits.columns_max"), "{refused:?}");
-    // It makes room for others when it goes.
+    // Dropping a node frees its quota.
     client.query("DROP NODE 'test/greedy'").await?;
     assert!(publisher(&client, "late").push(vec![large("t")?]).await?.refused.is_empty());
     Ok(())

@@ -19,10 +19,10 @@ use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{LookUpRequest, QueryRequest};
 
-/// Files that the connections of all tests take together.
+/// File descriptors needed by all of these tests together.
 const FILES: u64 = 4_000;
 
-/// So many replicas that may have few files open: as that argument of `ulimit` has it. They ask who one is, or they do not.
+/// Starts a cluster with `limit` as the `ulimit` argument for open files.
 async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
     let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(replicas, "") })?;
     for id in 1..=replicas {
@@ -55,7 +55,7 @@ async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result
             };
             silent.push(TcpStream::connect(addr)?);
         }
-        // As long as they are there.
+        // The replica serves requests while the idle connections stay open.
         cluster.client(1)?.with_timeout(PATIENCE).query("SELECT COUNT(*) FROM nodes").await?;
         let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|told| told.starts_with("HTTP/1.1 200"));
         until("it is ready", is_ready).await?;
@@ -64,7 +64,7 @@ async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result
     Ok(())
 }
 
-/// At the port of the replicas, too, which is none of the agents'.
+/// Also fills the peer port, which agents do not use.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs a high limit on open files"]
 async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<()> {
@@ -84,7 +84,7 @@ async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<
             }
         }
     }
-    // None of them goes.
+    // Keep all connections open.
     let agents: Vec<_> = agents.into_iter().flatten().collect();
     assert!(agents.len() > 300, "{} connections", agents.len());
     let leader = cluster.leader(1).await?;
@@ -97,8 +97,8 @@ async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<
 /// How long an agent tries.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// So many agents, each with a connection of its own, at three replicas with that limit of open files. Returns how many have
-/// pushed, and why one could not.
+/// Connects `agents` agents separately to three replicas with an open file limit. Returns how many pushed, and an error
+/// if any failed.
 async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<String>)> {
     let cluster = with_few_files(3, limit, false).await?;
     let started = Instant::now();
@@ -110,7 +110,7 @@ async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<St
     };
     let all: Vec<_> = futures::stream::iter(0..agents).map(agent).buffer_unordered(64).collect().await;
     let why = all.iter().find_map(|(_, why)| why.clone());
-    // As long as all of them are connected.
+    // Query while all agents are still connected.
     let counted =
         cluster.client_of_all()?.with_timeout(PATIENCE).query("SELECT COUNT(*) n FROM cluster_counter").await?;
     let pushed = counted.rows().next().expect("a count").get("n")?;
@@ -126,8 +126,7 @@ async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
         skip(&why);
         return Ok(());
     }
-    // As systems have it, where a process may raise that; and where it may not, so that there are fewer places than agents: whoever has
-    // said nothing for the longest makes room.
+    // A soft limit, which the replica raises, and a hard limit, under which it must evict the longest-idle connections.
     for limit in ["-Sn 1024", "-n 1024"] {
         assert_eq!(agents_at(limit, AGENTS).await?, (AGENTS as i64, None));
     }
@@ -160,14 +159,14 @@ async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lookups whose answers nobody takes: others are answered meanwhile, and the replica ends when it is told to.
+/// While a client ignores its responses, others are served and the replica can still shut down.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_takes_no_answers_holds_up_nobody() -> anyhow::Result<()> {
     const MANY: u64 = 2_000;
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(PATIENCE);
     publisher(&client, "a").push(counter(1)).await?;
-    // The replica knows the statement from then on.
+    // Warm the plan cache.
     read_counter(&client, "a").await?;
     let sql = "SELECT value FROM cluster_counter WHERE node_id = 'a'".to_owned();
     let asked = Arc::<AtomicU64>::default();
@@ -187,7 +186,7 @@ async fn who_takes_no_answers_holds_up_nobody() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Messages as they are.
+/// A gRPC codec that passes raw bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Raw;
 
@@ -243,7 +242,7 @@ async fn what_is_no_message_is_wrong_and_no_bug() -> anyhow::Result<()> {
     cluster.wait_until_answers(1).await
 }
 
-/// Sends it to every method, as somebody if anybody is asked who he is.
+/// Sends malformed messages to every method, authenticating with `shown` if given.
 async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::Result<()> {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?;
     let is_known = shown.is_some();
@@ -261,7 +260,7 @@ async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::R
         "/unum.v1.Sessions/WatchKills",
         "/unum.v1.Sessions/ReportKill",
     ] {
-        // A field whose length is behind the end, a wire type that there is not, text that is no UTF-8.
+        // A length past the end, an invalid wire type and invalid UTF-8.
         for garbage in [&[0x0a, 0xff][..], &[0x0f], &[0x0a, 2, 0xff, 0xfe], &[0xff; 64]] {
             calls.ready().await?;
             let request = tonic::Request::new(futures::stream::iter([garbage.to_vec()]));
@@ -271,7 +270,7 @@ async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::R
                 Err(status) => Some(status),
             };
             let code = status.as_ref().map(Status::code);
-            // Some of it is not for everybody, whatever it says.
+            // Some methods deny this user before decoding the message.
             let is_told = code == Some(Code::InvalidArgument) || (is_known && code == Some(Code::PermissionDenied));
             assert!(is_told, "{method}, {garbage:x?}: {status:?}");
         }

@@ -8,7 +8,7 @@ use unum_client::{Client, Consistency, Error};
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{QueryReply, QueryRequest};
 
-/// Calls of functions with large arguments: each could take minutes, or gigabytes, before it looks up.
+/// Calls that could take minutes or gigabytes between cancellation checks.
 const HEAVY: &[&str] = &[
     "LENGTH(BTRIM(REPEAT('ab', 400000), REPEAT('cdefgh', 100000)))",
     "INSTR(REPEAT('a', 900000), CONCAT(REPEAT('a', 400000), 'b'))",
@@ -25,7 +25,7 @@ const HEAVY: &[&str] = &[
     "BIT_COUNT(CONV(REPEAT('f', 900000), 16, 10))",
 ];
 
-/// So much later than its deadline a query is answered at the latest, on a machine that does other things, too.
+/// Slack after a query's deadline, for a busy machine.
 const GRACE: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -33,17 +33,17 @@ async fn whatever_a_function_is_given_its_caller_is_answered_in_time() -> anyhow
     const TIME: Duration = Duration::from_secs(1);
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
-    // A thousand rows each, so that no single call is the end of it.
+    // Use a thousand rows, so that the query outlasts any single call.
     let rows = "(WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 1000) SELECT i FROM n) t";
     for heavy in HEAVY {
         let sql = format!("SELECT COUNT({}) FROM {rows}", heavy.replace("REPEAT('a", "REPEAT(CHAR(97 + i % 2) || 'a"));
         let started = Instant::now();
-        // It may be answered, refused, or late: any of them soon.
+        // Any outcome is acceptable if it arrives in time.
         let _ = client.clone().with_timeout(TIME).query(&sql).await;
         let took = started.elapsed();
         assert!(took < TIME + GRACE, "{heavy} took {took:?}");
     }
-    // None of them is in the way of others.
+    // The replica still serves other queries.
     client.query("SELECT COUNT(*) FROM nodes").await?;
     Ok(())
 }
@@ -124,7 +124,7 @@ async fn a_statement_that_kills_is_not_carried_to_all() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What operators of the library take without asking: gigabytes in a second or two.
+/// These DataFusion operators allocate gigabytes within seconds without reserving the memory.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "by command: needs gigabytes of memory if it fails"]
 async fn queries_together_take_no_more_memory_than_they_may() -> anyhow::Result<()> {

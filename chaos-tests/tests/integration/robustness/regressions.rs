@@ -17,7 +17,7 @@ async fn with_numbers(rows: i64) -> anyhow::Result<Cluster> {
     Ok(cluster)
 }
 
-/// Waits until no query has a thread, which is soon after the last one is over.
+/// Waits until the query threads are free again.
 async fn wait_until_threads_are_back(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client(1)?;
     let running = "SELECT COUNT(*) AS n FROM processlist";

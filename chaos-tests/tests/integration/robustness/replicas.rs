@@ -8,10 +8,10 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::Cluster;
 
-/// Terms that honest replicas come to within a test.
+/// An upper bound on the term that honest replicas reach during a test.
 const TERM_MAX: u64 = 1_000;
 
-/// All replicas run, answer, take pushes, and are in no term that only a lie could have brought.
+/// Checks that all replicas run, serve reads and pushes, and have not adopted a forged term.
 async fn is_well(cluster: &mut Cluster, value: i64) -> anyhow::Result<()> {
     let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
     for id in ids {
@@ -33,7 +33,7 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     for to in 1..=3 {
-        // A stranger, and a member.
+        // Send as a non-member and as members.
         for from in [9, member.id, 1 + to % 3] {
             let mut liar = member.speak(&cluster, from, to).await?;
             let why = if from == 9 { "not a known cluster member" } else { "exceeds the highest possible term" };
@@ -49,7 +49,7 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
         }
     }
     is_well(&mut cluster, 1).await?;
-    // Nothing of it is on disk.
+    // No forged term was persisted.
     for id in 1..=3 {
         assert_eq!(cluster.stop(id)?, Some(0));
     }
@@ -57,13 +57,13 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
     is_well(&mut cluster, 2).await
 }
 
-/// Term by term, as a member that was elected would have it.
+/// The forger raises its term gradually, like a legitimately elected member.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(3).await?;
-    // It may lead, and says so when it is asked.
+    // The forger is a voter, and confirms its claim of leadership when asked.
     let member = Arc::new(Member::join(&mut cluster, true).await?);
     let leader = cluster.leader(1).await?;
     let term = cluster.term().await?;
@@ -79,7 +79,7 @@ async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
             for term in term + 1.. {
                 let vote = Vote { term, replica: liar.from, leads: true };
                 member.claim(vote);
-                // What it is answered does not matter.
+                // The response is irrelevant.
                 let _ = liar.append(encoded(&Append::heartbeat(vote))).await;
                 if Instant::now() > until {
                     return;
@@ -89,7 +89,7 @@ async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
     }
     let mut served = 0;
     while !lies.iter().all(tokio::task::JoinHandle::is_finished) {
-        // A busy machine may have an election of its own; one that a liar wins has no end.
+        // A busy machine may cause a brief election, but a forger's win would block pushes forever.
         let client = cluster.client(leader)?.with_timeout(Duration::from_secs(10));
         publisher(&client, "a").push(counter(served)).await?;
         served += 1;
@@ -107,17 +107,17 @@ async fn one_word_ends_no_replica() -> anyhow::Result<()> {
     for to in 1..=3 {
         let from = 1 + to % 3;
         let mut liar = member.speak(&cluster, from, to).await?;
-        // The receiver has another data directory, says one.
+        // Claim that the receiver has a different data directory.
         liar.to_store = 5;
         let vote = Vote { term: 1, replica: from, leads: true };
         assert_fails(liar.append(encoded(&Append::heartbeat(vote))).await, "registered with another data directory");
-        // It has another state, says the same one, at any revision of late.
+        // Report a different state hash at every recent revision.
         let revision = cluster.client(to)?.status().await?.revision;
         for revision in revision.saturating_sub(20)..=revision {
             let _ = liar.report(revision, 1, Vec::new()).await;
         }
     }
-    // Data directories of replicas that may come one day.
+    // Register data directories for future replica IDs.
     let follower = 1 + leader % 3;
     let mut liar = member.speak(&cluster, follower, leader).await?;
     let _ = liar.report(0, 0, (4..10_000).map(|replica| (replica, 1)).collect()).await;
@@ -151,14 +151,14 @@ async fn a_snapshot_decompression_bomb_is_rejected_in_bounded_memory() -> anyhow
 fn bomb() -> anyhow::Result<Vec<u8>> {
     const ZEROS: usize = 64 << 20;
     const GIGABYTES: usize = 8;
-    // Frames that follow each other are one stream.
+    // Concatenated zstd frames decode as one stream.
     let frame = zstd::stream::encode_all(&vec![0; ZEROS][..], 1)?;
     // The revision, the state hash and the record's length.
     let head = postcard::to_extend(&(0_u64, 0_u64, GIGABYTES << 30), Vec::new())?;
     Ok([vec![3], zstd::stream::encode_all(&head[..], 1)?, frame.repeat((GIGABYTES << 30) / ZEROS)].concat())
 }
 
-/// A push whose only row has so many values, in a table of one column, as the log has it.
+/// Encodes a log command that pushes one row of `values` into a one-column table.
 fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
     const TEXT: u8 = 4;
     const INT64: u8 = 2;
@@ -181,9 +181,9 @@ async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> a
         let why = if garbage.first() == Some(&200) { "format version 200" } else { "malformed command" };
         assert_fails(liar.propose(garbage.to_vec()).await, why);
     }
-    // These can be read, and are in the log of all.
+    // These commands decode, so they are replicated.
     for (node, values) in [("wide", &[1, 2, 3][..]), ("narrow", &[]), ("other type", &[1]), ("UPPER", &[1])] {
-        // What becomes of them is told in many ways.
+        // The response is irrelevant.
         let _ = liar.propose(push_of(node, values)).await;
     }
     is_well(&mut cluster, 1).await?;
@@ -207,7 +207,7 @@ async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
     let last = cluster.client(follower)?.status().await?.revision;
     let vote = Vote { term, replica: leader, leads: true };
     liar.append(encoded(&Append::heartbeat(vote))).await?;
-    // Another entry in the place of one that is committed: a conflict, as Raft calls it, and nothing changes.
+    // Overwriting a committed entry is answered as a Raft conflict and changes nothing.
     let entries = vec![((term, last + 1), Payload::Blank)];
     liar.append(encoded(&Append { vote, after: Some((0, last)), entries, committed: Some((term, last)) })).await?;
     for (after, entry) in [
@@ -221,14 +221,14 @@ async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
         let answer = liar.append(encoded(&append)).await;
         assert_fails(answer, "invalid peer message: log entry");
     }
-    // What this version cannot read stays out of the log: it would be there at each start.
+    // An undecodable entry must stay out of the log, or it would fail every restart.
     let newer = Payload::Command(vec![200, 0, 1]);
     let append = Append { vote, after: Some((term, last)), entries: vec![((term, last + 1), newer)], committed: None };
     assert_fails(liar.append(encoded(&append)).await, "format version 200");
     is_well(&mut cluster, 1).await
 }
 
-/// Whatever comes to its mind, while the leader dies.
+/// Sends random forged messages while the leader is killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_group_outlives_a_member_that_lies() -> anyhow::Result<()> {

@@ -18,9 +18,9 @@ use unum_proto::wire::ingest_client::IngestClient;
 
 use super::connections::Raw;
 
-/// By which somebody shows who he is.
+/// The methods that need no authentication, because they establish it.
 const OPEN: &[&str] = &["Access/Enroll", "Access/LogIn"];
-/// What an agent has besides, for its own node.
+/// The methods that an agent may call for its own node.
 const OF_AGENTS: &[&str] = &[
     "Access/Enroll",
     "Access/LogIn",
@@ -37,7 +37,7 @@ const OF_AGENTS: &[&str] = &[
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// All that the wire has, as `Service/Method`.
+/// Every gRPC method in the proto files, as `Service/Method`.
 fn methods() -> anyhow::Result<Vec<String>> {
     let mut methods = Vec::new();
     for file in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto/unum/v1"))? {
@@ -54,7 +54,7 @@ fn methods() -> anyhow::Result<Vec<String>> {
     Ok(methods)
 }
 
-/// What somebody is told who sends an empty message there; none if he is answered.
+/// Sends an empty message and returns the error code, or `None` if the call is accepted.
 async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow::Result<Option<Code>> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
     let secured = shown.map(|certificates| Secured { certificates: certificates.clone(), to: None });
@@ -68,21 +68,21 @@ async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow:
             Err(status) => Some(status.code()),
         })
     };
-    // Who is kept waiting was let in.
+    // A call that blocks was accepted.
     tokio::time::timeout(PATIENCE, call).await.unwrap_or(Ok(None))
 }
 
-/// Whether he was told that this is not for him.
+/// Whether the status denies access.
 fn is_refused(code: Option<Code>) -> bool {
     matches!(code, Some(Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented))
 }
 
-/// The same, or his connection ended before he had said anything.
+/// Whether access was denied or the connection was closed.
 fn is_kept_out(code: Option<Code>) -> bool {
     is_refused(code) || matches!(code, Some(Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal))
 }
 
-/// The certificates of the root user as they were made long ago.
+/// Issues expired certificates for the root user.
 fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
     let (out, at) = (authority.dir_of("expired"), authority.dir_of("").display().to_string());
     let (program, out_text) = (binary("unum")?.display().to_string(), out.display().to_string());
@@ -111,7 +111,7 @@ async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
     let gone = Client::builder(cluster.endpoints()).certificates(Some(revoked.clone())).build()?;
     let is_cut_off = async || matches!(gone.status().await, Err(Error::NotPermitted(_))).then_some(());
     until("what was revoked counts no more", is_cut_off).await?;
-    // What is open to whoever comes so far as to say something.
+    // Each client, with the methods that it may call if its connection is accepted.
     let mut strangers = vec![
         ("nobody", Some(authority.believed()?), Some(OPEN)),
         ("somebody without TLS", None, None),
@@ -127,7 +127,7 @@ async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
     let has = |method: &str| methods.iter().any(|known| known == method);
     assert!(OF_AGENTS.iter().all(|method| has(method)) && has("Replica/Vote"), "{methods:?}");
     let (clients, peers) = (cluster.member(1).addr.clone(), cluster.member(1).peer_addr.clone());
-    // Who may, is answered by the same means.
+    // Control: authorized clients succeed with the same calls.
     assert_eq!(told(&clients, Some(&authority.operator()?), "Admin/Status").await?, None);
     let by_replica = told(&peers, Some(&authority.certificates("replica/2")?), "Replica/Owns").await?;
     assert!(!is_kept_out(by_replica), "{by_replica:?}");
@@ -146,7 +146,7 @@ async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// He may call what users call, and is told no by what it says.
+/// A reader may call the user-facing methods, which then authorize each request.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_may_read_does_nothing_else() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;

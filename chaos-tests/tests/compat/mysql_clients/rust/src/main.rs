@@ -52,7 +52,7 @@ async fn ask(options: &MySqlConnectOptions) -> Result<()> {
     Ok(())
 }
 
-/// As an application does that has a list of servers: whoever breaks off is asked no more.
+/// Fails over through a list of servers, abandoning each that disconnects.
 async fn go_on(options: &[MySqlConnectOptions]) -> Result<()> {
     async fn who(connection: &mut MySqlConnection) -> sqlx::Result<String> {
         sqlx::query_scalar(WHO).fetch_one(connection).await
