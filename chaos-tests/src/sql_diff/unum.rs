@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_has_the_words_of_sql() {
+    fn errors_that_expose_internals_are_flagged() {
         check("there is no column nope at line 1, column 8; k is near it", false);
         check("CAST to 'utf8 # ::' is not known", false);
         check("Correlated scalar subquery: ScalarSubquery(<subquery>)", true);

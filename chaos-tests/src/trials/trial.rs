@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn each_case_is_counted_as_what_it_is() {
+    fn tally_counts_cases_by_result() {
         const TRIAL: Trial = Trial {
             name: "planted",
             about: "",

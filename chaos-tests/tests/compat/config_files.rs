@@ -344,7 +344,7 @@ struct Count {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_is_what_was_wanted_or_nothing() -> anyhow::Result<()> {
+async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Result<()> {
     if !is_there("python3") || !Command::new("python3").args(["-c", "import yaml, tomllib"]).status()?.success() {
         skip("there is no Python with tomllib and PyYAML");
         return Ok(());

@@ -36,14 +36,14 @@ fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_frames_come_over_flight() -> anyhow::Result<()> {
+async fn flight_clients_fetch_data_frames() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     third_party::python(SCRIPT, &["open", &format!("grpc://{}", cluster.endpoints()[0])])?;
     java(&cluster, &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_ask_over_flight_with_a_password() -> anyhow::Result<()> {
+async fn flight_clients_authenticate_with_a_password() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     let root = cluster.client_of_all()?;
@@ -58,7 +58,7 @@ async fn users_ask_over_flight_with_a_password() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_over_flight_goes_on_when_the_leader_dies() -> anyhow::Result<()> {
+async fn flight_client_survives_leader_failure() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import adbc_driver_flightsql, pyarrow"]) {
         return Ok(());
     }

@@ -8,14 +8,14 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use unum_chaos_tests::harness::third_party;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_served_is_what_its_description_says() -> anyhow::Result<()> {
+async fn http_api_matches_its_specification() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/http_clients/clients.py");
     third_party::python(script, &[&format!("http://{}", cluster.member(1).http_addr)])
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn curl_asks_over_tls_by_password_and_by_certificate() -> anyhow::Result<()> {
+async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Result<()> {
     if run(Path::new("curl"), &["--version"], "").is_err() {
         skip("curl is not installed");
         return Ok(());

@@ -68,14 +68,14 @@ fn all_ask(args: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn programs_ask_as_they_ask_mysql() -> anyhow::Result<()> {
+async fn mysql_drivers_run_queries() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').context("a port")?;
     all_ask(&[host, port])
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn programs_show_their_password_over_tls() -> anyhow::Result<()> {
+async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     third_party::has_a_node(&cluster).await?;
@@ -88,7 +88,7 @@ async fn programs_show_their_password_over_tls() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn programs_go_on_when_the_leader_that_they_ask_dies() -> anyhow::Result<()> {
+async fn mysql_drivers_survive_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     third_party::has_a_node(&cluster).await?;
     for program in programs() {
@@ -99,7 +99,7 @@ async fn programs_go_on_when_the_leader_that_they_ask_dies() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_program_of_the_page_speaks_our_own_protocol() -> anyhow::Result<()> {
+async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import grpc, grpc_tools, pyarrow"]) {
         return Ok(());
     }
@@ -119,7 +119,7 @@ async fn the_program_of_the_page_speaks_our_own_protocol() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tools_of_grpc_find_out_what_there_is() -> anyhow::Result<()> {
+async fn grpc_tools_discover_the_services() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     third_party::python(
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/grpc_clients/tools.py"),

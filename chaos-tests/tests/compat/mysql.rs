@@ -75,7 +75,7 @@ fn code(error: &Error) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_client_binds_comes_back_as_it_was() -> anyhow::Result<()> {
+async fn bound_parameters_round_trip() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
     let values = [
@@ -170,7 +170,7 @@ async fn postgresql_reads_rows_through_mysql_fdw() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
+async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("information_schema"))).await?;
     for (sql, expected) in [
@@ -239,7 +239,7 @@ async fn a_session_of_mysql_is_as_its_clients_know_it() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_has_a_password_shows_it_over_tls() -> anyhow::Result<()> {
+async fn password_login_uses_tls() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     let root = cluster.client_of_all()?;
@@ -273,7 +273,7 @@ async fn whoever_has_a_password_shows_it_over_tls() -> anyhow::Result<()> {
 const MANY: usize = 500;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hundreds_of_connections_are_served_and_go_on_elsewhere() -> anyhow::Result<()> {
+async fn hundreds_of_connections_are_served_and_fail_over() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     // This many concurrent queries are slow on a busy machine.
@@ -300,7 +300,7 @@ async fn hundreds_of_connections_are_served_and_go_on_elsewhere() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
+async fn mysql_and_mariadb_command_line_clients_work() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
     let mysql = third_party::clients_dir().join("mysql/bin/mysql");
@@ -329,7 +329,7 @@ async fn people_type_into_the_client_that_they_have() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_types_can_stop_what_he_asked() -> anyhow::Result<()> {
+async fn interactive_client_can_cancel_a_query() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mariadb"), &["--version"], "").is_err() {
         skip("the client of MariaDB is not installed");
         return Ok(());
@@ -348,7 +348,7 @@ async fn whoever_types_can_stop_what_he_asked() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mycli_asks_in_a_terminal() -> anyhow::Result<()> {
+async fn mycli_runs_a_query_in_a_terminal() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mycli"), &["--version"], "").map_or(true, |asked| asked.code != Some(0))
     {
         skip("mycli is not installed");
@@ -364,7 +364,7 @@ async fn mycli_asks_in_a_terminal() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_clients_send_is_answered_as_by_a_mysql() -> anyhow::Result<()> {
+async fn recorded_client_statements_get_mysql_compatible_responses() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("unum"))).await?;
     let mut other = Vec::new();

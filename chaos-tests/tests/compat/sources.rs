@@ -119,7 +119,7 @@ interval = "300ms"
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
+async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> {
     let Some(site) = Site::start().await? else { return Ok(()) };
     let Site { maria, postgres, redis, .. } = &site;
     let agent = site.agent(&site.file(""))?;
@@ -211,7 +211,7 @@ async fn what_databases_say_of_themselves_is_one_table() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_copies_from_whom_is_a_table() -> anyhow::Result<()> {
+async fn replication_topology_and_failures_are_published() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     let (maria, postgres, redis) =
         futures::try_join!(site.maria.replica(), site.postgres.replica(), site.redis.replica())?;
@@ -255,7 +255,7 @@ async fn who_copies_from_whom_is_a_table() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
+async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     site.maria.ask("GRANT SUPER ON *.* TO unum@'%'")?;
     let agent = site.agent(&site.file(""))?;
@@ -313,7 +313,7 @@ async fn sql_sets_databases_and_their_own_word_counts() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_source_that_fails_costs_only_itself_and_a_file_is_read_again() -> anyhow::Result<()> {
+async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     let (file, path) = (site.file(""), site.path("agent.toml"));
     let agent = site.agent(&file)?;

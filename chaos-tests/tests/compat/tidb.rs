@@ -74,7 +74,7 @@ async fn arguments_of_prepared_statements_are_not_published() -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_column_of_its_memory_tables_is_there() -> anyhow::Result<()> {
+async fn all_columns_of_tidb_memory_tables_are_published() -> anyhow::Result<()> {
     let Some(Setup { agent, tidb, cluster }) = start("redact = false", &[]).await? else { return Ok(()) };
     let client = cluster.client(1)?;
 

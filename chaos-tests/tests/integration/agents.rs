@@ -157,7 +157,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
 
 /// SIGHUP reloads the files without stopping the agent.
 #[tokio::test(flavor = "multi_thread")]
-async fn sighup_makes_an_agent_read_again() -> anyhow::Result<()> {
+async fn sighup_reloads_the_agents_files() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (dir, client) = (tempfile::tempdir()?, cluster.client(1)?);
     let file = dir.path().join("a.toml");
@@ -182,7 +182,7 @@ async fn sighup_makes_an_agent_read_again() -> anyhow::Result<()> {
 
 /// A failing command is reported and does not affect the other tables.
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_print_tables_of_the_agents_own_node() -> anyhow::Result<()> {
+async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (dir, client) = (tempfile::tempdir()?, cluster.client(1)?);
     let switch = dir.path().join("switch").display().to_string();

@@ -93,7 +93,7 @@ async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_in_which_everybody_shows_who_he_is_stays_one() -> anyhow::Result<()> {
+async fn restored_cluster_still_requires_authentication() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     let (header, backup) = cluster.client(1)?.backup(false, Vec::new()).await?;
@@ -111,7 +111,7 @@ async fn a_group_in_which_everybody_shows_who_he_is_stays_one() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_backup_is_told_and_restores_nothing() -> anyhow::Result<()> {
+async fn damaged_backup_is_rejected_without_restoring() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let file = cluster.dir().join("backup");
     let name = file.display().to_string();
@@ -135,7 +135,7 @@ async fn a_damaged_backup_is_told_and_restores_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_replica_of_a_group_founds_a_new_one_with_all_that_was_acknowledged() -> anyhow::Result<()> {
+async fn recovery_from_the_last_replica_keeps_all_acknowledged_writes() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let mut pushing = publisher(&cluster.client(1)?, "a");
     for value in 1..=20 {

@@ -34,7 +34,7 @@ fn with(args: &[String], flag: &str, value: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_cannot_start_says_why_and_how_to_mend_it() -> anyhow::Result<()> {
+async fn startup_errors_give_the_cause_and_remedy() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let args = cluster.serve_args(1);
     let anywhere = |args: &[String], flag: &str| with(args, flag, "127.0.0.1:0");
@@ -88,7 +88,7 @@ async fn a_directory_of_another_replica_is_refused() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sql_from_outside_gets_its_exit_code_and_its_rows() -> anyhow::Result<()> {
+async fn sql_command_returns_expected_rows_and_exit_codes() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nresult_rows_max = 100\n").await?;
     let endpoint = cluster.member(1).addr.clone();
     let sql = |sql: &str| unum(&["sql", "--endpoints", &endpoint, "--format", "csv", "-e", sql], "");
@@ -162,7 +162,7 @@ async fn a_wrong_push_is_refused_and_changes_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_catalog_that_would_grow_past_its_limits_refuses_with_the_setting() -> anyhow::Result<()> {
+async fn catalog_limit_errors_name_the_setting() -> anyhow::Result<()> {
     // The replica itself is a node, with six tables.
     let cluster = Cluster::start_with(1, "[limits]\nnodes_max = 2\ntables_max = 7\n").await?;
     let client = cluster.client(1)?;
@@ -182,7 +182,7 @@ async fn a_catalog_that_would_grow_past_its_limits_refuses_with_the_setting() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_http_port_tells_health_readiness_and_metrics() -> anyhow::Result<()> {
+async fn http_port_serves_health_readiness_and_metrics() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     assert!(cluster.http_get(3, "/healthz")?.starts_with("HTTP/1.1 200"));
     assert!(cluster.http_get(3, "/readyz")?.starts_with("HTTP/1.1 200"));
@@ -209,7 +209,7 @@ async fn the_http_port_tells_health_readiness_and_metrics() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_longest_chains_that_are_legal_are_answered_and_longer_ones_refused() -> anyhow::Result<()> {
+async fn operator_chains_are_accepted_up_to_the_depth_limit() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     // The longest chains take seconds to plan in a debug build.
     let client = cluster.client(1)?.with_timeout(std::time::Duration::from_secs(60));

@@ -93,7 +93,7 @@ async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn founders_have_to_know_the_same_ones() -> anyhow::Result<()> {
+async fn initial_members_must_agree_on_the_membership() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(2, "")?;
     cluster.spawn(1)?;
     let other = format!("{},3=127.0.0.1:1", cluster.initial_cluster());
@@ -109,7 +109,7 @@ async fn founders_have_to_know_the_same_ones() -> anyhow::Result<()> {
 
 /// Each request goes to a different initial member.
 #[tokio::test(flavor = "multi_thread")]
-async fn of_several_foundings_one_comes_to_be() -> anyhow::Result<()> {
+async fn concurrent_bootstraps_create_one_cluster() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     for id in 1..=3 {
         cluster.spawn(id)?;
@@ -133,7 +133,7 @@ async fn of_several_foundings_one_comes_to_be() -> anyhow::Result<()> {
 
 /// As after a restore, a different cluster appears at the same address.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_spoken_with_one_cluster_does_not_go_on_with_another() -> anyhow::Result<()> {
+async fn client_rejects_a_different_cluster_at_the_same_address() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let mut pushing = publisher(&client, "a");

@@ -71,7 +71,7 @@ async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_shows_nothing_or_somebody_elses_word_gets_nowhere() -> anyhow::Result<()> {
+async fn missing_foreign_and_mismatched_certificates_are_rejected() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(1).await?;
     let others = Authority::make(&cluster.dir().join("others"))?;
     let error = client(&cluster, None)?.query("SELECT 1").await.unwrap_err();
@@ -143,7 +143,7 @@ async fn cluster_id(cluster: &Cluster) -> u64 {
 
 /// Uses the commands from docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_has_certificates_of_its_own() -> anyhow::Result<()> {
+async fn agent_authenticates_with_a_node_certificate() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let certs = authority.issue("node/tikv/tikv_1")?.display().to_string();
     let endpoints = cluster.endpoints().join(",");

@@ -25,7 +25,7 @@ async fn a_push_acknowledged_anywhere_is_in_every_later_answer_everywhere() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_replica_answers_with_its_own_rows_and_everyones() -> anyhow::Result<()> {
+async fn each_replica_serves_local_and_cluster_wide_rows() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     for id in 1..=3 {
         let client = cluster.client(id)?;
@@ -110,7 +110,7 @@ async fn an_agent_goes_on_through_the_leaders_death() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_there_is_an_error_at_the_deadline_and_no_stale_row() -> anyhow::Result<()> {
+async fn reads_without_quorum_time_out_instead_of_returning_stale_rows() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     // Control: the same query succeeds with a quorum.

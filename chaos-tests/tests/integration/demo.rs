@@ -38,7 +38,7 @@ fn a_wrong_statement_ends_the_demo_with_1() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_demo_that_is_told_to_stop_removes_its_directory() -> anyhow::Result<()> {
+async fn demo_removes_its_directory_on_sigterm() -> anyhow::Result<()> {
     let temporary = tempfile::tempdir()?;
     let files = || std::fs::read_dir(temporary.path()).map(Iterator::count).unwrap_or(0);
     // Standard input stays open: the demo waits for statements.

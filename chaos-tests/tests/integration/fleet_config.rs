@@ -216,7 +216,7 @@ async fn drift_is_shown_and_repaired_only_where_it_is_enforced() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_is_refused_with_the_remedy_and_changes_nothing() -> anyhow::Result<()> {
+async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(PATIENCE);
     let agents = Agents::new(&cluster)?;

@@ -118,7 +118,7 @@ async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_others_statements_nobody_sees_or_ends_any() -> anyhow::Result<()> {
+async fn unprivileged_users_cannot_see_or_kill_other_queries() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     all(&root, &["CREATE USER ann", "CREATE USER bob", "GRANT reader TO ann", "GRANT operator TO bob"]).await?;
@@ -236,7 +236,7 @@ async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones(
 
 /// The user may read statement durations but not their text.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_granted_columns_sees_no_others() -> anyhow::Result<()> {
+async fn column_grants_hide_other_columns() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     let table = Table::new("ran", &[("statement", DataType::Text, ""), ("took_ms", DataType::Int64, "")])?;

@@ -91,7 +91,7 @@ async fn a_large_table_is_seen_whole_or_not_at_all() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_beyond_an_operators_limit_is_told_with_the_setting_and_changes_nothing() -> anyhow::Result<()> {
+async fn push_over_the_row_limit_names_the_setting_and_has_no_effect() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[limits]\ntable_rows_max = 15000\n").await?;
     let file = cluster.dir().join("big.csv");
     std::fs::write(&file, csv(10, "small"))?;
@@ -116,7 +116,7 @@ async fn what_is_beyond_an_operators_limit_is_told_with_the_setting_and_changes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_are_added_to_a_log_and_the_first_ones_go() -> anyhow::Result<()> {
+async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let file = cluster.dir().join("events.csv");

@@ -71,7 +71,7 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_was_wiped_does_not_come_back_as_itself() -> anyhow::Result<()> {
+async fn wiped_replica_cannot_rejoin_under_its_old_id() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let wiped = 1 + cluster.leader(1).await? % 3;
@@ -121,7 +121,7 @@ async fn a_change_after_an_unknown_outcome_goes_to_another_replica() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lead_moves_where_it_is_told() -> anyhow::Result<()> {
+async fn leadership_transfers_to_the_requested_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let to = 1 + leader % 3;
@@ -193,7 +193,7 @@ async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result
 /// Growing from two voters to three needs both old voters until joint consensus ends. If completion were reported
 /// earlier, stopping the leader would lose quorum.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it() -> anyhow::Result<()> {
+async fn interrupted_membership_change_completes_before_it_is_visible() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(2).await?;
     cluster.join(3)?;
     cluster.wait_until_answers(3).await?;
@@ -224,7 +224,7 @@ async fn a_change_that_was_interrupted_is_finished_before_anybody_counts_on_it()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_done_to_the_group_is_refused() -> anyhow::Result<()> {
+async fn invalid_membership_changes_are_rejected() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     for (args, expected) in [
         (&["member", "remove", "1"][..], "replica 1 is the last voter"),
@@ -250,7 +250,7 @@ async fn what_cannot_be_done_to_the_group_is_refused() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_show_how_far_they_are_and_the_same_state_hash() -> anyhow::Result<()> {
+async fn replicas_report_progress_and_equal_state_hashes() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let client = cluster.client(2)?;
@@ -276,7 +276,7 @@ async fn replicas_show_how_far_they_are_and_the_same_state_hash() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unknown_outcome_is_told_apart_from_nothing_done() -> anyhow::Result<()> {
+async fn unknown_outcome_is_distinguished_from_no_effect() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     for id in (1..=3).filter(|id| *id != leader) {

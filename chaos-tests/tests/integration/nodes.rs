@@ -14,7 +14,7 @@ async fn status(client: &Client, id: &str) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_node_keeps_its_rows_marked_through_a_change_of_leader() -> anyhow::Result<()> {
+async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
     let mut node = NodeDescription::new(NodeKey::parse("test", "silent")?);
@@ -135,7 +135,7 @@ impl Agents<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_to_take_over() -> anyhow::Result<()> {
+async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (agents, client) = (Agents(&cluster), cluster.client(1)?);
     let mut older = agents.start("10.0.0.1", "older", &[])?;
@@ -186,7 +186,7 @@ async fn of_two_agents_under_one_name_the_older_stays_and_the_newer_is_told_how_
 
 /// The TTL is an hour, so the lease cannot have expired.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_that_was_killed_has_its_name_back_when_it_is_started_again() -> anyhow::Result<()> {
+async fn killed_agent_regains_its_lease_on_restart() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let agents = Agents(&cluster);
     let mut epoch = 0;
@@ -258,7 +258,7 @@ async fn an_unknown_consistency_is_refused_with_the_value_and_the_remedy() -> an
 
 /// Built-in tables have fixed schemas, regardless of which publisher pushes first.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
+async fn custom_push_cannot_break_a_builtin_table_schema() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let endpoint = cluster.member(1).addr.clone();
     let client = cluster.client(1)?;
@@ -297,7 +297,7 @@ async fn no_push_locks_an_agent_out() -> anyhow::Result<()> {
 
 /// The first push does not fix the column types.
 #[tokio::test(flavor = "multi_thread")]
-async fn types_become_wider_as_values_come() -> anyhow::Result<()> {
+async fn column_types_widen_with_later_pushes() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let mut publisher = client.publisher(NodeDescription::new(NodeKey::parse("db", "1")?));
@@ -382,7 +382,7 @@ async fn what_nobody_has_anything_in_goes_after_a_time() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_are_down_for_long_are_removed_at_once_and_come_back_by_a_push() -> anyhow::Result<()> {
+async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let mut gone = NodeDescription::new(NodeKey::parse("tikv", "gone")?);

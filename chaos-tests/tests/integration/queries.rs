@@ -21,7 +21,7 @@ async fn hostile_id(client: &Client) -> Option<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_query_is_killed_from_any_replica_and_when_its_caller_goes() -> anyhow::Result<()> {
+async fn query_is_killed_from_any_replica_and_on_disconnect() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let (at_1, at_2) = (cluster.client(1)?, cluster.client(2)?);
     let run = |client: &Client| {
@@ -49,7 +49,7 @@ async fn a_query_is_killed_from_any_replica_and_when_its_caller_goes() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_word_between_two_replicas_may_be_a_kill() -> anyhow::Result<()> {
+async fn kill_works_on_a_new_peer_connection() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     // The two followers have not yet used the connection that KILL needs.
     let leader = cluster.leader(1).await?;
@@ -89,7 +89,7 @@ async fn what_ran_is_in_the_tables_of_every_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_queries_than_a_replica_runs_at_a_time_are_refused_with_the_setting() -> anyhow::Result<()> {
+async fn concurrency_limit_error_names_the_setting() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nqueries_max = 2\n").await?;
     let client = cluster.client(1)?.with_timeout(Duration::from_secs(3));
     let hostile: Vec<_> = (0..2)
@@ -212,7 +212,7 @@ async fn a_replica_that_runs_many_long_statements_publishes_itself() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_starts_again_has_other_query_ids() -> anyhow::Result<()> {
+async fn query_ids_are_not_reused_after_restart() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let own_id = "SELECT id AS n FROM information_schema.processlist";
     let before = number(&cluster.client(1)?, own_id).await;

@@ -46,7 +46,7 @@ async fn a_log_that_nobody_reads_holds_up_nobody() -> anyhow::Result<()> {
 
 /// The join target accepts connections but never responds, which blocks startup.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_ends_while_it_starts() -> anyhow::Result<()> {
+async fn sigterm_interrupts_a_blocked_startup() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
     let at = silent.local_addr()?.to_string();
@@ -66,7 +66,7 @@ async fn a_replica_ends_while_it_starts() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn signals_have_a_replica_read_its_file_and_say_how_it_is() -> anyhow::Result<()> {
+async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nresult_rows_max = 1000\n").await?;
     let args = cluster.serve_args(1);
     let file = args.iter().skip_while(|arg| *arg != "--config").nth(1).expect("a file");
@@ -96,7 +96,7 @@ async fn signals_have_a_replica_read_its_file_and_say_how_it_is() -> anyhow::Res
 
 /// The sd_notify protocol: a socket named in the environment, and one assignment per line.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_manager_hears_how_a_replica_is() -> anyhow::Result<()> {
+async fn replica_reports_its_state_through_sd_notify() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let path = cluster.dir().join("notify");
     let socket = UnixDatagram::bind(&path)?;

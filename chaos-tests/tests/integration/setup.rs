@@ -13,7 +13,7 @@ fn unum(home: &Path, args: &[&str]) -> anyhow::Result<Finished> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_runs_by_what_setup_has_made() -> anyhow::Result<()> {
+async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let (home, out) = (dir.path().join("home"), dir.path().join("cluster"));
     let out_text = out.display().to_string();

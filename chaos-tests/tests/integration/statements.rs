@@ -83,7 +83,7 @@ async fn setting_a_password_warns_while_authentication_is_disabled() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_whose_answer_is_lost_is_made_once_whatever_stands_before_it() -> anyhow::Result<()> {
+async fn retried_change_applies_once_regardless_of_its_prefix() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
     silent_node(&direct).await?;
@@ -117,7 +117,7 @@ async fn a_change_whose_answer_is_lost_is_made_once_whatever_stands_before_it() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_a_statement_that_does_not_parse_nothing_is_shown() -> anyhow::Result<()> {
+async fn unparsable_statements_are_fully_redacted() -> anyhow::Result<()> {
     let config = "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n";
     let cluster = Cluster::start_with(1, config).await?;
     let client = cluster.client(1)?;
@@ -220,7 +220,7 @@ async fn a_change_that_is_killed_is_not_sent_again() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wait_gives_a_statement_that_much_more_time() -> anyhow::Result<()> {
+async fn wait_clause_extends_the_statement_timeout() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     silent_node(&client).await?;

@@ -186,7 +186,7 @@ fn node(node_type: &str, id: &str, port: u16) -> String {
 
 /// With one agent per member, rows are attributed to the right member and the cluster's tables have one publisher.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyhow::Result<()> {
+async fn pd_member_rows_stay_local_and_cluster_rows_follow_the_leader() -> anyhow::Result<()> {
     let agent = Agent::new().await?;
     let pds = Arc::new(Mutex::new(Pds { leader: Some("pd_1"), limit: 4 }));
     let stub = async |own: &'static str| {
@@ -245,7 +245,7 @@ async fn a_members_rows_are_its_own_and_the_clusters_go_with_the_lead() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tikv_is_set_by_its_own_word_and_what_answers_wrongly_costs_only_itself() -> anyhow::Result<()> {
+async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::Result<()> {
     let agent = Agent::new().await?;
     let level = Arc::new(Mutex::new(BTreeMap::from([("log.level".to_owned(), json!("info"))])));
     let known = Arc::clone(&level);

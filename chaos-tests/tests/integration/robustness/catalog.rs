@@ -18,7 +18,7 @@ async fn texts(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_push_takes_from_others_what_the_catalog_says_of_them() -> anyhow::Result<()> {
+async fn pushed_columns_cannot_shadow_builtin_columns() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let plain = [("a", DataType::Int64, "")];
@@ -38,7 +38,7 @@ async fn no_push_takes_from_others_what_the_catalog_says_of_them() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn times_that_are_none_are_null_and_told() -> anyhow::Result<()> {
+async fn out_of_range_timestamps_become_null_with_a_warning() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     // 0001-01-01, Go's zero time.
@@ -52,7 +52,7 @@ async fn times_that_are_none_are_null_and_told() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
+async fn quotas_keep_one_publisher_from_filling_the_catalog() -> anyhow::Result<()> {
     let limits = "[limits]\nnode_bytes_max = 2000000\ncatalog_bytes_max = 6000000\ncolumns_max = 3000\n";
     let cluster = Cluster::start_with(1, limits).await?;
     let client = cluster.client(1)?;
@@ -96,7 +96,7 @@ async fn nobody_fills_the_catalog() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn columns_that_come_together_are_counted_together() -> anyhow::Result<()> {
+async fn column_limit_counts_all_tables_of_a_push() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[limits]\ncolumns_max = 150\n").await?;
     let names: Vec<String> = (0..40).map(|number| format!("c{number}")).collect();
     let columns: Vec<_> = names.iter().map(|name| (name.as_str(), DataType::Int64, "")).collect();

@@ -161,7 +161,7 @@ async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
 
 /// While a client ignores its responses, others are served and the replica can still shut down.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_takes_no_answers_holds_up_nobody() -> anyhow::Result<()> {
+async fn client_that_does_not_read_blocks_no_others() -> anyhow::Result<()> {
     const MANY: u64 = 2_000;
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(PATIENCE);
@@ -229,7 +229,7 @@ impl Decoder for Raw {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_message_is_wrong_and_no_bug() -> anyhow::Result<()> {
+async fn malformed_protobuf_is_an_invalid_argument() -> anyhow::Result<()> {
     no_message(&Cluster::start(1).await?, None).await?;
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;

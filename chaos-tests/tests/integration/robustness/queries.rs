@@ -29,7 +29,7 @@ const HEAVY: &[&str] = &[
 const GRACE: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_a_function_is_given_its_caller_is_answered_in_time() -> anyhow::Result<()> {
+async fn expensive_functions_respect_the_query_deadline() -> anyhow::Result<()> {
     const TIME: Duration = Duration::from_secs(1);
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -60,7 +60,7 @@ async fn of_another_cluster(client: &mut QueryClient<tonic::transport::Channel>)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_that_wait_for_what_never_comes_take_nobodys_place() -> anyhow::Result<()> {
+async fn queries_waiting_for_a_future_revision_hold_no_slots() -> anyhow::Result<()> {
     const WAITING: usize = 600;
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -104,7 +104,7 @@ async fn runs_at(cluster: &Cluster, ids: &[u64], what: &str) -> anyhow::Result<u
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_statement_that_kills_is_not_carried_to_all() -> anyhow::Result<()> {
+async fn crashing_query_is_not_retried_on_every_replica() -> anyhow::Result<()> {
     const FATAL: &str = "SELECT SLEEP(50)";
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?.with_consistency(Consistency::Stale).with_timeout(Duration::from_secs(60));

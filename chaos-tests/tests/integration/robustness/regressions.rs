@@ -61,7 +61,7 @@ async fn one_statement_alone_takes_no_more_memory_than_it_may() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joins_that_find_nothing_leave_room_for_others_and_end() -> anyhow::Result<()> {
+async fn joins_without_matches_yield_to_others_and_time_out() -> anyhow::Result<()> {
     let cluster = with_numbers(60_000).await?;
     let client = cluster.client(1)?;
     let heavy = (0..12).map(|number| {

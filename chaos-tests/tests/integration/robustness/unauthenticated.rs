@@ -148,7 +148,7 @@ async fn who_shows_nothing_that_counts_gets_nowhere() -> anyhow::Result<()> {
 
 /// A reader may call the user-facing methods, which then authorize each request.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_read_does_nothing_else() -> anyhow::Result<()> {
+async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     let (root, addr) = (cluster.client(1)?, cluster.member(1).addr.clone());
