@@ -46,7 +46,7 @@ fn hash(text: &str) -> &str {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_new_group_begins_with_a_backup() -> anyhow::Result<()> {
+async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let file = cluster.dir().join("backup").display().to_string();

@@ -22,7 +22,7 @@ async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Result<()> {
+async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     cluster.spawn(1)?;
     until_waits(&cluster, 1).await?;
@@ -63,7 +63,7 @@ async fn a_group_is_founded_once_and_late_founders_come_into_it() -> anyhow::Res
 /// With two of three replicas wiped and the third down, no running replica knows of the old cluster.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn founders_that_come_back_with_empty_disks_found_nothing() -> anyhow::Result<()> {
+async fn wiped_initial_members_do_not_bootstrap_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     // A replica records a peer's data directory ID after seeing it twice.
     let client = cluster.client(3)?;
@@ -165,7 +165,7 @@ async fn client_rejects_a_different_cluster_at_the_same_address() -> anyhow::Res
 /// The initial members' addresses may now belong to other replicas with different certificates.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_founder_without_its_disk_hears_of_the_group_from_whoever_has_the_others_places() -> anyhow::Result<()> {
+async fn wiped_initial_member_discovers_the_cluster_through_replacement_replicas() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
     cluster.start_all().await?;
     for id in [1, 2] {

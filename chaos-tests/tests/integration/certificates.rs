@@ -25,7 +25,7 @@ fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_group_whose_replicas_show_who_they_are_works_as_any() -> anyhow::Result<()> {
+async fn mtls_cluster_supports_failover_joins_and_renewal() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     publisher(&cluster.client_of_all()?, "a").push(counter(7)).await?;
     let leader = cluster.leader(1).await?;
@@ -258,7 +258,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_password_is_read_by_its_node_alone() -> anyhow::Result<()> {
+async fn secret_setting_is_readable_only_by_its_node() -> anyhow::Result<()> {
     let (closed, open) = tokio::try_join!(seen_of_passwords(true), seen_of_passwords(false))?;
     assert!(closed.is_empty(), "{closed:?}");
     // Control: without certificates, the same search finds the passwords.

@@ -91,7 +91,7 @@ async fn pushes_and_queries_go_on_when_the_leader_is_killed() -> anyhow::Result<
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn an_agent_goes_on_through_the_leaders_death() -> anyhow::Result<()> {
+async fn agent_keeps_pushing_through_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let args = ["agent", "--node-type", "tikv", "--id", "tikv_1", "--interval", "50ms", "--endpoints"];
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).chain([cluster.endpoints().join(",")]).collect();

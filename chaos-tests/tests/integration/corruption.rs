@@ -247,7 +247,7 @@ async fn files_with_a_push(encrypted: bool) -> anyhow::Result<(Cluster, usize)> 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn an_encrypted_directory_says_nothing_and_its_key_can_be_replaced() -> anyhow::Result<()> {
+async fn encrypted_directory_has_no_plaintext_and_supports_key_rotation() -> anyhow::Result<()> {
     assert!(files_with_a_push(false).await?.1 >= 3, "what is looked for is there where nothing hides it");
     let (mut cluster, found) = files_with_a_push(true).await?;
     assert_eq!(found, 0);

@@ -11,7 +11,7 @@ const PAYLOAD_BYTES: usize = 60_000;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_was_removed_gives_back_its_disk() -> anyhow::Result<()> {
+async fn removing_data_reclaims_disk_space() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(1, CONFIG).await?;
     let client = cluster.client(1)?;
     for node in 0..NODES {

@@ -22,7 +22,7 @@ async fn term(client: &Client) -> Option<u64> {
 /// Connections survive the loss of DNS records, and a leader failure then causes only one election.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn names_that_are_gone_end_no_connection_and_cause_no_election() -> anyhow::Result<()> {
+async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()> {
     if let Some(why) = Namespace::unavailable() {
         skip(&why);
         return Ok(());

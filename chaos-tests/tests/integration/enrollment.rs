@@ -103,7 +103,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
 /// Uses the commands from docs/SECURITY.md, and kills the leader between two enrollments.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn agents_get_certificates_as_often_as_a_token_says() -> anyhow::Result<()> {
+async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();
     let endpoints = cluster.endpoints().join(",");

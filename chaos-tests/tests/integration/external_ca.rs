@@ -87,7 +87,7 @@ impl Company {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs OpenSSL"]
-async fn certificates_of_the_company_say_who_somebody_is() -> anyhow::Result<()> {
+async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());
     }

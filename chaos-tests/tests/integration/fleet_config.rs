@@ -114,7 +114,7 @@ fn change_of(result: &QueryResult) -> anyhow::Result<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn nodes_come_to_what_sql_wants_of_them_through_absence_failure_and_a_new_leader() -> anyhow::Result<()> {
+async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?.with_timeout(PATIENCE).with_user("dba");
     let agents = Agents::new(&cluster)?;
@@ -324,7 +324,7 @@ async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn replicas_are_nodes_too_and_keep_what_was_set() -> anyhow::Result<()> {
+async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 300\n").await?;
     let client = cluster.client_of_all()?.with_timeout(PATIENCE);
     let known = "SELECT DISTINCT node_id FROM cluster_config WHERE node_type = 'unum'";

@@ -29,7 +29,7 @@ fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn who_was_granted_something_may_do_that_at_any_replica() -> anyhow::Result<()> {
+async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     publisher(&root, "a").push(counter(7)).await?;
@@ -138,7 +138,7 @@ async fn unprivileged_users_cannot_see_or_kill_other_queries() -> anyhow::Result
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow::Result<()> {
+async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyhow::Result<()> {
     const PASSWORD: &str = "correct-horse-Battery9";
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
@@ -198,7 +198,7 @@ async fn a_password_is_good_at_every_replica_and_nowhere_to_be_found() -> anyhow
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn whose_certificates_are_revoked_is_cut_off_and_comes_back_with_new_ones() -> anyhow::Result<()> {
+async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     let agent = |replica: u64| -> anyhow::Result<Client> {

@@ -68,7 +68,7 @@ fn df(namespace: &Namespace, path: &Path) -> anyhow::Result<[u64; 3]> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
+async fn disk_usage_matches_df() -> anyhow::Result<()> {
     let root_is_disk = std::fs::read_to_string("/proc/self/mounts")?
         .lines()
         .any(|line| line.starts_with("/dev/") && line.contains(" / "));
@@ -133,7 +133,7 @@ async fn disks_are_as_df_has_them() -> anyhow::Result<()> {
 /// An unreadable kernel file must yield NULL, because 0 would look like a measurement.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn what_cannot_be_read_is_null() -> anyhow::Result<()> {
+async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable()) {
         return Ok(());
     }
@@ -194,7 +194,7 @@ impl Drop for Group {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn what_bounds_the_process_is_what_counts() -> anyhow::Result<()> {
+async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     const LIMIT: u64 = 512 << 20;
     let limit = LIMIT.to_string();
     let v1 = || -> anyhow::Result<Vec<Group>> {
@@ -298,7 +298,7 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
 /// As PID 1 in a container, the agent must reap the orphans of its hooks.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn an_agent_that_is_the_first_process_reaps_what_it_inherits() -> anyhow::Result<()> {
+async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     if unavailable(missing(true, &["unshare", "ps"])) {
         return Ok(());
     }

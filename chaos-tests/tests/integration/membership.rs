@@ -147,7 +147,7 @@ async fn leadership_transfers_to_the_requested_replica() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_change_that_the_living_could_not_carry_is_refused() -> anyhow::Result<()> {
+async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let (dead, alive) = (1 + leader % 3, 1 + (leader + 1) % 3);
@@ -316,7 +316,7 @@ async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Res
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn replicas_that_move_are_found_again() -> anyhow::Result<()> {
+async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     for id in 1..=3 {

@@ -42,7 +42,7 @@ async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result
 /// Unchanged pushes write only occasional heartbeat entries to the log, and the rows stay visible.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_table_that_does_not_change_is_there_and_heard_of() -> anyhow::Result<()> {
+async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Result<()> {
     const PUSHES: u32 = 200;
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?.with_timeout(PATIENCE);
@@ -208,7 +208,7 @@ async fn killed_agent_regains_its_lease_on_restart() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_session_never_goes_back_and_a_stale_read_needs_no_majority() -> anyhow::Result<()> {
+async fn session_reads_are_monotonic_and_stale_reads_need_no_quorum() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let follower = 1 + leader % 3;
@@ -340,7 +340,7 @@ async fn column_types_widen_with_later_pushes() -> anyhow::Result<()> {
 /// Simulates short-lived nodes that create one table per day.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_nobody_has_anything_in_goes_after_a_time() -> anyhow::Result<()> {
+async fn unused_tables_and_columns_expire() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
     let of_node = |id: &str| anyhow::Ok(client.publisher(NodeDescription::new(NodeKey::parse("db", id)?)));

@@ -65,7 +65,7 @@ async fn kill_works_on_a_new_peer_connection() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_ran_is_in_the_tables_of_every_replica() -> anyhow::Result<()> {
+async fn query_statistics_are_visible_from_every_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let at_1 = cluster.client(1)?.with_user("dba");
     let at_2 = cluster.client(2)?;
@@ -120,7 +120,7 @@ const ENDLESS_JOINS: [&str; 2] = [
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn endless_joins_leave_the_threads_to_others() -> anyhow::Result<()> {
+async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     for sql in ENDLESS_JOINS {

@@ -91,7 +91,7 @@ async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
 /// While the only replica with all writes is down, a copied directory must not complete a quorum.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Result<()> {
+async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
     copy_back(&cluster, past, &saved)?;
     cluster.spawn(past)?;
@@ -116,7 +116,7 @@ async fn a_copied_directory_elects_nobody_who_lacks_what_it_had() -> anyhow::Res
 /// it must not serve its diverged state.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn who_has_what_the_group_went_on_without_answers_nothing_else() -> anyhow::Result<()> {
+async fn replica_left_behind_by_a_rollback_serves_no_diverged_reads() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
     cluster.roll_back(past, &saved)?;
     cluster.spawn(past)?;

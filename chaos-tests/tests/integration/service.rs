@@ -20,7 +20,7 @@ async fn number(client: &Client, sql: &str) -> Option<i64> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_log_that_nobody_reads_holds_up_nobody() -> anyhow::Result<()> {
+async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let pipe = |name: &str| cluster.dir().join(name).display().to_string();
     let (of_replica, of_agent) = (pipe("replica.pipe"), pipe("agent.pipe"));

@@ -108,7 +108,7 @@ async fn column_limit_counts_all_tables_of_a_push() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_was_put_in_can_be_taken_out_and_is_written_down() -> anyhow::Result<()> {
+async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client_of_all()?.with_user("alice");
     publisher(&client, "a").push(vec![table("t", &[("a", DataType::Int64, "")], vec![vec![1i64.into()]])?]).await?;

@@ -37,7 +37,7 @@ async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyho
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs a high limit on open files"]
-async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result<()> {
+async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
     const SILENT: usize = 1_100;
     if let Some(why) = too_few_files(FILES) {
         skip(&why);
@@ -67,7 +67,7 @@ async fn who_connects_and_is_silent_takes_nobodys_connection() -> anyhow::Result
 /// Also fills the peer port, which agents do not use.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs a high limit on open files"]
-async fn a_group_whose_places_are_all_taken_elects_a_leader() -> anyhow::Result<()> {
+async fn election_succeeds_with_all_connection_slots_in_use() -> anyhow::Result<()> {
     const OF_EACH: usize = 80;
     if let Some(why) = too_few_files(FILES) {
         skip(&why);

@@ -30,7 +30,7 @@ async fn wait_until_threads_are_back(cluster: &Cluster) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn one_statement_alone_takes_no_more_memory_than_it_may() -> anyhow::Result<()> {
+async fn single_statement_stays_within_its_memory_limit() -> anyhow::Result<()> {
     const BYTES_MAX: f64 = 2.0 * 1024.0 * 1024.0 * 1024.0;
     let cluster = with_numbers(60_000).await?;
     let client = cluster.client(1)?.with_timeout(TIME);

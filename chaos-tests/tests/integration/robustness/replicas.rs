@@ -29,7 +29,7 @@ async fn is_well(cluster: &mut Cluster, value: i64) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
+async fn impossible_terms_are_rejected_and_not_persisted() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     for to in 1..=3 {
@@ -60,7 +60,7 @@ async fn a_term_that_cannot_be_is_not_kept() -> anyhow::Result<()> {
 /// The forger raises its term gradually, like a legitimately elected member.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
+async fn forged_leader_cannot_displace_a_healthy_one() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(3).await?;
     // The forger is a voter, and confirms its claim of leadership when asked.
@@ -100,7 +100,7 @@ async fn a_group_that_has_a_leader_follows_no_other() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn one_word_ends_no_replica() -> anyhow::Result<()> {
+async fn forged_claims_from_one_peer_stop_no_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;
@@ -172,7 +172,7 @@ fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> anyhow::Result<()> {
+async fn invalid_commands_have_no_effect_and_cause_no_crash_loop() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;
@@ -198,7 +198,7 @@ async fn what_is_no_command_changes_nothing_and_is_no_crash_at_each_start() -> a
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
+async fn forged_appends_cannot_overwrite_committed_entries() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;
@@ -231,7 +231,7 @@ async fn what_is_committed_is_not_to_be_had_otherwise() -> anyhow::Result<()> {
 /// Sends random forged messages while the leader is killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_group_outlives_a_member_that_lies() -> anyhow::Result<()> {
+async fn cluster_survives_forged_messages_during_failover() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(4).await?;
     let lies = Lies::begin(&mut cluster, 1).await?;
