@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::bootstrap::restore::{Inspected, inspect};
 
-/// What is in the directory, one fact a line.
+/// Checks a data directory and describes it, one fact per line.
 pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
     anyhow::ensure!(
         path.is_dir(),

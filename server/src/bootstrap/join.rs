@@ -17,7 +17,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// A replica of the group, and what this one shows it.
+/// An existing member to join through, and the certificates to present to it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Door<'a> {
     endpoint: &'a Address,
@@ -25,7 +25,6 @@ pub(crate) struct Door<'a> {
 }
 
 impl<'a> Door<'a> {
-    /// That replica, for one with these options.
     pub(crate) fn new(endpoint: &'a Address, options: &'a Options) -> Self {
         Self { endpoint, certificates: options.certificates.as_ref() }
     }
@@ -36,7 +35,7 @@ impl<'a> Door<'a> {
     }
 }
 
-/// Has the certificates of a replica made that has none, or none that count any more.
+/// Obtains certificates for a replica that has no valid ones.
 pub(crate) async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyhow::Result<()> {
     let Enrolment { replica, token, dir, hosts, .. } = enrolment;
     let endpoints: Vec<_> = endpoints.iter().map(Address::to_string).collect();
@@ -60,7 +59,7 @@ pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]
     Ok(())
 }
 
-/// How long that may take at a start that can do without.
+/// Timeout for refreshing the member list, which startup can proceed without.
 const ASK_AGAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster that the replica there belongs to, and its members.
@@ -83,10 +82,10 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
     Ok((cluster_id, status.members.iter().map(member).collect()))
 }
 
-/// Joins, unless the group has taken this replica in before.
+/// Joins the cluster unless this replica is already a member.
 pub(crate) async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow::Result<()> {
     let (replica, endpoint) = (group.replica(), door.endpoint);
-    // Its log may lack those that came while it was away, or not have begun: it would take them for strangers.
+    // The local log may be empty or lack newer members, whose messages would then be rejected.
     match members_at(door.client()?.with_timeout(ASK_AGAIN_TIMEOUT), endpoint).await {
         Ok((_, members)) => group.told_of(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),

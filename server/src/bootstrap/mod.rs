@@ -28,24 +28,24 @@ use crate::frontend::mysql;
 use crate::service::cluster::init::Founder;
 use crate::telemetry::Telemetry;
 
-/// What a replica that waits for its group has meanwhile.
+/// The listeners and hooks that a replica uses while waiting for bootstrap.
 pub struct Waiting<'a> {
-    /// Where clients will be served.
+    /// The client gRPC listener.
     pub clients: &'a Listener,
-    /// Where the other replicas will be.
+    /// The peer listener.
     pub peers: &'a Listener,
-    /// Where clients of MySQL will be served, if anywhere.
+    /// The MySQL listener, if enabled.
     pub mysql: Option<&'a Listener>,
-    /// Where the probes will be.
+    /// The HTTP listener, for health probes.
     pub http: &'a Listener,
-    /// For them.
+    /// Telemetry for the HTTP endpoints.
     pub telemetry: &'a Telemetry,
-    /// Hears that the replica waits, and for what.
+    /// Called with a description of what the replica is waiting for.
     pub told: &'a (dyn Fn(String) + Sync),
 }
 
-/// The identity of the replica's directory, which a new one is given; and the members of its group, as far as somebody says. Returns when there
-/// is a group.
+/// Waits until the replica belongs to a cluster. Returns the data directory's identity, assigning one if it is new, and
+/// the known members.
 ///
 /// # Errors
 /// When the directory is another replica's, and when there is no way into a group.
@@ -60,7 +60,7 @@ pub async fn admit(
         if !founders.is_empty() && DurableState::committed_in(&data_dir.store, None)?.last == (0, 0) {
             founder(options, &founders).nobody_is_elsewhere(identity.cluster_id).await?;
         }
-        // Its own log may name nobody yet: the group can be a moment old.
+        // The local log may have no membership yet if the cluster was just bootstrapped.
         let named = match &options.entry {
             Entry::Founder { founders } => founders.iter().map(|(id, addr)| voter(*id, addr)).collect(),
             Entry::Founds { .. } | Entry::Joiner { .. } | Entry::Returns => Vec::new(),
@@ -94,7 +94,7 @@ fn founder(options: &Options, founders: &BTreeMap<ReplicaId, String>) -> Founder
     Founder::new(options.id, founders.clone(), FounderClient::new(channels))
 }
 
-/// Waits until the group of these founders is there.
+/// Waits until the initial members have bootstrapped the cluster.
 async fn founded(
     options: &Options,
     founders: &BTreeMap<ReplicaId, String>,
@@ -141,7 +141,7 @@ async fn founded(
         group = founder.group() => group?,
         why = tasks.died() => bail!(why),
     };
-    // From here on it is in that group, whatever comes.
+    // Claiming the directory commits this replica to the cluster.
     let identity = data_dir.claim(group.cluster_id, id, &group.founders, group.initial_level).await?;
     founder.kept(&group).await;
     tasks.stop().await;

@@ -27,22 +27,22 @@ use super::restore_target::Target;
 use crate::config::{Flags, PEER_PORT, parse_members};
 use crate::service::history::archive;
 
-/// Revisions of a new group go on from the wall clock, so many microseconds each. So they are later than any of the group before, and of one
-/// that was restored before: no group applies ten thousand entries a second for long.
+/// A restored cluster's first revision is the wall clock divided by this many microseconds. That exceeds every revision
+/// of the original or an earlier restore, since no cluster sustains 10,000 entries per second.
 const US_A_REVISION: i64 = 100;
 
 /// The first replica of a new group. Others join it.
 #[derive(Debug, Clone)]
 pub struct NewReplica {
-    /// Its id.
+    /// The replica's ID in the new cluster.
     pub id: ReplicaId,
-    /// Its directory, which is empty or not there.
+    /// The data directory, which must be empty or absent.
     pub data_dir: PathBuf,
-    /// What opens that, if it is to be encrypted.
+    /// The key for encryption at rest, if enabled.
     pub key_file: Option<PathBuf>,
-    /// Itself and its address, as it is started: `1=HOST:PORT`.
+    /// The replica's ID and peer address: `1=HOST:PORT`.
     pub initial_cluster: String,
-    /// Whoever reaches it may do anything, though the catalog has users.
+    /// Disables authentication even though the catalog has users.
     pub insecure: bool,
 }
 
@@ -150,7 +150,7 @@ fn peer_address(address: &str) -> String {
     address.rsplit_once(':').and_then(moved).unwrap_or_else(|| "HOST:PEER_PORT".to_owned())
 }
 
-/// What is left of a group: what each of these directories has. The best one comes first.
+/// Inspects a cluster's surviving data directories, listing the best one for recovery first.
 ///
 /// # Errors
 /// When none can be read.
@@ -169,7 +169,7 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
     }
     let clusters: BTreeSet<ClusterId> = found.iter().map(|(_, cluster, _)| *cluster).collect();
     if clusters.len() > 1 {
-        // Their logs say nothing about each other.
+        // Logs of different clusters cannot be compared.
         write!(
             told,
             "the directories belong to different clusters; specify directories from one cluster to recover it"
@@ -182,19 +182,20 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
     Ok(Survey { told, best: Some(directory), was_secured })
 }
 
-/// What was found.
+/// The result of inspecting data directories for recovery.
 #[derive(Debug)]
 pub struct Survey {
-    /// What each directory has, for people.
+    /// A human-readable summary of each directory.
     pub told: String,
-    /// The state of the best, with its whole log: what was acknowledged is in it, if it is in any of them. None where there is no best.
+    /// The best directory's state with its whole log applied. It has every acknowledged write that any of them has.
+    /// `None` if they belong to different clusters.
     best: Option<Inspected>,
-    /// Whether one of them served only those who showed who they are.
+    /// Whether any of the replicas required authentication.
     was_secured: bool,
 }
 
 impl Survey {
-    /// Makes the first replica of a new group with the best of them; says what it has.
+    /// Creates the first replica of a new cluster from the best directory, and returns a summary.
     ///
     /// # Errors
     /// When there is no best, or the directory is not new.
@@ -236,12 +237,12 @@ impl NewReplica {
         predecessor: Option<ClusterId>,
     ) -> anyhow::Result<String> {
         let addr = self.addr()?;
-        // Nobody of another group has it, nor of another one that began with the same state.
+        // A random ID distinguishes even clusters restored from the same state.
         let cluster = ClusterId::from(rand::random::<NonZeroU64>());
         let revision = u64::try_from(clock::now_us() / US_A_REVISION).unwrap_or(0).max(state.revision + 1);
         let described =
             format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
-        // Without a slash at its end.
+        // Strip any trailing slash.
         let path: PathBuf = self.data_dir.components().collect();
         let target = Target::new(&path)?;
         let unfinished = target.staging().to_owned();
@@ -273,13 +274,13 @@ impl NewReplica {
     }
 }
 
-/// What a replica is to be told so that the others reach it there; nothing where it is so anyway.
+/// The `--listen` flag that makes a replica reachable at `addr`, or an empty string if the default does.
 fn listen(addr: &str) -> String {
     let at = addr.parse::<SocketAddr>().ok().filter(|at| at.port() > PEER_PORT);
     match at.map(|at| SocketAddr::new(at.ip(), at.port() - PEER_PORT)) {
         Some(at) if at == SocketAddr::from(([127, 0, 0, 1], 7400)) => String::new(),
         Some(at) => format!(" --listen {at}"),
-        // A name: the replica has to listen where that leads.
+        // For a host name, the operator must supply the IP address.
         None => " --listen IP:PORT".to_owned(),
     }
 }

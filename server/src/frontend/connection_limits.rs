@@ -4,14 +4,14 @@ use unum_common::process;
 
 use super::connections::{Bounds, OF_MEMBERS};
 
-/// Files that a replica has open besides connections: those of its store, its peers, its probes.
+/// File descriptors reserved for the store, peers and probes.
 const OTHERS: usize = 256;
 
-/// Of all, so many are for connections to the port of the other replicas, which have places of their own besides.
+/// The peer port gets `1 / SHARE_OF_PEERS` of the descriptors, plus the slots reserved for members.
 const SHARE_OF_PEERS: usize = 16;
 const OF_PEERS_MAX: usize = 256;
 
-/// Clients of MySQL have one connection each, and often many.
+/// The divisor for the MySQL port's share. MySQL clients need at least one connection each, and often many.
 const SHARE_OF_MYSQL: usize = 4;
 
 fn files() -> usize {
@@ -22,18 +22,18 @@ fn peers() -> usize {
     OF_PEERS_MAX.min(files() / SHARE_OF_PEERS)
 }
 
-/// Of the other replicas.
+/// Limits for the peer port.
 pub(super) fn of_peers() -> Bounds {
     Bounds::of(peers())
 }
 
-/// Of clients over gRPC.
+/// Limits for the client gRPC port.
 pub(super) fn of_clients() -> Bounds {
     let others = OTHERS + peers() + OF_MEMBERS + files() / SHARE_OF_MYSQL;
     Bounds::of(files().saturating_sub(others).max(files() / 2))
 }
 
-/// Of MySQL's clients.
+/// Limits for the MySQL port.
 pub(super) fn of_mysql() -> Bounds {
     Bounds::of(files() / SHARE_OF_MYSQL)
 }

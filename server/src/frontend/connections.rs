@@ -25,30 +25,30 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_common::fair_share::share;
 use unum_common::log_throttle::LogThrottle;
 
-/// How long a connection may take to say what it wants.
+/// Timeout for a new connection's first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The bytes that this takes: HTTP/2's preface and the head of its first frame.
+/// Bytes required within that timeout: the HTTP/2 preface and the first frame header.
 const FIRST_BYTES: usize = 24 + 9;
 
-/// How long somebody may take nothing of what is there for him.
+/// How long a client may leave pending output unread.
 const TAKES_NOTHING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long nothing is accepted when the system has no room for another one.
+/// Delay after `accept` fails for lack of system resources.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Places beyond the others, for addresses of members: each member has some connections to each other one.
+/// Extra slots reserved for members' addresses. Each member has several connections to every other.
 pub const OF_MEMBERS: usize = 64;
 
 /// Addresses of members that are remembered.
 const MEMBER_ADDRESSES_MAX: usize = 64;
 
-/// From which addresses members speak. Clones share them.
+/// The IP addresses of cluster members. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct MemberAddresses(Arc<Mutex<BTreeSet<IpAddr>>>);
 
 impl MemberAddresses {
-    /// A member is there.
+    /// Records a member's address.
     pub fn add(&self, address: IpAddr) {
         let mut known = self.lock();
         if known.len() < MEMBER_ADDRESSES_MAX {
@@ -65,65 +65,65 @@ impl MemberAddresses {
     }
 }
 
-/// How long a connection is silent before another one may have its place.
+/// Idle time after which a connection may be evicted.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Connections that were sent away and have not ended yet: they are files as well.
+/// Maximum evicted connections that have not closed yet. They still use file descriptors.
 const LEAVING_MAX: usize = 64;
 
-/// After a look that found none, nobody looks again for so long: there may be many.
+/// Delay between unsuccessful scans for an idle connection, since there may be many to scan.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Bytes that are more than signs of life: HTTP/2's are shorter …
+/// Minimum transfer that counts as activity. HTTP/2 keepalives are shorter.
 const SAYS_SOMETHING: usize = 32;
 
-/// … and so many longer where they are encrypted.
+/// The overhead that TLS adds to a keepalive.
 const RECORD_BYTES: usize = 22;
 
-/// What is known of a connection from outside.
+/// Connection state shared with the acceptor.
 #[derive(Debug)]
 struct Activity {
     address: IpAddr,
-    /// Milliseconds from the first connection to when this one last said something.
+    /// Time of the last activity, in milliseconds since the acceptor started.
     last_ms: AtomicU64,
-    /// Another one has its place.
+    /// Set when the connection must close.
     must_go: AtomicBool,
     waker: AtomicWaker,
 }
 
 impl Activity {
-    /// Sends the connection away.
+    /// Closes the connection, even if it has requests in progress.
     fn end(&self) {
         self.must_go.store(true, Ordering::Relaxed);
         self.waker.wake();
     }
 }
 
-/// How many there may be.
+/// Connection limits for a listener.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// Of all.
+    /// The total limit.
     pub all: usize,
-    /// Of one address: others find room.
+    /// The per-address limit, which leaves slots for other clients.
     pub of_address: usize,
-    /// So many bytes at a time are more than a sign of life.
+    /// Minimum bytes that count as activity rather than a keepalive.
     says_something: usize,
 }
 
 impl Bounds {
-    /// Of so many, no address has more than three quarters.
+    /// Allows `all` connections, at most three quarters of them from one address.
     pub const fn of(all: usize) -> Self {
         Self { all, of_address: share(all), says_something: SAYS_SOMETHING }
     }
 
-    /// The same of connections that are encrypted.
+    /// Adjusts the activity threshold for TLS overhead.
     #[must_use]
     pub const fn encrypted(self) -> Self {
         Self { says_something: SAYS_SOMETHING + RECORD_BYTES, ..self }
     }
 }
 
-/// The connections that there are.
+/// The connection slots of a listener.
 #[derive(Debug)]
 struct Places {
     bounds: Bounds,
@@ -132,7 +132,7 @@ struct Places {
     taken: Mutex<Taken>,
 }
 
-/// The places that are taken.
+/// The occupied slots.
 #[derive(Debug, Default)]
 struct Taken {
     by_address: HashMap<IpAddr, usize>,
@@ -142,7 +142,7 @@ struct Taken {
 }
 
 impl Taken {
-    /// Sends away whoever has said nothing for the longest, of one address or of all; says whether there was one.
+    /// Evicts the longest-idle connection, optionally of one address. Returns whether there was one.
     fn make_room(&mut self, of: Option<IpAddr>, now_ms: u64) -> bool {
         if self.looked.is_some_and(|at| at.elapsed() < LOOK_PAUSE) {
             return false;
@@ -162,8 +162,8 @@ impl Taken {
         true
     }
 
-    /// The same for somebody who has `own` connections, where none is silent: whoever has the most gives one away, if he has more.
-    /// Members have their places for themselves, and only so many are on their way out at a time.
+    /// When none is idle, evicts a connection of the address with the most, if it has more than `own`. Members' slots
+    /// are protected, and concurrent evictions are limited.
     fn share(&mut self, own: usize, members: &MemberAddresses) -> bool {
         let (mut staying, mut leaving) = (HashMap::<IpAddr, usize>::new(), 0);
         for one in self.all.values() {
@@ -191,7 +191,7 @@ impl Places {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A place; or why there is none.
+    /// Acquires a slot, or returns the reason for rejection.
     fn take(self: &Arc<Self>, address: IpAddr) -> std::result::Result<Place, String> {
         let mut taken = self.lock();
         let all = taken.all.len();
@@ -220,7 +220,7 @@ impl Places {
     }
 }
 
-/// A place of a connection, as long as it is there.
+/// A connection slot, released on drop.
 #[derive(Debug)]
 struct Place {
     places: Arc<Places>,
@@ -229,14 +229,14 @@ struct Place {
 }
 
 impl Place {
-    /// Something came, or went.
+    /// Records a read or write as activity unless it is as small as a keepalive.
     fn says(&self, bytes: usize) {
         if bytes >= self.places.bounds.says_something {
             self.activity.last_ms.store(self.places.now_ms(), Ordering::Relaxed);
         }
     }
 
-    /// Whether another connection has this place. It is told when that comes to be.
+    /// Whether the connection was evicted. Registers the task to be woken on eviction.
     fn must_go(&self, context: &Context<'_>) -> bool {
         self.activity.waker.register(context.waker());
         self.activity.must_go.load(Ordering::Relaxed)
@@ -256,12 +256,12 @@ impl Drop for Place {
     }
 }
 
-/// What came to a socket.
+/// The result of accepting a connection.
 #[derive(Debug)]
 pub enum Came {
-    /// A connection with a place.
+    /// The connection was given a slot.
     Taken(Connection),
-    /// One for which there is none, and why.
+    /// The connection was rejected for this reason.
     Turned(TcpStream, String),
 }
 
@@ -275,18 +275,18 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Those of a socket.
+    /// Accepts from `socket` within `bounds`.
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
         let places = Arc::new(Places { bounds, members, began: Instant::now(), taken: Mutex::default() });
         Self { socket, places, refusals: LogThrottle::new(), failures: LogThrottle::new() }
     }
 
-    /// The next one. It waits while the system has no room.
+    /// Accepts the next connection, retrying while system resources are exhausted.
     pub async fn accept(&self) -> Came {
         loop {
             match self.socket.accept().await {
                 Ok((stream, from)) => return self.seat(stream, from),
-                // Gone before it was taken.
+                // The client disconnected before being accepted.
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     if let Some(before) = self.failures.now() {
@@ -314,12 +314,12 @@ impl Connections {
     }
 }
 
-/// Ends a connection from elsewhere. It does not keep it.
+/// A weak handle for closing a connection from another task.
 #[derive(Debug, Clone)]
 pub struct Ender(Weak<Activity>);
 
 impl Ender {
-    /// The connection ends, whatever is on it.
+    /// Closes the connection, even if it has requests in progress.
     pub fn end(&self) {
         if let Some(activity) = self.0.upgrade() {
             activity.end();
@@ -332,23 +332,23 @@ impl Ender {
     }
 }
 
-/// A connection. It ends by itself when its other side says nothing at first, or takes nothing.
+/// A connection that times out if the peer sends nothing initially or stops reading.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
-    /// Bytes that came, up to the first.
+    /// Bytes received toward `FIRST_BYTES`.
     first: usize,
     until: Pin<Box<Sleep>>,
-    /// Whether a write waits.
+    /// Whether a write is blocked.
     is_full: bool,
     place: Place,
 }
 
-/// What a connection of TLS begins with: a record of its handshake.
+/// The first byte of a TLS connection: the handshake record type.
 const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Connection {
-    /// Whether the other side wants to show who it is. It says something first, or goes.
+    /// Peeks at the first byte to detect TLS, with a timeout.
     pub(super) async fn begins_with_tls(&self) -> Result<bool> {
         let mut first = [0];
         let late = |_| Error::new(ErrorKind::TimedOut, "timed out waiting for the peer to send data");
@@ -356,12 +356,12 @@ impl Connection {
         if read == 0 { Err(ErrorKind::UnexpectedEof.into()) } else { Ok(first[0] == TLS_HANDSHAKE) }
     }
 
-    /// Ends it from elsewhere.
+    /// Returns a handle that can close this connection.
     pub(super) fn ender(&self) -> Ender {
         Ender(Arc::downgrade(&self.place.activity))
     }
 
-    /// The socket, which has no place from now on.
+    /// Releases the slot and returns the socket.
     pub(super) fn into_stream(self) -> TcpStream {
         self.stream
     }
@@ -371,7 +371,7 @@ impl Connection {
         Self { stream, first: 0, until, is_full: false, place }
     }
 
-    /// Notes whether the other side takes what is written to it.
+    /// Applies the timeout for blocked writes.
     fn takes<T>(&mut self, written: Poll<Result<T>>, context: &mut Context<'_>) -> Poll<Result<T>> {
         if written.is_ready() {
             self.is_full = false;
@@ -452,7 +452,7 @@ impl Connected for Connection {
     }
 }
 
-/// All that get a place, one after the other; `turned` has the others.
+/// Streams admitted connections and passes rejected ones to `turned`.
 pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> impl Stream<Item = Result<Connection>> {
     futures::stream::unfold((connections, turned), async |(connections, turned)| {
         loop {

@@ -3,24 +3,24 @@
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 
-/// Drivers written in Go leave out what fills up the end.
+/// Go drivers omit the padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Who somebody says that he is.
+/// Unverified credentials from a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Claim {
-    /// Nobody in particular.
+    /// No credentials.
     Nothing,
-    /// A user, and his password.
+    /// A user name and password.
     Password(String, String),
-    /// Whose token it is.
+    /// A bearer token.
     Token(String),
 }
 
-/// The header says it in another way.
+/// The header is malformed or uses an unsupported scheme.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid Authorization header; use Basic with a user and password, or Bearer with a token")]
 pub(super) struct Unknown;
@@ -54,7 +54,7 @@ mod tests {
         let claim = |header: &str| Claim::of(Some(header.as_bytes()));
         assert_eq!(Claim::of(None), Ok(Claim::Nothing));
         assert_eq!(claim("bearer  abc "), Ok(Claim::Token("abc".into())));
-        // RFC 7617 has this one.
+        // The example from RFC 7617.
         let aladdin = Claim::Password("Aladdin".into(), "open sesame".into());
         assert_eq!(claim("Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ=="), Ok(aladdin));
         let unfilled = Claim::Password("Aladdin".into(), "open sesame".into());

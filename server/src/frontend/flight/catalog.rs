@@ -22,22 +22,20 @@ use crate::service::query::{Error, Part, QueryService};
 fn of_flight(error: FlightError) -> Status {
     match error {
         FlightError::Tonic(status) => *status,
-        // A pattern that is none.
+        // An invalid filter pattern.
         other => Status::invalid_argument(other.to_string()),
     }
 }
 
-/// Whoever browses.
+/// Serves Flight SQL metadata commands for one client.
 pub(super) struct Browser<'a> {
-    /// Queries.
     pub queries: &'a QueryService,
-    /// Who it is.
     pub asker: &'a Asker,
-    /// What he wants of his statements.
+    /// The client's session options.
     pub options: &'a Options,
 }
 
-/// The columns of an answer; none for what is no such question.
+/// The result schema of a metadata command, or `None` for other commands.
 pub(super) fn columns(command: &Command) -> Option<SchemaRef> {
     let text = |name: &str, nullable| Field::new(name, DataType::Utf8, nullable);
     let number = |name: &str, of| Field::new(name, of, false);
@@ -78,7 +76,7 @@ pub(super) fn columns(command: &Command) -> Option<SchemaRef> {
 }
 
 impl Browser<'_> {
-    /// The answer to a question that [`columns`] knows.
+    /// Executes a metadata command that [`columns`] recognizes.
     pub(super) async fn answer(&self, command: Command) -> Result<RecordBatch, Status> {
         match command {
             Command::CommandGetCatalogs(_) => {
@@ -98,7 +96,7 @@ impl Browser<'_> {
             }
             Command::CommandGetTables(asked) => {
                 let (with_columns, mut tables) = (asked.include_schema, asked.clone().into_builder());
-                // Those that are not asked for need not be described.
+                // Filter first, so that only the requested tables are described.
                 let mut sought = asked.into_builder();
                 let sql = "SELECT table_catalog, table_schema, table_name, table_type FROM information_schema.tables";
                 let all = self.rows(sql).await?;
@@ -137,7 +135,7 @@ impl Browser<'_> {
     async fn columns_of(&self, schema: &str, table: &str) -> Result<Option<SchemaRef>, Status> {
         let quoted = |name: &str| name.replace('`', "``");
         let mut query = self.query(&format!("SELECT * FROM `{}`.`{}`", quoted(schema), quoted(table)))?;
-        // The list of tables was fresh.
+        // The query that listed the tables already established freshness.
         query.consistency = Consistency::Stale;
         match self.queries.describe(query, self.asker.clone()).await {
             Ok(columns) => Ok(Some(in_utc(&columns.schema))),
@@ -167,7 +165,7 @@ impl Browser<'_> {
     }
 }
 
-/// The first columns of some rows as texts.
+/// Converts the first `N` columns of each row to strings.
 fn texts<const N: usize>(batch: &RecordBatch) -> Result<Vec<[String; N]>, unum_sql::Error> {
     let values = BatchValues::of(batch)?;
     let columns = values.columns()?;

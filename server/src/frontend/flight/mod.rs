@@ -49,7 +49,7 @@ use crate::service::auth::login::LogInService;
 use crate::service::auth::principal::Asker;
 use crate::service::query::{Part, QueryService};
 
-/// What a client may have done besides asking, each with what it is.
+/// The supported Flight actions and their descriptions.
 const ACTIONS: [(&str, &str); 7] = [
     ("CreatePreparedStatement", "Create a prepared statement"),
     ("ClosePreparedStatement", "Close a prepared statement"),
@@ -67,7 +67,6 @@ pub(super) fn service(queries: Arc<QueryService>, log_ins: LogInService) -> Flig
         .max_encoding_message_size(usize::MAX)
 }
 
-/// The handler.
 #[derive(Debug)]
 struct FlightApi {
     queries: Arc<QueryService>,
@@ -81,7 +80,7 @@ fn once<T: Send + 'static>(answer: T) -> Response<Answers<T>> {
     Response::new(stream::iter([Ok(answer)]).boxed())
 }
 
-/// The command in some bytes.
+/// Decodes a Flight SQL command.
 fn command(bytes: &[u8]) -> Result<Command, Status> {
     let wrong = |why: &dyn std::fmt::Display| Status::invalid_argument(format!("invalid Flight SQL command: {why}"));
     let any = Any::decode(bytes).map_err(|e| wrong(&e))?;
@@ -91,7 +90,7 @@ fn command(bytes: &[u8]) -> Result<Command, Status> {
     Command::try_from(any).map_err(|e| wrong(&e))
 }
 
-/// A prepared statement with the values of a row.
+/// Binds one row of parameters to a prepared statement.
 fn with_values(query: &Query, bound: Vec<Bound>) -> Result<Query, Status> {
     let (sql, parameters) = unum_sql::with_literals(&query.sql, bound).map_err(|error| from_query(error.into()))?;
     Ok(Query { sql, parameters, ..query.clone() })
@@ -107,14 +106,14 @@ fn schema_bytes(schema: &Schema) -> Result<Bytes, Status> {
     message.map(|message| message.0).map_err(|e| Status::internal(format!("internal error: {e}")))
 }
 
-/// The body of an action, which Flight SQL packs once more.
+/// Decodes an action body, which Flight SQL wraps in `Any`.
 fn packed<T: ProstMessageExt>(body: &[u8]) -> Result<T, Status> {
     let wrong = || Status::invalid_argument(format!("the action body must be a {}", T::type_url()));
     Any::decode(body).ok().and_then(|any| any.unpack().ok().flatten()).ok_or_else(wrong)
 }
 
 impl FlightApi {
-    /// What a client wants to know, and of which columns the answer is; a statement becomes a ticket.
+    /// Resolves a descriptor to a ticket and its result schema.
     async fn asked(&self, request: &Request<FlightDescriptor>) -> Result<(Bytes, Bytes), Status> {
         let (asker, options) = (asker(request)?, Options::of(request.metadata())?);
         let command = command(&request.get_ref().cmd)?;
@@ -130,7 +129,7 @@ impl FlightApi {
         };
         let columns = self.queries.describe(query.clone(), asker.clone()).await.map_err(from_query)?.schema;
         let ticket = TicketStatementQuery { statement_handle: ticket::ticket(query, &asker) };
-        // Of a change nothing is said: so clients wait until it is made, and hear of which columns its answer is.
+        // Send no schema for a write, so that clients wait for it and take the schema from its result.
         let columns = match columns.fields().is_empty() {
             true => Bytes::new(),
             false => schema_bytes(&client_schema(&columns))?,
@@ -156,7 +155,7 @@ impl FlightApi {
         let handle = ticket::prepared(&query, asker);
         let columns = self.queries.describe_prepared(query, values, asker.clone()).await.map_err(from_query)?;
         let columns = client_schema(&columns.schema);
-        // Of any type, and clients that want to know one before send texts, which are read as what they are compared with.
+        // Parameters may have any type. Declare them as strings, which are coerced to the type they are compared with.
         let parameters: Vec<_> = (1..=values).map(|at| Field::new(at.to_string(), DataType::Utf8, true)).collect();
         let result = ActionCreatePreparedStatementResult {
             prepared_statement_handle: handle,
@@ -166,7 +165,7 @@ impl FlightApi {
         Ok(result.as_any().encode_to_vec())
     }
 
-    /// Ends what runs for a ticket.
+    /// Cancels the statements running for a ticket.
     fn cancel(&self, info: Option<FlightInfo>, asker: &Asker) -> Result<CancelStatus, Status> {
         let tickets = info.into_iter().flat_map(|info| info.endpoint).filter_map(|endpoint| endpoint.ticket);
         let mut cancelled = CancelStatus::NotCancellable;
@@ -182,7 +181,7 @@ impl FlightApi {
     }
 }
 
-/// Sets what a client asks for; returns what was not set.
+/// Applies session options and returns those that were rejected.
 fn set(options: &mut Options, asked: SessionOptions) -> SetResult {
     let text = |value: OptionValue| match value.value {
         None => Some(String::new()),
@@ -214,14 +213,14 @@ impl FlightService for FlightApi {
     type ListActionsStream = Answers<ActionType>;
     type DoExchangeStream = Answers<FlightData>;
 
-    /// Gives a token to who shows a password.
+    /// Exchanges a password for a token.
     async fn handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
     ) -> Result<Response<Self::HandshakeStream>, Status> {
         let claim = Claim::of(request.metadata().get("authorization").map(|header| header.as_encoded_bytes()));
         let token = match claim.map_err(|error| Status::unauthenticated(error.to_string()))? {
-            // Nobody looks at it.
+            // Without authentication, the token is never checked.
             Claim::Password(user, password) if password.is_empty() && !self.log_ins.is_needed() => user,
             Claim::Password(user, password) => {
                 let address = request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string());
@@ -309,7 +308,7 @@ impl FlightService for FlightApi {
                         Ok(query) => self.run(query, &asker).await,
                         Err(error) => Err(error),
                     };
-                    // Who sends them all again has to know.
+                    // Report the progress, since a client might otherwise resend all rows.
                     let how_far = |error: Status| match at {
                         0 => error,
                         _ => Status::new(
@@ -351,7 +350,7 @@ impl FlightService for FlightApi {
                 self.prepare(asked.query, &asker, &options).await?
             }
             "ClosePreparedStatement" => {
-                // There is nothing to forget.
+                // The server keeps no state for prepared statements.
                 packed::<ActionClosePreparedStatementRequest>(&body)?;
                 return Ok(Response::new(stream::empty().boxed()));
             }

@@ -7,40 +7,33 @@ use prost::{Enumeration, Message, Oneof};
 /// A value of an option.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct OptionValue {
-    /// It; none takes back what was set.
+    /// `None` resets the option.
     #[prost(oneof = "Of", tags = "1, 2, 3, 4, 5")]
     pub value: Option<Of>,
 }
 
-/// What a value may be.
+/// The possible types of an option value.
 #[derive(Clone, PartialEq, Oneof)]
 pub(super) enum Of {
-    /// A text.
     #[prost(string, tag = "1")]
     Text(String),
-    /// Yes or no.
     #[prost(bool, tag = "2")]
     Bool(bool),
-    /// A whole number.
     #[prost(sfixed64, tag = "3")]
     Int(i64),
-    /// Any number.
     #[prost(double, tag = "4")]
     Double(f64),
-    /// Texts.
     #[prost(message, tag = "5")]
     List(Texts),
 }
 
-/// Several texts.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Texts {
-    /// They.
     #[prost(string, repeated, tag = "1")]
     pub values: Vec<String>,
 }
 
-/// Options with their values: what `SetSessionOptions` asks, and `GetSessionOptions` answers.
+/// The `SetSessionOptions` request and `GetSessionOptions` response.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SessionOptions {
     /// By name.
@@ -48,10 +41,10 @@ pub(super) struct SessionOptions {
     pub options: BTreeMap<String, OptionValue>,
 }
 
-/// What `SetSessionOptions` answers.
+/// The `SetSessionOptions` response.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SetResult {
-    /// Those that were not set.
+    /// The rejected options, by name.
     #[prost(btree_map = "string, message", tag = "1")]
     pub errors: BTreeMap<String, NotSet>,
 }
@@ -59,24 +52,22 @@ pub(super) struct SetResult {
 /// Why an option was not set.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct NotSet {
-    /// Why.
     #[prost(enumeration = "Why", tag = "1")]
     pub why: i32,
 }
 
-/// Reasons for that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Why {
-    /// Nobody said.
+    /// No reason was given.
     Unspecified = 0,
     /// There is no such option.
     InvalidName = 1,
-    /// It cannot have that value.
+    /// The value is invalid for this option.
     InvalidValue = 2,
 }
 
-/// What `CloseSession` answers.
+/// The `CloseSession` response.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct CloseResult {
     /// 1: it is closed.

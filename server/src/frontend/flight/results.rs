@@ -21,13 +21,13 @@ use crate::frontend::grpc::replies::Outbox;
 use crate::frontend::grpc::status::from_query;
 use crate::service::query::{Part, Parts};
 
-/// Bytes of rows in one message, about: clients take 4 MiB and more.
+/// Approximate row bytes per message. Clients accept at least 4 MiB.
 const MESSAGE_BYTES: usize = 1024 * 1024;
 
-/// Rows of values that come for one statement, which is run for each.
+/// Maximum parameter rows. The statement runs once per row.
 const BOUND_ROWS_MAX: usize = 1_000;
 
-/// Values in all of them.
+/// Maximum parameter values across all rows.
 const BOUND_VALUES_MAX: usize = 100_000;
 
 fn internal(error: &ArrowError) -> Status {
@@ -58,7 +58,7 @@ impl Writer {
         SchemaAsIpc::new(&self.schema, &self.options).into()
     }
 
-    /// Messages with these rows.
+    /// Encodes a batch, splitting it into messages.
     fn rows(&mut self, batch: &RecordBatch) -> Result<Vec<FlightData>, Status> {
         let batch = narrowed(batch, &self.schema)?;
         let pieces = batch.get_array_memory_size().div_ceil(MESSAGE_BYTES).max(1);
@@ -76,7 +76,7 @@ impl Writer {
     }
 }
 
-/// Rows that are there already.
+/// Encodes a complete result, starting with its schema.
 pub(super) fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
     let mut writer = Writer::new(&batch.schema());
     let head = writer.head();
@@ -84,7 +84,7 @@ pub(super) fn written(batch: RecordBatch) -> Result<Vec<FlightData>, Status> {
     Ok([head].into_iter().chain(rows).collect())
 }
 
-/// Refuses what would be forgotten with its request.
+/// Rejects statements that change the session, since the change would not outlive the request.
 pub(super) fn without_session(footer: &ResultFooter) -> Result<(), Status> {
     match footer.session {
         None => Ok(()),
@@ -95,7 +95,7 @@ pub(super) fn without_session(footer: &ResultFooter) -> Result<(), Status> {
     }
 }
 
-/// Sends what comes of a statement, for as long as somebody reads it.
+/// Streams a result until it ends or the client disconnects.
 pub(super) async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<FlightData>) -> Result<(), Status> {
     let mut writer = Writer::new(schema);
     outbox.put(writer.head()).await?;
@@ -121,9 +121,7 @@ pub(super) async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<Flig
     }
 }
 
-/// The values that come for a statement, a row for each time that it is to be run.
-///
-/// None where not even a column came: then there is nothing to be bound.
+/// Reads a statement's parameters, one row per execution. Returns `None` if no columns were sent.
 ///
 /// # Errors
 /// When they are no Arrow, or too many.
@@ -154,11 +152,11 @@ pub(super) async fn bound(first: FlightData, more: Streaming<FlightData>) -> Res
         }
         Ok(batches.schema().is_some_and(|schema| !schema.fields().is_empty()).then_some(rows))
     };
-    // Arrow panics over some of what is no Arrow.
+    // Arrow panics on some malformed input, so decode in a separate task.
     tokio::spawn(read).await.map_err(|_| Status::invalid_argument("the parameters are not valid Arrow data"))?
 }
 
-/// Whether an array of that type has no more than its bytes say.
+/// Whether the encoded size of an array of this type bounds its contents.
 fn is_plain(data_type: &DataType) -> bool {
     use DataType as T;
     let is_text = matches!(data_type, T::Utf8 | T::LargeUtf8 | T::Binary | T::LargeBinary | T::FixedSizeBinary(_));
@@ -169,7 +167,7 @@ fn is_view(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Utf8View | DataType::BinaryView)
 }
 
-/// The same with the texts of views by themselves. Many views can be of the same bytes: what that comes to is looked at before.
+/// Converts view arrays to ordinary ones. Views can share bytes, so the expanded size is checked first.
 fn plain_texts(batch: RecordBatch) -> Result<RecordBatch, Status> {
     let wrong = |error: arrow::error::ArrowError| Status::invalid_argument(error.to_string());
     let mut bytes = 0_u128;
@@ -179,7 +177,7 @@ fn plain_texts(batch: RecordBatch) -> Result<RecordBatch, Status> {
             DataType::BinaryView => (column.as_binary_view().views(), DataType::Binary),
             _ => return Ok(Arc::clone(column)),
         };
-        // How long a text is, is in the lower half of a half of its view.
+        // The low 32 bits of a view hold its length.
         bytes += views.iter().map(|view| view & u128::from(u32::MAX)).sum::<u128>();
         if bytes > MESSAGE_BYTES_MAX as u128 {
             return Err(Status::invalid_argument(format!("the parameters exceed {MESSAGE_BYTES_MAX} bytes")));
@@ -195,9 +193,9 @@ fn plain_texts(batch: RecordBatch) -> Result<RecordBatch, Status> {
     RecordBatch::try_from_iter_with_nullable(named.collect::<Vec<_>>()).map_err(wrong)
 }
 
-/// Refuses what would become much more than it is: Arrow makes room for as many bytes as it is told.
+/// Rejects messages that could expand greatly, because Arrow allocates whatever size they declare.
 fn plain(message: &FlightData) -> Result<(), Status> {
-    // That is a command without values.
+    // A command without parameters.
     if message.data_header.is_empty() {
         return Ok(());
     }

@@ -7,21 +7,21 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// Who asked, and the key of his ticket.
+/// The principal and the ticket's key.
 type Key = (String, String);
 
-/// They, by their keys. Clones share them.
+/// Running statements by ticket. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Running(Arc<Mutex<HashMap<Key, Ticket>>>);
 
-/// What runs for one ticket.
+/// The statements running for one ticket.
 #[derive(Debug, Default)]
 struct Ticket {
     statements: usize,
     token: CancellationToken,
 }
 
-/// One of them. It is forgotten with this.
+/// Keeps a statement registered until dropped.
 #[derive(Debug)]
 pub(super) struct Statement {
     key: Key,
@@ -30,7 +30,7 @@ pub(super) struct Statement {
 }
 
 impl Running {
-    /// One begins. Several of one key end together.
+    /// Registers a statement. Statements with the same key are cancelled together.
     pub(super) fn begin(&self, key: Key) -> Statement {
         let mut all = self.lock();
         let ticket = all.entry(key.clone()).or_default();
@@ -38,7 +38,7 @@ impl Running {
         Statement { key, token: ticket.token.clone(), all: self.clone() }
     }
 
-    /// Ends those of a key; says whether there are some.
+    /// Cancels the statements with this key and returns whether there were any.
     pub(super) fn cancel(&self, key: &Key) -> bool {
         self.lock().get(key).inspect(|ticket| ticket.token.cancel()).is_some()
     }
@@ -49,7 +49,7 @@ impl Running {
 }
 
 impl Statement {
-    /// Comes back when somebody ends it.
+    /// Waits until the statement is cancelled.
     pub(super) async fn cancelled(&self) -> Status {
         self.token.cancelled().await;
         Status::cancelled("the statement was cancelled")

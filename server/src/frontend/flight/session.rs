@@ -14,20 +14,20 @@ use crate::service::auth::principal::Asker;
 /// The cookie that has the session.
 const COOKIE: &str = "unum_session";
 
-/// The options that there are. As headers they begin with `unum-`.
+/// The supported options. Their header names start with `unum-`.
 const NAMES: [&str; 4] = ["consistency", "min_revision", "schema", "timeout"];
 
-/// Options, each with a value that it can have.
+/// Validated session options.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Options(BTreeMap<String, String>);
 
-/// Why an option is not taken.
+/// Why an option was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Wrong {
-    /// There is none of that name.
+    /// The option is unknown.
     #[error("unknown option {0:?}; use consistency, min_revision, schema or timeout")]
     Name(String),
-    /// It cannot have that value.
+    /// The value is invalid for this option.
     #[error("{0}")]
     Value(String),
 }
@@ -36,7 +36,7 @@ fn wrong(error: &Wrong) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-/// Milliseconds of `30`, which are seconds, `30s` or `500ms`.
+/// Parses `30` (seconds), `30s` or `500ms` into milliseconds.
 fn timeout_ms(text: &str) -> Result<u32, Wrong> {
     let of = |number: &str, each: f64| number.parse::<f64>().ok().map(|number| number * each);
     let ms = match text.strip_suffix("ms") {
@@ -52,7 +52,7 @@ fn timeout_ms(text: &str) -> Result<u32, Wrong> {
 }
 
 impl Options {
-    /// What a request comes with: a header goes before the session.
+    /// Reads a request's options. Headers override the session cookie.
     ///
     /// # Errors
     /// When there is no such option, or it cannot have that value.
@@ -76,7 +76,7 @@ impl Options {
         Ok(options)
     }
 
-    /// Sets one. An empty text takes it back.
+    /// Sets an option, or resets it if `value` is empty.
     ///
     /// # Errors
     /// When there is none, or it cannot have that value.
@@ -99,13 +99,13 @@ impl Options {
         &self.0
     }
 
-    /// The header that has a client keep them.
+    /// The cookie that stores the options on the client.
     pub(super) fn cookie(&self) -> String {
         let session = form_urlencoded::Serializer::new(String::new()).extend_pairs(&self.0).finish();
         format!("{COOKIE}={session}")
     }
 
-    /// A statement of somebody who wants these.
+    /// Builds a query with these options.
     ///
     /// # Errors
     /// When it is too long.

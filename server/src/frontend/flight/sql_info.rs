@@ -10,7 +10,7 @@ use arrow_flight::sql::{
 };
 use unum_proto::model::limits::SQL_BYTES_MAX;
 
-/// What there is to know of the server.
+/// Server metadata for `GetSqlInfo`.
 pub(super) fn of_server() -> &'static SqlInfoData {
     static FACTS: LazyLock<SqlInfoData> = LazyLock::new(|| {
         let mut facts = SqlInfoDataBuilder::new();
@@ -55,7 +55,7 @@ pub(super) fn of_server() -> &'static SqlInfoData {
     &FACTS
 }
 
-/// The types of columns.
+/// Column type metadata for `GetXdbcTypeInfo`.
 pub(super) fn of_types() -> &'static XdbcTypeInfoData {
     use XdbcDataType as T;
     const NUMBER: (Option<&str>, Searchable) = (None, Searchable::Basic);

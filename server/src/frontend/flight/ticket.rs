@@ -13,21 +13,21 @@ use unum_proto::wire;
 use crate::frontend::grpc::status;
 use crate::service::auth::principal::Asker;
 
-/// How long the rows of a statement may be asked for.
+/// How long a ticket can be redeemed.
 const TICKET_LASTS_US: i64 = 5 * 60 * 1_000_000;
 
-/// A statement, as its client has it.
+/// The contents of a ticket or prepared statement handle.
 #[derive(Clone, PartialEq, Message)]
 struct Carried {
     #[prost(message, optional, tag = "1")]
     request: Option<wire::QueryRequest>,
-    /// Whose it is.
+    /// The owning principal.
     #[prost(string, tag = "2")]
     of: String,
-    /// Until when it is good, µs of the clock; 0 for as long as somebody has it.
+    /// Expiry in microseconds since the epoch, or 0 for none.
     #[prost(int64, tag = "3")]
     until_us: i64,
-    /// As it was prepared, if values are in its text by now: others may be bound to it later.
+    /// The original SQL if parameters have been inlined, kept for rebinding.
     #[prost(string, tag = "4")]
     prepared: String,
 }
@@ -36,18 +36,18 @@ fn pack(query: &Query, asker: &Asker, until_us: i64, prepared: String) -> Bytes 
     Carried { request: Some(query.into()), of: asker.who.to_string(), until_us, prepared }.encode_to_vec().into()
 }
 
-/// A ticket for what a statement answers. Who asks twice with it changes something once.
+/// Creates a ticket. Its change key makes a write idempotent if the ticket is redeemed twice.
 pub(super) fn ticket(mut query: Query, asker: &Asker) -> Bytes {
     query.change_key = format!("flight-{:032x}", rand::random::<u128>());
     pack(&query, asker, clock::now_us() + TICKET_LASTS_US, String::new())
 }
 
-/// A statement that was prepared.
+/// Creates a prepared statement handle, which never expires.
 pub(super) fn prepared(query: &Query, asker: &Asker) -> Bytes {
     pack(query, asker, 0, String::new())
 }
 
-/// The same with values, which may be in its text; and as it was before them.
+/// Creates a handle with bound parameters. `prepared` is the SQL before any were inlined.
 pub(super) fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
     pack(query, asker, 0, prepared)
 }
@@ -65,7 +65,7 @@ pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     Ok(query)
 }
 
-/// What somebody brings back.
+/// Decodes a ticket or handle, checking its owner and expiry.
 ///
 /// # Errors
 /// When it is another one's, too old, or no such thing.
@@ -77,7 +77,7 @@ pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     }
 }
 
-/// The same of whatever age, and until when it is good: what runs for a ticket may outlast it.
+/// Decodes a ticket and returns its expiry without enforcing it, since a statement can outlive its ticket.
 ///
 /// # Errors
 /// When it is another one's, or no such thing.

@@ -14,15 +14,14 @@ use crate::frontend::tls::MadeAt;
 use crate::service::auth::enrollment::EnrolmentService;
 use crate::service::auth::login::LogInService;
 
-/// Hosts that stand in the certificate of a replica that comes by a token.
+/// Maximum host names in the certificate of an enrolling replica.
 const HOSTS_MAX: usize = 8;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct AccessApi {
-    /// Users with a password.
+    /// Password authentication.
     pub log_ins: LogInService,
-    /// Agents and replicas that get certificates.
+    /// Certificate enrollment and renewal.
     pub enrolments: Arc<EnrolmentService>,
 }
 
@@ -36,7 +35,7 @@ fn reply(made: MadeCertificate) -> Response<wire::EnrollReply> {
     Response::new(wire::EnrollReply { certificates, authority, clients_authority })
 }
 
-/// Whom a token is asked for.
+/// Parses the scope of an enrollment token.
 fn newcomers(node_type: &str, id: &str, replica: u64) -> Result<Newcomers, Invalid> {
     match (node_type, id, replica) {
         ("*", "", 0) => Ok(Newcomers::Nodes),
@@ -47,7 +46,7 @@ fn newcomers(node_type: &str, id: &str, replica: u64) -> Result<Newcomers, Inval
     }
 }
 
-/// Who asks for a certificate, and what is to stand there.
+/// Parses the identity and contents of a certificate request.
 fn requested(
     node: Option<wire::NodeKey>,
     replica: u64,

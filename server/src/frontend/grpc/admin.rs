@@ -13,14 +13,11 @@ use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::{Backup, BackupError, BackupService};
 use crate::service::cluster::peer_monitor::Advertised;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct AdminApi {
-    /// Who asks it.
+    /// Whether this handler serves the client port or the peer port.
     pub asks: Asks,
-    /// Looks at the group, and changes it.
     pub admin: AdminService,
-    /// Makes backups.
     pub backups: BackupService,
 }
 
@@ -47,7 +44,7 @@ impl wire::admin_server::Admin for AdminApi {
         let address = address(&request);
         let caller = principal(&request)?;
         let mut request = ChangeRequest::try_from(request.into_inner()).map_err(from_invalid)?;
-        // Only a replica hands on what somebody else asked it; where everybody shows who he is, so has that one.
+        // Only replicas may forward on another principal's behalf. With authentication on, it cannot be anonymous.
         let is_handed_on = self.asks == Asks::Peers && request.forwarded;
         if !is_handed_on || (request.by == Principal::Anybody && caller != Principal::Anybody) {
             request.by = caller;

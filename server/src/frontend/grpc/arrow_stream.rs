@@ -27,13 +27,13 @@ const ALIGNMENT: usize = 8;
 /// What ends a stream: a continuation mark and a message of no bytes.
 const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 
-/// Schemas that are kept as they are sent: as many as there are plans of one value each in the plan cache.
+/// Capacity of the encoded schema cache, sized to match the plan cache's value-specific plans.
 const SCHEMAS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
 
-/// Larger schemas are not kept: beside the rows of so many columns they cost little.
+/// Larger schemas are not cached: encoding them is cheap compared with their rows.
 const KEPT_SCHEMA_BYTES_MAX: usize = 16 * 1024;
 
-/// Schemas as they are sent, by the identity of the schema. The one that was not used for longest is forgotten.
+/// An LRU cache of encoded schemas, keyed by pointer.
 #[derive(Debug)]
 pub(super) struct EncodedSchemas(Mutex<LruCache<usize, (SchemaRef, Bytes)>>);
 
@@ -46,7 +46,7 @@ impl Default for EncodedSchemas {
 impl EncodedSchemas {
     /// The message that a stream with these columns begins with.
     pub(super) fn get(&self, schema: &SchemaRef) -> Result<Bytes, Status> {
-        // What is kept holds its schema: no other one has its address meanwhile.
+        // Each entry keeps its schema alive, so the address cannot be reused.
         let identity = Arc::as_ptr(schema).addr();
         let lock = || self.0.lock();
         if let Some((_, bytes)) = lock().get(&identity) {
@@ -70,7 +70,7 @@ fn options() -> Result<IpcWriteOptions, Status> {
     IpcWriteOptions::try_new(ALIGNMENT, false, MetadataVersion::V5).map_err(|e| does_not_encode(&e))
 }
 
-/// A stream that has begun.
+/// An Arrow IPC stream whose schema has been written.
 pub(super) struct ArrowStream {
     options: IpcWriteOptions,
     generator: IpcDataGenerator,
@@ -102,7 +102,7 @@ impl ArrowStream {
         Ok(())
     }
 
-    /// Writes the end.
+    /// Writes the end-of-stream marker.
     pub(super) fn end(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&END);
     }

@@ -29,14 +29,15 @@ enum Kind {
 const ALL: &[Kind] = &[Kind::Replica, Kind::Node, Kind::User];
 const USERS: &[Kind] = &[Kind::User];
 
-/// The methods that clients are served, and whose they are. Whoever speaks for a node does so for its own only, which services look at.
+/// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
+/// only as itself.
 const METHODS: [(&str, &[Kind]); 37] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
     ("/unum.v1.Access/Renew", &[Kind::Node]),
     ("/unum.v1.Admin/Backup", USERS),
-    // A replica asks to be taken in.
+    // Replicas call this to join.
     ("/unum.v1.Admin/Change", &[Kind::Replica, Kind::User]),
     ("/unum.v1.Admin/Status", ALL),
     ("/unum.v1.Config/Report", ALL),
@@ -71,7 +72,7 @@ const METHODS: [(&str, &[Kind]); 37] = [
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", USERS),
 ];
 
-/// What is served to somebody who has not shown yet who he is.
+/// Methods that need no authentication.
 const OPEN: [&str; 6] = [
     "/arrow.flight.protocol.FlightService/Handshake",
     "/unum.v1.Access/Enroll",
@@ -81,7 +82,7 @@ const OPEN: [&str; 6] = [
     "/grpc.health.v1.Health/Watch",
 ];
 
-/// The services that clients are served, by their full names.
+/// The full names of the client port's services.
 pub(super) fn services() -> BTreeSet<&'static str> {
     METHODS.iter().filter_map(|(path, _)| path.trim_start_matches('/').split_once('/')).map(|(name, _)| name).collect()
 }
@@ -95,7 +96,7 @@ fn may_call(who: &Who, path: &str) -> bool {
     METHODS.iter().any(|(method, kinds)| *method == path && kinds.contains(&kind))
 }
 
-/// What is served to those who may call it.
+/// Middleware that authorizes each call by method.
 #[derive(Debug, Clone)]
 pub(super) struct Authorization<S> {
     service: S,
@@ -103,12 +104,12 @@ pub(super) struct Authorization<S> {
 }
 
 impl<S> Authorization<S> {
-    /// That service. Who comes without a certificate may have logged in.
+    /// Wraps `service`. `log_ins` verifies the tokens of clients without a certificate.
     pub(super) fn new(service: S, log_ins: LogInService) -> Self {
         Self { service, log_ins }
     }
 
-    /// Whether a request may pass, with who sent it in it.
+    /// Authorizes a request and attaches its principal.
     fn check(&self, request: &mut Request<Body>) -> Result<(), Status> {
         if request.extensions().get::<Principal>().is_none()
             && let Ok(Claim::Token(token)) = Claim::of(request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes))
@@ -154,13 +155,13 @@ pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Sta
     shown.ok_or_else(|| Status::permission_denied("the request is not authenticated"))
 }
 
-/// The same with his address.
+/// The request's principal and remote address.
 pub(crate) fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
     let host = request.remote_addr().map_or_else(String::new, |addr| addr.to_string());
     Ok(Asker { who: principal(request)?, host, connection: None })
 }
 
-/// Somebody may not have what he asked for.
+/// Creates a `PERMISSION_DENIED` status.
 pub(super) fn denied(why: impl std::fmt::Display) -> Status {
     Status::permission_denied(why.to_string())
 }
@@ -169,7 +170,7 @@ pub(super) fn denied(why: impl std::fmt::Display) -> Status {
 mod tests {
     use super::*;
 
-    /// By what is written down, so that a method that is added has to be thought of.
+    /// Reads the `.proto` files, so that a new method fails the test until it has a rule.
     #[test]
     fn every_grpc_method_has_an_authorization_rule() {
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto/unum/v1");
@@ -186,7 +187,7 @@ mod tests {
                 }
             }
         }
-        // Those are served where only replicas are.
+        // These are served only on the peer port.
         let of_peers = ["/unum.v1.Replica/", "/unum.v1.HistoryTransfer/", "/unum.v1.Founding/Found"];
         methods.retain(|method| !of_peers.iter().any(|prefix| method.starts_with(prefix)));
         let known = |method: &String| METHODS.iter().any(|(known, _)| known == method);

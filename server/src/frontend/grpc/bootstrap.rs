@@ -25,21 +25,20 @@ use crate::service::cluster::init::{Error, Founder};
 
 type Reply<T> = Result<tonic::Response<T>, Status>;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct FoundingApi {
-    /// Who asks it.
+    /// Whether this handler serves the client port or the peer port.
     pub asks: Asks,
-    /// What there is of the group.
+    /// Whether the cluster has been bootstrapped.
     pub group: Founded,
 }
 
-/// What there is of a group.
+/// Whether the cluster has been bootstrapped.
 #[derive(Debug)]
 pub(super) enum Founded {
-    /// There is none yet.
+    /// The replica is waiting for bootstrap.
     NotYet(Founder),
-    /// There is one: it is founded once.
+    /// The cluster exists and cannot be bootstrapped again.
     Already(ClusterId),
 }
 
@@ -87,7 +86,7 @@ impl Founding for FoundingApi {
     }
 }
 
-/// `unum.v1.Admin` of a replica that waits.
+/// The `unum.v1.Admin` service before bootstrap.
 #[derive(Debug)]
 struct WaitingAdmin(Founder);
 
@@ -118,7 +117,7 @@ pub async fn serve_founder(
 ) -> Result<(), tonic::transport::Error> {
     let accepted = connections(listener, asks, founder.replica(), MemberAddresses::default(), Revocations::default());
     let waits = founder.clone();
-    // Whatever else is asked will be there.
+    // Other methods become available after bootstrap, so return a retryable status.
     let not_yet = move |response: Response<Body>| match is_unimplemented(&response) {
         true => Status::unavailable(waits.told()).into_http(),
         false => response,

@@ -8,23 +8,22 @@ use tonic::{Request, Status};
 use unum_proto::model::ClusterId;
 use unum_proto::net::connector::CLUSTER;
 
-/// The cluster of a replica, as headers have it.
+/// The cluster ID as a header value.
 #[derive(Debug, Clone)]
 pub(super) struct OfCluster(HeaderValue);
 
 impl OfCluster {
-    /// Of a replica of that cluster.
     pub(super) fn new(cluster_id: ClusterId) -> Self {
         Self(HeaderValue::from_str(&cluster_id.to_string()).expect("digits"))
     }
 
-    /// The answer with the cluster that it is from.
+    /// Adds the cluster ID to a response.
     pub(super) fn named<B>(&self, mut answer: Response<B>) -> Response<B> {
         answer.headers_mut().insert(CLUSTER, self.0.clone());
         answer
     }
 
-    /// The service for whoever means this cluster, or any.
+    /// Wraps `service` to reject requests addressed to another cluster.
     pub(super) fn only<S>(&self, service: S) -> InterceptedService<S, Self> {
         InterceptedService::new(service, self.clone())
     }

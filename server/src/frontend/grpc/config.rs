@@ -12,12 +12,11 @@ use super::authorization::principal;
 use super::status::{from_invalid, from_propose};
 use crate::service::node_config::{ConfigService, WatchCursor};
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct ConfigApi {
-    /// What nodes hear and say.
+    /// Supplies desired settings and commits nodes' reports.
     pub service: ConfigService,
-    /// Ends the streams, which are as long as their nodes live.
+    /// Ends the streams on shutdown. They otherwise last as long as their clients.
     pub stop: CancellationToken,
 }
 
@@ -38,7 +37,7 @@ impl wire::config_server::Config for ConfigApi {
             (service, node, who.clone(), WatchCursor::of(who, key)),
             |(service, node, who, mut cursor)| async move {
                 let (revision, values) = service.next(&node, &mut cursor).await;
-                // What was granted may have been taken away while nothing was to be said.
+                // Permission may have been revoked while the stream was idle.
                 service.permit(&who, &node).await.map_err(from_propose)?;
                 let values = values.into_iter().map(|value| wire::ConfigDesiredValue {
                     removes_override: service.removes_override(&node, &value),

@@ -11,7 +11,6 @@ use crate::service::cluster::admin::AdminService;
 use crate::service::history::HistoryService;
 use crate::service::history::export::ExportError;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct ExportApi {
     pub(super) history: HistoryService,

@@ -9,7 +9,6 @@ use super::replica::speaks_as;
 use super::status::from_inbound;
 use crate::service::history::{BLOCKS_PER_LIST_MAX, HistoryService};
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct HistoryApi {
     pub(super) group: Group,

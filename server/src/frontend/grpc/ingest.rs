@@ -18,14 +18,12 @@ use crate::service::ingest::registration::PublisherService;
 /// flight could swap them; more pushes of a stream wait in its flow-control window.
 const WINDOW: usize = 1;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct IngestApi {
-    /// Takes the pushes in.
     pub service: IngestService,
-    /// Gives names to publishers.
+    /// Grants leases to publishers.
     pub publishers: PublisherService,
-    /// Ends the streams, which are as long as their publishers live.
+    /// Ends the streams on shutdown. They otherwise last as long as their clients.
     pub stop: CancellationToken,
 }
 
@@ -45,7 +43,7 @@ impl wire::ingest_server::Ingest for IngestApi {
                 let sequence = push.sequence;
                 metrics::counter!("unum_push_received_bytes_total")
                     .increment(prost::Message::encoded_len(&push) as u64);
-                // In the order of the stream, which numbers its schemas.
+                // Decode in stream order, which determines the schema numbers.
                 let push = schemas.delta_push(push);
                 async move {
                     let outcome = service.push_as(&who, push, &address).await.map_err(from_propose)?;

@@ -16,22 +16,22 @@ use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Secured;
 
-/// Whom a port is for.
+/// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asks {
-    /// Clients: they say that a group is to be founded.
+    /// The client port, where bootstrap is requested.
     Clients,
-    /// Other replicas: they found it together.
+    /// The peer port, where replicas coordinate bootstrap.
     Peers,
 }
 
-/// Requests of one connection at a time.
+/// Maximum concurrent requests per connection.
 const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 
 /// Streams that a peer may reset before it is cut off: a client that cancels in bulk costs more than it asks.
 const PENDING_RESETS_MAX: usize = 256;
 
-/// A peer that is gone without a word is noticed after both.
+/// A dead peer is detected after the interval plus the timeout.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -65,11 +65,11 @@ pub(super) fn connections(
             Some(Ok(CoalescingStream::new(Secured::new(connection, certificates.as_ref(), callers, &revocations))))
         }
     };
-    // As many as there are places: nobody waits for one that is silent.
+    // Only the connection limit bounds handshakes, so a stalled one blocks no others.
     accepted.map(secured).buffer_unordered(usize::MAX).filter_map(std::future::ready)
 }
 
-/// A server of them.
+/// A server builder with these limits applied.
 pub(super) fn limited() -> Server {
     Server::builder()
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)

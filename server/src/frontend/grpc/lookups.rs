@@ -28,16 +28,16 @@ use super::{request, status};
 use crate::service::auth::principal::Asker;
 use crate::service::query::{Answer, Error, Found, QueryService};
 
-/// Statements of one stream at a time. The others wait where they are.
+/// Maximum concurrent lookups per stream. Further requests stay unread.
 const LOOKUPS_MAX: usize = 256;
 
-/// Columns that a stream knows by a number.
+/// Maximum numbered schemas per stream.
 const COLUMNS_MAX: usize = 64;
 
-/// How long replies may wait for somebody who takes none.
+/// How long a client may leave pending output unread.
 const TAKES_NOTHING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Between two looks at that.
+/// How often to check for a stalled reader.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Answers the statements of a stream until it ends, or the replica stops.
@@ -73,7 +73,7 @@ pub(super) fn replies(
     Replies::watched(replies.boxed())
 }
 
-/// A request, as far as it may be a lookup.
+/// A decoded request. `query` is `None` if it cannot be a lookup.
 struct Asked {
     id: u64,
     query: Option<Result<Query, Status>>,
@@ -101,7 +101,7 @@ async fn answer(
     Ok((id, answer))
 }
 
-/// The columns that a stream has had, each by its place. When there are too many, the oldest number is given to others.
+/// The schemas sent on a stream, indexed by number. When it is full, the oldest number is reused.
 #[derive(Default)]
 struct SentColumns {
     sent: Vec<SchemaRef>,
@@ -138,21 +138,22 @@ impl SentColumns {
 
 type ReplyStream = BoxStream<'static, Result<LookUpReply, Status>>;
 
-/// Replies that are dropped, and what makes them, when nobody takes them for long.
+/// A reply stream that is dropped, with its producer, if the client stops reading.
 struct Replies(Arc<Mutex<Watched>>);
 
 struct Watched {
-    /// None: it was ended.
+    /// `None` once the stream has been dropped.
     replies: Option<ReplyStream>,
     asking: Asking,
 }
 
-/// How replies are asked for.
+/// Tracks polling to detect a stalled reader.
 #[derive(Debug, Default)]
 struct Asking {
-    /// Since when one was given, and nobody has come back for more.
+    /// When a reply was yielded that the transport has not yet followed up on.
     waits_since: Option<Instant>,
-    /// Whether nothing else was there since. What was given goes as one message then, and until it has gone nobody comes back.
+    /// Whether the stream has since been drained. The transport then sends the replies together, and polls again only
+    /// after they are sent.
     is_collected: bool,
 }
 
@@ -209,7 +210,7 @@ impl Stream for Replies {
 mod tests {
     use super::*;
 
-    /// As tonic and hyper do it: all that is there is one message, and nothing is asked for while that does not go.
+    /// Mimics tonic and hyper, which batch all ready replies and do not poll while the batch is unsent.
     #[test]
     fn stalled_reader_is_detected_when_polling_stops() {
         let (mut asked, start) = (Asking::default(), Instant::now());
@@ -218,7 +219,7 @@ mod tests {
         collected(&mut asked);
         assert!(!asked.is_over(start + TAKES_NOTHING_TIMEOUT / 2));
         assert!(asked.is_over(start + TAKES_NOTHING_TIMEOUT));
-        // It went, and there is no other.
+        // The batch was sent and no reply is pending.
         asked.polled(false, start);
         assert!(!asked.is_over(start + TAKES_NOTHING_TIMEOUT));
         collected(&mut asked);

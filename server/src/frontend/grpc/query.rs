@@ -16,20 +16,19 @@ use super::replies::{Outbox, replies};
 use super::{lookups, request, status, zero_copy};
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
 
-/// Rows that go together: a client takes no more, since columns of NULL have any number of them in no bytes.
+/// Maximum rows per batch. Clients enforce this because NULL columns encode any row count in zero bytes.
 const BATCH_ROWS_MAX: usize = 1 << 16;
 
 /// Bytes of Arrow IPC in one message: well below the message limit.
 pub(super) const PIECE_BYTES: usize = 512 * 1024;
 
-/// Rows that are cut into messages without a copy: whoever does not read a message may keep it for long, and with it all that it was cut from.
+/// Largest buffer that is split into messages without copying. An unread message keeps its whole buffer alive.
 const UNCUT_BYTES_MAX: usize = 2 * PIECE_BYTES;
 
-/// Bytes of a whole result that may wait for a client for as long as it likes: most lookups have fewer, and a connection has a few
-/// hundred of them at most.
+/// Results up to this size wait for the client without a timeout. Most lookups fit, and a connection has at most a few
+/// hundred pending.
 const UNWATCHED_BYTES_MAX: usize = 4 * 1024;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct QueryApi {
     service: Arc<QueryService>,
@@ -38,7 +37,6 @@ pub(super) struct QueryApi {
 }
 
 impl QueryApi {
-    /// The handler of a replica.
     pub(super) fn new(service: Arc<QueryService>, stop: CancellationToken) -> Self {
         Self { service, schemas: Arc::default(), stop }
     }
@@ -69,7 +67,7 @@ impl wire::query_server::Query for QueryApi {
         if result.is_whole() {
             let whole = whole(result, &schemas).await?;
             if bytes_of(&whole) <= UNWATCHED_BYTES_MAX {
-                // Nothing is waited for: no task of its own.
+                // There is nothing to wait for, so no task is needed.
                 return Ok(Response::new(stream::iter(whole).map(Ok).boxed()));
             }
             tokio::spawn(async move {
@@ -86,7 +84,7 @@ impl wire::query_server::Query for QueryApi {
     }
 }
 
-/// All replies of a result that is there already.
+/// Encodes a fully buffered result.
 async fn whole(result: ResultStream, schemas: &EncodedSchemas) -> Result<VecDeque<QueryReply>, Status> {
     let (head, mut parts) = result.head().await.map_err(status::from_query)?;
     let mut pieces = Pieces::begin(head, schemas)?;
@@ -100,7 +98,7 @@ fn bytes_of(replies: &VecDeque<QueryReply>) -> usize {
     replies.iter().map(|reply| reply.arrow_stream.len()).sum()
 }
 
-/// Sends what is there, and waits until the client has it.
+/// Sends the replies and waits until the client has consumed them.
 async fn send_whole(
     replies: VecDeque<QueryReply>,
     outbox: &Outbox<QueryReply>,
@@ -135,7 +133,7 @@ async fn send(
     };
     let mut pieces = Pieces::begin(head, schemas)?;
     loop {
-        // What is there goes before anything is waited for.
+        // Flush buffered output before waiting.
         pieces.flush();
         while let Some(message) = pieces.ready.pop_front() {
             reply(&parts, outbox, message).await?;
@@ -145,18 +143,18 @@ async fn send(
         }
         let part = tokio::select! {
             part = parts.next() => part.map_err(status::from_query)?,
-            // Nobody reads any more, also while there are no rows yet: the query ends with the result.
+            // Detect a disconnect even before rows arrive. Dropping the result cancels the query.
             gone = outbox.abandoned() => return Err(gone),
         };
         pieces.add(part)?;
     }
 }
 
-/// A result as messages: as few as its size allows.
+/// Encodes a result in as few messages as its size allows.
 struct Pieces {
     stream: ArrowStream,
     header: Option<wire::QueryHeader>,
-    /// Rows that are in no message yet.
+    /// Encoded rows not yet assigned to a message.
     bytes: Vec<u8>,
     ready: VecDeque<QueryReply>,
     ended: bool,
@@ -189,7 +187,7 @@ impl Pieces {
         Ok(())
     }
 
-    /// Makes messages of all that is in none.
+    /// Turns all buffered data into messages.
     fn flush(&mut self) {
         let mut bytes = Bytes::from(std::mem::take(&mut self.bytes));
         let is_large = bytes.len() > UNCUT_BYTES_MAX;

@@ -17,29 +17,28 @@ use tonic::body::Body;
 use unum_proto::model::ReplicaId;
 use unum_proto::pki::tls::{Callers, Certificates};
 
-/// Those that are told at a time. Further ones end without a word.
+/// Maximum rejections in progress. Further connections are closed without an error message.
 const TOLD_MAX: usize = 64;
 
-/// How long one may take to ask, and hear why it is not answered.
+/// Time allowed for a rejected client to send a request and read the error.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// Tells connections why they are not served.
 #[derive(Debug, Clone)]
 pub(super) struct Rejections {
     replica: ReplicaId,
-    /// Who is told hears it as it hears everything else.
+    /// Rejections use the same TLS configuration as normal traffic.
     certificates: Option<Certificates>,
     callers: Callers,
     places: Arc<Semaphore>,
 }
 
 impl Rejections {
-    /// Of this replica.
     pub(super) fn new(replica: ReplicaId, certificates: Option<Certificates>, callers: Callers) -> Self {
         Self { replica, certificates, callers, places: Arc::new(Semaphore::new(TOLD_MAX)) }
     }
 
-    /// There is no place.
+    /// Rejects a connection that exceeds the connection limit.
     pub(super) fn has_no_place(&self, stream: TcpStream, why: &str) {
         let message = format!("replica {} has too many connections: {why}; try another replica", self.replica);
         let status = Status::unavailable(message);
@@ -53,13 +52,13 @@ impl Rejections {
         }
     }
 
-    /// It does not show who it is.
+    /// Rejects an unauthenticated connection.
     pub(super) fn shows_nothing(&self, stream: TcpStream) {
         const WHY: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
         self.tell(ready(Ok(stream)), Status::unauthenticated(WHY));
     }
 
-    /// Answers whatever is asked with that.
+    /// Responds to every request with `status`.
     fn tell<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         &self,
         stream: impl Future<Output = Result<S>> + Send + 'static,
@@ -74,7 +73,7 @@ impl Rejections {
             let server = http2::Builder::new(TokioExecutor::new());
             let told = async {
                 if let Ok(stream) = stream.await {
-                    // However it ends, it has ended.
+                    // Errors do not matter on a rejected connection.
                     let _ = server.serve_connection(TokioIo::new(stream), answer).await;
                 }
             };

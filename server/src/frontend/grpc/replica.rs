@@ -17,41 +17,39 @@ use crate::frontend::connections::MemberAddresses;
 use crate::service::ingest::IngestService;
 use crate::service::query::QueryService;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct ReplicaApi {
-    /// Raft.
     pub group: Group,
     /// For relayed pushes.
     pub ingest: IngestService,
-    /// For queries that somebody kills elsewhere.
+    /// For `KILL` requests forwarded by other replicas.
     pub query: Arc<QueryService>,
-    /// Where others are who have spoken as members.
+    /// The addresses from which members have sent messages.
     pub members: MemberAddresses,
 }
 
 type Reply<T> = Result<Response<T>, Status>;
 
-/// Whoever has shown who it is speaks as nobody else.
+/// Checks that an authenticated peer is the replica that it claims to be.
 pub(super) fn speaks_as(who: &Principal, from: u64) -> Result<(), Status> {
     match who {
         Principal::Known(who) if *who != Who::Replica(from.into()) => {
             Err(Status::permission_denied(format!("{who} cannot send messages as replica {from}")))
         }
         Principal::Known(_) | Principal::Anybody => Ok(()),
-        // Where replicas speak nobody logs in.
+        // Password logins are not valid on the peer port.
         Principal::LoggedIn { .. } => Err(Status::permission_denied(format!("{who} is not a replica"))),
     }
 }
 
-/// The same of a request; returns where it is from, and the message.
+/// Verifies a request's sender, and returns its address and message.
 fn heard_from<T>(request: Request<T>, from: impl Fn(&T) -> u64) -> Result<(Option<SocketAddr>, T), Status> {
     speaks_as(&principal(&request)?, from(request.get_ref()))?;
     Ok((request.remote_addr(), request.into_inner()))
 }
 
 impl ReplicaApi {
-    /// What Raft says to a message. Whoever is answered is a member.
+    /// Converts Raft's response. A sender that Raft accepts is recorded as a member.
     fn heard(
         &self,
         from: Option<SocketAddr>,

@@ -19,18 +19,18 @@ fn lock<T>(waiting: &Waiting<T>) -> MutexGuard<'_, mpsc::Receiver<Reply<T>>> {
     waiting.lock()
 }
 
-/// Where replies are put.
+/// The sending side of a reply channel.
 #[derive(Debug)]
 pub(crate) struct Outbox<T> {
     sender: mpsc::Sender<Reply<T>>,
     waiting: Waiting<T>,
 }
 
-/// What the client reads.
+/// The receiving side of a reply channel.
 #[derive(Debug)]
 pub(crate) struct Replies<T>(Waiting<T>);
 
-/// Both ends.
+/// Creates a bounded reply channel.
 pub(crate) fn replies<T>() -> (Outbox<T>, Replies<T>) {
     let (sender, receiver) = mpsc::channel(AHEAD_MAX);
     let waiting = Arc::new(Mutex::new(receiver));
@@ -38,29 +38,29 @@ pub(crate) fn replies<T>() -> (Outbox<T>, Replies<T>) {
 }
 
 impl<T> Outbox<T> {
-    /// Puts one when there is room for it.
+    /// Sends a reply, waiting for capacity.
     pub(crate) async fn put(&self, reply: T) -> Result<(), Status> {
         self.sender.send(Ok(reply)).await.map_err(|_| client_gone())
     }
 
-    /// Comes back when nobody reads any more.
+    /// Waits until the client disconnects.
     pub(crate) async fn abandoned(&self) -> Status {
         self.sender.closed().await;
         client_gone()
     }
 
-    /// Comes back when the client has taken all.
+    /// Waits until all replies have been consumed.
     pub(crate) async fn taken(&self) -> Result<(), Status> {
         self.sender.reserve_many(AHEAD_MAX).await.map(drop).map_err(|_| client_gone())
     }
 
-    /// All was sent; or an error is all that there will be, whatever waits.
+    /// Ends the stream. An error replaces any unread replies.
     pub(crate) fn ended(self, sent: Result<(), Status>) {
         let Err(why) = sent else { return };
         let mut waiting = lock(&self.waiting);
         while waiting.try_recv().is_ok() {}
         drop(waiting);
-        // There is room, or nobody to tell.
+        // The channel was just drained, so this fails only if the client is gone.
         let _ = self.sender.try_send(Err(why));
     }
 }

@@ -9,7 +9,7 @@ use unum_proto::wire::QueryRequest;
 use super::status;
 use crate::service::auth::principal::Asker;
 
-/// His query, under his own name and in the one way that statements are read.
+/// Decodes and normalizes a query, using the authenticated user's name if there is one.
 pub(super) fn query(request: QueryRequest, asker: &Asker) -> Result<Query, Status> {
     let mut query = Query::try_from(request).map_err(status::from_invalid)?;
     if let Some(user) = asker.who.user() {

@@ -56,10 +56,10 @@ use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, KillService};
 use crate::service::query::QueryService;
 
-/// Bytes of a request of somebody who has not shown who he is: a name, a password, a key.
+/// Size limit for unauthenticated requests, which hold only a name, password or key.
 const ACCESS_MESSAGE_BYTES_MAX: usize = 4 * 1024;
 
-/// How long one name may take to be looked up.
+/// Timeout for one DNS lookup.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is served over gRPC.
@@ -81,15 +81,15 @@ pub struct Services {
     pub history: HistoryService,
     /// Configuration of nodes.
     pub config: ConfigService,
-    /// Users with a password.
+    /// Password authentication.
     pub log_ins: LogInService,
-    /// Agents that get certificates.
+    /// Certificate enrollment and renewal.
     pub enrolments: Arc<EnrolmentService>,
-    /// Certificates that count no more.
+    /// Revoked certificates.
     pub revocations: Revocations,
 }
 
-/// Serves the other replicas until `stop`; then finishes what runs.
+/// Serves the peer port until `stop`, then drains requests in progress.
 pub async fn serve_peers(
     listener: Listener,
     services: Services,
@@ -100,14 +100,14 @@ pub async fn serve_peers(
     let accepted = connections(listener, Asks::Peers, group.replica(), members.clone(), revocations);
     let cluster = OfCluster::new(group.cluster_id());
     let founding = FoundingApi { asks: Asks::Peers, group: Founded::Already(group.cluster_id()) };
-    // Before any of them has spoken.
+    // Resolve members' addresses, so that they are recognized before their first message.
     let look_up = look_up(group.clone(), members.clone());
     let history = HistoryTransferServer::new(HistoryApi { group: group.clone(), history })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let replica = ReplicaServer::new(ReplicaApi { group, ingest, query, members })
         .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
-    // How it is, for founders that come late, and changes that are handed on.
+    // Peers need `Admin` for forwarded changes, and late initial members need its status.
     let admin = AdminApi { asks: Asks::Peers, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();
@@ -123,7 +123,7 @@ pub async fn serve_peers(
     served
 }
 
-/// Serves clients until `stop`; then finishes what runs.
+/// Serves the client port until `stop`, then drains requests in progress.
 pub async fn serve(
     listener: Listener,
     services: Services,
@@ -138,14 +138,14 @@ pub async fn serve(
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let publishers = PublisherService::new(group, ingest.limits());
     let (health, health_service) = tonic_health::server::health_reporter();
-    // The server as a whole has no name.
+    // The empty name stands for the whole server.
     for service in std::iter::once("").chain(authorization::services()) {
         health.set_service_status(service, tonic_health::ServingStatus::Serving).await;
     }
     let reflection = || {
         let all =
             tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(wire::DESCRIPTORS);
-        // That of the replicas is not served here.
+        // Omit the peer services, which this port does not serve.
         authorization::services()
             .into_iter()
             .filter(|name| name.starts_with("unum."))
@@ -172,7 +172,7 @@ pub async fn serve(
     let uploads = Uploads::default();
     let cluster = OfCluster::new(group_cluster);
     let access = AccessApi { log_ins: log_ins.clone(), enrolments };
-    // Whoever asks may be anybody.
+    // Callers may be unauthenticated.
     let access = AccessServer::new(access).max_decoding_message_size(ACCESS_MESSAGE_BYTES_MAX);
     let (of_cluster, permitted) = (cluster.clone(), log_ins.clone());
     limited()
@@ -200,12 +200,12 @@ pub async fn serve(
     Ok(())
 }
 
-/// Where the group's members are, as far as their names tell.
+/// Resolves the members' host names and records their IP addresses.
 async fn look_up(group: Group, members: MemberAddresses) {
     for member in group.members().members {
         match tokio::time::timeout(LOOK_UP_TIMEOUT, tokio::net::lookup_host(&member.addr)).await {
             Ok(Ok(found)) => found.for_each(|addr| members.add(addr.ip())),
-            // It is known when it speaks.
+            // The address is learned from the member's first message instead.
             Ok(Err(error)) => tracing::debug!(%error, addr = member.addr, "cannot resolve a member's address"),
             Err(_) => tracing::debug!(addr = member.addr, "timed out resolving a member's address"),
         }

@@ -12,7 +12,6 @@ use super::authorization::principal;
 use super::status::{from_invalid, from_propose};
 use crate::service::node_config::KillService;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct SessionsApi {
     /// The application logic.

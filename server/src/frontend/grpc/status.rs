@@ -59,7 +59,7 @@ pub(crate) fn of_malformed<B>(mut response: Response<B>) -> Response<B> {
     response
 }
 
-/// Whether nobody serves what was asked.
+/// Whether the response has the status `UNIMPLEMENTED`.
 pub(crate) fn is_unimplemented<B>(response: &Response<B>) -> bool {
     response.headers().get(STATUS).is_some_and(|status| status.as_bytes() == b"12")
 }
@@ -104,12 +104,12 @@ pub(crate) fn from_watch(error: watch::Error) -> Status {
     error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into())
 }
 
-/// A read that is not confirmed, whatever it is for.
+/// Converts a read barrier failure, for any kind of request.
 pub(crate) fn from_barrier(error: BarrierError) -> Status {
     from_query(query::Error::Barrier(error))
 }
 
-/// Somebody does not get in.
+/// Converts a login failure.
 pub(crate) fn from_log_in(error: LogInError) -> Status {
     match error {
         LogInError::Barrier(error) => from_barrier(error),
@@ -141,7 +141,7 @@ pub(crate) fn from_inbound(error: InboundError) -> Status {
     match error {
         InboundError::Misdirected(_) => {
             refused(&error);
-            // It looks elsewhere.
+            // The sender will try elsewhere.
             Status::not_found(error.to_string())
         }
         InboundError::Codec(_)
@@ -152,7 +152,7 @@ pub(crate) fn from_inbound(error: InboundError) -> Status {
             Status::failed_precondition(error.to_string())
         }
         InboundError::Returning(_) => Status::failed_precondition(error.to_string()),
-        // Told once, where it was found out.
+        // Already logged where it was detected.
         InboundError::Wiped(who) | InboundError::Superseded(who) => stop::to_status(&who),
         InboundError::Snapshot(_) => Status::data_loss(error.to_string()),
         InboundError::Raft(_) => Status::unavailable(error.to_string()),

@@ -9,7 +9,6 @@ use super::authorization::principal;
 use super::status::from_propose;
 use crate::service::cluster::upgrade::UpgradeService;
 
-/// The handler.
 #[derive(Debug)]
 pub(super) struct UpgradeApi(pub UpgradeService);
 

@@ -21,21 +21,21 @@ use tonic::transport::server::TcpConnectInfo;
 /// How long a message may take from its first byte to its last.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of messages that have begun and not ended.
+/// Limit on the total bytes of partially received messages.
 const OPEN_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// The same from one address: others find room.
+/// The per-address limit, which leaves capacity for other clients.
 const OF_ADDRESS_MAX: usize = OPEN_BYTES_MAX / 4;
 
-/// What stands before a message: whether it is compressed, and its length.
+/// The gRPC message prefix: a compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 
-/// What has come of messages that have not ended, by address. Clones share it.
+/// Bytes of partially received messages, by address. Clones share the counts.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Uploads(Arc<Mutex<HashMap<Option<IpAddr>, usize>>>);
 
 impl Uploads {
-    /// The same request, whose messages are looked after.
+    /// Applies the byte budget and message timeout to a request's body.
     pub(super) fn watched(&self, request: Request<Body>) -> Request<Body> {
         let from = request.extensions().get::<TcpConnectInfo>();
         let address = from.and_then(TcpConnectInfo::remote_addr).map(|addr| addr.ip());
@@ -48,7 +48,7 @@ impl Uploads {
     }
 }
 
-/// What has come of one message.
+/// One partial message's share of the budget.
 #[derive(Debug)]
 struct Open {
     uploads: Uploads,
@@ -57,7 +57,7 @@ struct Open {
 }
 
 impl Open {
-    /// So many have come by now. An error says that they are too many.
+    /// Updates the received byte count. Fails if it exceeds the budget.
     fn set(&mut self, bytes: usize) -> Result<(), Status> {
         if bytes == self.bytes {
             return Ok(());
@@ -79,16 +79,16 @@ impl Open {
 
 impl Drop for Open {
     fn drop(&mut self) {
-        // Fewer are never too many.
+        // Releasing bytes cannot fail.
         let _ = self.set(0);
     }
 }
 
-/// Where in a message its stream is.
+/// The stream's position within the current message.
 #[derive(Debug, Default)]
 struct Message {
     prefix: [u8; PREFIX_BYTES],
-    /// Bytes that came of it, the prefix included; 0: none has begun.
+    /// Bytes received, including the prefix. Zero between messages.
     came: usize,
 }
 
@@ -116,13 +116,13 @@ impl Message {
     }
 }
 
-/// A body whose messages have their time.
+/// A request body with a timeout for each message.
 #[derive(Debug)]
 struct Watched {
     body: Body,
     message: Message,
     open: Open,
-    /// For the message that has begun.
+    /// The deadline of the current message.
     until: Option<Pin<Box<Sleep>>>,
 }
 
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn message_boundaries_are_found_for_any_chunk_size() {
-        // Of 3 bytes, of none, of 300, and the beginning of one.
+        // Messages of 3, 0 and 300 bytes, then a partial prefix.
         let stream = [&[0, 0, 0, 0, 3, 1, 2, 3, 0, 0, 0, 0, 0, 0, 0, 0, 1, 44][..], &[7; 300], &[0, 0, 0]].concat();
         for size in [1, 2, 7, 100, stream.len()] {
             let mut message = Message::default();

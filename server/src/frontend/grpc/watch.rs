@@ -18,7 +18,6 @@ use crate::service::auth::login::LogInService;
 use crate::service::query::QueryService;
 use crate::service::watch::{self, Batch, Interval, ResumeToken, Watch};
 
-/// The handler.
 #[derive(Debug, Clone)]
 pub(super) struct WatchApi {
     pub(super) queries: Arc<QueryService>,

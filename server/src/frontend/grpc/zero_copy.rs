@@ -19,10 +19,10 @@ use tonic::body::Body;
 use tonic::{Response, Status};
 use unum_proto::wire::QueryReply;
 
-/// What gRPC has before a message: whether it is compressed, and its length.
+/// The gRPC message prefix: a compression flag and the length.
 const HEAD_BYTES: usize = 5;
 
-/// How `QueryReply.arrow_stream` begins: field 2, of a length that follows.
+/// The protobuf key of `QueryReply.arrow_stream`: field 2, length-delimited.
 const ROWS_KEY: u8 = (2 << 3) | 2;
 
 /// Key and length of that field.
@@ -38,14 +38,14 @@ impl Rows {
     }
 }
 
-/// The answer of a handler that has these replies. Its rows are missing until [`filled`] has it.
+/// Builds a response with the rows detached. [`filled`] puts them back.
 pub(super) fn response(
     replies: impl Stream<Item = Result<QueryReply, Status>> + Send + 'static,
 ) -> Response<BoxStream<'static, Result<QueryReply, Status>>> {
     let (rows, mut replies) = (Rows::default(), Box::pin(replies));
     let apart = rows.clone();
     let without_rows = stream::poll_fn(move |context| {
-        // One message at a time: tonic sends what it has written when there is no other one yet, and asks again after that.
+        // Yield one message at a time: on `Pending`, tonic flushes its buffer and then polls again.
         if apart.lock().is_some() {
             return Poll::Pending;
         }
@@ -60,7 +60,7 @@ pub(super) fn response(
     response
 }
 
-/// The answer as it is sent: with its rows, if they are missing.
+/// Reinserts any detached rows into the response body.
 pub(super) fn filled(mut response: hyper::Response<Body>) -> hyper::Response<Body> {
     match response.extensions_mut().remove::<Rows>() {
         Some(rows) => response.map(|body| Body::new(Filled { body, rows, next: None })),
@@ -71,7 +71,7 @@ pub(super) fn filled(mut response: hyper::Response<Body>) -> hyper::Response<Bod
 struct Filled {
     body: Body,
     rows: Rows,
-    /// Those of the message whose beginning was sent.
+    /// The rows of the message whose prefix was just sent.
     next: Option<Bytes>,
 }
 
@@ -96,13 +96,13 @@ impl hyper::body::Body for Filled {
     }
 }
 
-/// A message up to where so many bytes of rows belong.
+/// Encodes the part of a message that precedes `rows` bytes of row data.
 fn beginning(message: &[u8], rows: usize) -> Bytes {
     let mut all = BytesMut::with_capacity(message.len() + FIELD_BYTES_MAX);
     all.put_slice(message);
     all.put_u8(ROWS_KEY);
     prost::encode_length_delimiter(rows, &mut all).expect("there is room");
-    // A piece of rows is far shorter.
+    // Row chunks are far smaller than `u32::MAX`.
     let length = u32::try_from(all.len() - HEAD_BYTES + rows).unwrap_or(u32::MAX);
     all[1..HEAD_BYTES].copy_from_slice(&length.to_be_bytes());
     all.freeze()

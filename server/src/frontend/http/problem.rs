@@ -9,7 +9,7 @@ use crate::frontend::mysql::error::Failure;
 use crate::service::auth::login::LogInError;
 use crate::service::query;
 
-/// Why a request has no answer.
+/// An HTTP error, rendered as problem details.
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
@@ -28,22 +28,22 @@ impl Problem {
         Self { status, failure, header }
     }
 
-    /// A request that is wrong.
+    /// An invalid request.
     pub(super) fn wrong(why: impl Into<String>) -> Self {
         query::Error::from(unum_sql::Error::Invalid(why.into())).into()
     }
 
-    /// The same of one that is too large, or takes too long to come.
+    /// Overrides the status, for example for an oversized or slow request.
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self::new(status, self.failure)
     }
 
-    /// It is not known who asks.
+    /// An authentication failure.
     pub(super) fn not_known(why: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, Failure { code: 1045, state: b"28000", message: why.into() })
     }
 
-    /// Whoever asks may not.
+    /// An authorization failure.
     pub(super) fn forbidden(why: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, Failure { code: 1142, state: b"42000", message: why.into() })
     }
@@ -53,7 +53,7 @@ impl Problem {
         self.status == StatusCode::UNAUTHORIZED
     }
 
-    /// As JSON, in a line.
+    /// Serializes the problem as one line of JSON.
     pub(super) fn to_json(&self) -> Vec<u8> {
         let Failure { code, state, message } = &self.failure;
         let said = json!({

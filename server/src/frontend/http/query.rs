@@ -29,13 +29,13 @@ use crate::service::auth::login::LogInService;
 use crate::service::auth::principal::Asker;
 use crate::service::query::{Head, Part, Parts, QueryService};
 
-/// What this port serves, in words that programs read.
+/// The OpenAPI description of this port.
 const OPENAPI: &str = include_str!("openapi.json");
 
-/// Bytes of an answer that goes as a whole, about.
+/// Approximate size limit of a response that is buffered instead of streamed.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Bytes of warnings in a header: proxies take some KiB of headers.
+/// Size limit of the warnings header. Proxies accept only a few KiB of headers.
 const WARNINGS_BYTES_MAX: usize = 1024;
 
 const REVISION: HeaderName = HeaderName::from_static("unum-revision");
@@ -56,16 +56,16 @@ pub struct QueryApi {
     pub local_only: bool,
 }
 
-/// The result breaks off.
+/// Aborts a response body after a failure mid-stream.
 #[derive(Debug, thiserror::Error)]
 #[error("the result is incomplete")]
 struct BrokenOff;
 
-/// `/v1/query` and what describes it.
+/// Routes for `/v1/query` and its OpenAPI description.
 pub(super) fn routes(api: QueryApi) -> Router {
     let openapi = || async { ([(CONTENT_TYPE, "application/json")], OPENAPI) };
     let routes = Router::new().route("/v1/query", get(ask).post(ask)).with_state(api);
-    // As the client takes it: gzip, zstd, or not at all.
+    // Negotiates gzip, zstd or no compression.
     routes.route("/v1/openapi.json", get(openapi)).layer(CompressionLayer::new())
 }
 
@@ -92,13 +92,13 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     let mut written = Written::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
-    // Before HTTP/1.1 an answer that breaks off looks whole.
+    // Before HTTP/1.1, clients cannot detect a truncated streaming response.
     let (goes_in_pieces, mut has_rows) = (version >= Version::HTTP_11, false);
     while written.len() < WHOLE_BYTES_MAX {
         let part = match parts.ready() {
             Some(part) => part,
             None if has_rows && goes_in_pieces => break,
-            // What fails before the first row has a status of its own.
+            // Wait, so that a failure before the first row gets its own HTTP status.
             None => parts.next().await?,
         };
         match part {
@@ -157,7 +157,7 @@ fn known_last(footer: &ResultFooter) -> HeaderMap {
         0 => {}
         more => warnings.push(format!("and {more} more")),
     }
-    // Headers have ASCII alone.
+    // Header values must be ASCII.
     let escaped = |c: char| match c.is_ascii() && !c.is_control() {
         true => c.to_string(),
         false => c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect(),
@@ -169,7 +169,7 @@ fn known_last(footer: &ResultFooter) -> HeaderMap {
     headers
 }
 
-/// Nothing is kept between two requests.
+/// Warns that session changes do not persist between requests.
 fn without_session(mut footer: ResultFooter) -> ResultFooter {
     if footer.session.is_some() {
         let why =
@@ -181,18 +181,18 @@ fn without_session(mut footer: ResultFooter) -> ResultFooter {
 
 type Sender = mpsc::Sender<Result<Frame<Bytes>, BrokenOff>>;
 
-/// Sends what comes of a query, for as long as somebody reads it and the query may last.
+/// Streams a result until it ends, times out or the client disconnects.
 async fn send(mut parts: Parts, mut written: Written, sender: Sender) {
     let sent = tokio::select! {
         sent = rest(&mut parts, &mut written, &sender) => sent,
-        // The query ends with the result.
+        // Dropping the result cancels the query.
         () = sender.closed() => return,
     };
-    // Whoever reads slowly holds no query.
+    // Release the query before waiting on a slow reader.
     drop(parts);
     if let Err(problem) = sent {
         written.break_off(&problem);
-        // Who has gone does not hear it.
+        // Sending fails only if the client has disconnected.
         let _ = sender.send(Ok(Frame::data(written.take().into()))).await;
         let _ = sender.send(Err(BrokenOff)).await;
     }
@@ -203,7 +203,7 @@ async fn rest(parts: &mut Parts, written: &mut Written, sender: &Sender) -> Resu
         let part = match parts.ready() {
             Some(part) => part,
             None => {
-                // What is there goes before anything is waited for.
+                // Flush buffered output before waiting.
                 put(parts, written, sender).await?;
                 parts.next().await?
             }
@@ -219,7 +219,7 @@ async fn rest(parts: &mut Parts, written: &mut Written, sender: &Sender) -> Resu
                 let footer = without_session(footer);
                 written.end(&footer)?;
                 put(parts, written, sender).await?;
-                // Whoever has gone has all that he wanted.
+                // Sending fails only if the client has disconnected.
                 let _ = sender.send(Ok(Frame::trailers(known_last(&footer)))).await;
                 return Ok(());
             }
@@ -237,7 +237,7 @@ async fn put(parts: &Parts, written: &mut Written, sender: &Sender) -> Result<()
     }
     tokio::select! {
         biased;
-        // Whether somebody takes it is looked at elsewhere.
+        // `send` detects a disconnected client.
         _ = sender.send(Ok(Frame::data(piece.into()))) => Ok(()),
         error = parts.cut_short() => Err(error.into()),
     }

@@ -23,13 +23,13 @@ use super::response::{BigInt, Format};
 /// How long the body of a request may take.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The same where it is not wanted.
+/// Timeout for discarding the body of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Limits how much of a rejected request is read and discarded. A client that is still sending would miss the error.
 const REFUSED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
 
-/// By which a change is made once, however often it is asked for.
+/// The header that makes a change idempotent.
 const CHANGE_KEY: &str = "idempotency-key";
 
 const CHANGE_KEY_BYTES_MAX: usize = 1024;
@@ -51,14 +51,13 @@ struct Said {
     interval_ms: Option<u32>,
 }
 
-/// What a request asks for.
+/// A parsed query request.
 #[derive(Debug)]
 pub(super) struct Asked {
-    /// The statement.
     pub query: Query,
-    /// The form of its answer.
+    /// The response format.
     pub format: Format,
-    /// The form of large numbers in it.
+    /// How large integers are encoded.
     pub bigint: BigInt,
     /// The time between the runs of a watch.
     pub interval_ms: Option<u32>,
@@ -72,11 +71,11 @@ impl Asked {
     pub(super) async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
         let body = String::from_utf8(body).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
-        // Some editors mark that a file is UTF-8.
+        // Some editors add a byte order mark.
         let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
         let reads_only = head.method != Method::POST;
         let mut said = in_query(head.uri.query().unwrap_or_default())?;
-        // No statement begins so.
+        // No SQL statement starts with a brace.
         if body.trim_start().starts_with('{') {
             let Members(more) = read_json(&body)
                 .map_err(|why| Problem::wrong(format!("the body is not a valid JSON object: {why}")))?;
@@ -105,7 +104,7 @@ impl Asked {
         let variables = reads_only.then(|| (unum_sql::READ_ONLY.to_owned(), "1".to_owned())).into_iter().collect();
         query.session = SqlSession::new(said.schema, variables, Vec::new()).map_err(wrong)?;
         if let Some(key) = change_key(&head.headers)? {
-            // It may be longer than others, and no text.
+            // Hash the header, which may be binary or longer than a change key.
             query.change_key = hex(Sha256::digest(key));
         }
         query.user = user;
@@ -124,7 +123,7 @@ fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     let mut keys = headers.get_all(CHANGE_KEY).iter().map(HeaderValue::as_bytes);
     let (key, other) = (keys.next(), keys.next());
     match key {
-        // All that forgot theirs would have the same.
+        // An empty key would be shared by every client that forgot to set one.
         Some(key) if key.is_empty() || key.len() > CHANGE_KEY_BYTES_MAX || other.is_some() => {
             Err(Problem::wrong(format!("{CHANGE_KEY} must have a single value of 1 to {CHANGE_KEY_BYTES_MAX} bytes")))
         }
@@ -146,7 +145,7 @@ async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &str) -> Resu
     }
     let late = |_| Problem::wrong("timed out reading the request body").with_status(StatusCode::REQUEST_TIMEOUT);
     let read = tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max)).await.map_err(late)?;
-    // Half a statement is another one.
+    // A truncated statement could have a different meaning.
     let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
     bytes.ok_or_else(|| {
         let why = format!("the request is larger than {bytes_max} bytes; {remedy}");
@@ -154,13 +153,13 @@ async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &str) -> Resu
     })
 }
 
-/// Reads what somebody sends who is refused, for a moment: while he sends he hears nothing.
+/// Briefly discards a rejected request's body, since clients do not read the response while sending.
 pub(super) async fn drain(body: Body) {
-    // Whoever sends for longer does not hear why.
+    // A client that sends for longer may miss the error.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, read(body, 0)).await;
 }
 
-/// All bytes of a body; none if there are more than `max`. Then some of the others are read, and thrown away.
+/// Reads a body, or returns `None` if it exceeds `max`, after discarding part of the excess.
 async fn read(mut body: Body, max: usize) -> Result<Option<Vec<u8>>, axum::Error> {
     let (mut bytes, mut seen) = (Vec::new(), 0);
     while let Some(frame) = body.frame().await {
@@ -175,7 +174,7 @@ async fn read(mut body: Body, max: usize) -> Result<Option<Vec<u8>>, axum::Error
     Ok((seen <= max).then_some(bytes))
 }
 
-/// The members of an object, as often as they are said.
+/// The members of a JSON object, including duplicates.
 struct Members(Vec<(String, Json)>);
 
 impl<'de> Deserialize<'de> for Members {
@@ -202,7 +201,7 @@ impl<'de> Deserialize<'de> for Members {
     }
 }
 
-/// Reads JSON, if its numbers come through as they are: another one would match other rows.
+/// Parses JSON, rejecting numbers that would lose precision and so match the wrong rows.
 fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     if let Some(number) = numbers(json).find(|number| !is_kept(number)) {
         return Err(format!("{number} cannot be represented without losing digits; send it as a string"));
@@ -210,7 +209,7 @@ fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     serde_json::from_str(json).map_err(|error| error.to_string())
 }
 
-/// Whatever stands outside of texts and may be a number.
+/// The tokens outside strings that may be numbers.
 fn numbers(json: &str) -> impl Iterator<Item = &str> {
     let (mut in_text, mut is_escaped) = (false, false);
     let is_of_another = move |c: char| {
@@ -226,7 +225,7 @@ fn numbers(json: &str) -> impl Iterator<Item = &str> {
     json.split(is_of_another)
 }
 
-/// Whether a number has no more digits than are kept of it.
+/// Whether a number can be parsed without losing digits.
 fn is_kept(number: &str) -> bool {
     let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
     let digits = mantissa.chars().filter(char::is_ascii_digit).collect::<String>();
@@ -243,7 +242,7 @@ fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Pr
     }
 }
 
-/// What the query string says.
+/// Parses the query string's parameters.
 fn in_query(query: &str) -> Result<Map<String, Json>, Problem> {
     let mut said = Map::new();
     if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {

@@ -15,19 +15,19 @@ use super::problem::Problem;
 use crate::frontend::utc::in_utc;
 use crate::service::query::Head;
 
-/// Bytes that are written, and go, at a time.
+/// Size of each chunk of a streamed response.
 pub(super) const PIECE_BYTES: usize = 64 * 1024;
 
-/// The form of an answer.
+/// The response format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Format {
-    /// One object: what the answer is of, its rows as objects, what came of it.
+    /// One object with the result's metadata, its rows as objects, and its outcome.
     #[default]
     Json,
-    /// An object a line for each row.
+    /// One JSON object per row, each on its own line.
     Ndjson,
-    /// As RFC 4180 has it, with a header. NULL is nothing, an empty text is quoted.
+    /// RFC 4180 with a header row. NULL is an empty field, and an empty string is quoted.
     Csv,
     /// CSV in which spreadsheet formulas and control characters are escaped.
     #[serde(rename = "csv-safe")]

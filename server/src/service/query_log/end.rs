@@ -21,9 +21,9 @@ pub enum End {
     OverMemory(u64),
     /// The client stopped waiting for the result.
     CallerGone,
-    /// An error, in the words that its caller was told.
+    /// The query failed with this message, as sent to the client.
     Failed(String),
-    /// A bug.
+    /// The query's task panicked.
     Panicked,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for End {
     }
 }
 
-/// The end of one query, which may not have come yet.
+/// Records why a query ended and wakes its waiters.
 #[derive(Debug, Default)]
 pub struct EndSignal {
     end: OnceLock<End>,
@@ -54,7 +54,7 @@ pub struct EndSignal {
 impl EndSignal {
     /// Ends the query, unless it has ended already; returns how it ended.
     pub fn set(&self, end: End) -> &End {
-        // The token fires when the reason is there: who sees it can say why.
+        // Store the reason before cancelling, so that woken tasks can read it.
         let end = self.end.get_or_init(|| end);
         self.token.cancel();
         end
@@ -65,17 +65,17 @@ impl EndSignal {
         self.end.get()
     }
 
-    /// Fires at the end, whatever it is.
+    /// A token that is cancelled when the query ends for any reason.
     pub fn token(&self) -> &CancellationToken {
         &self.token
     }
 
-    /// Comes back when somebody else than the query itself has ended it. A query that ends by itself tells its caller.
+    /// Waits until the query is cancelled from outside. A query that ends by itself reports to its caller directly.
     pub async fn cut_short(&self) -> &End {
         self.token.cancelled().await;
         match self.end.get() {
             Some(end @ (End::Killed | End::Deadline(_) | End::Interrupted(_) | End::OverMemory(_))) => end,
-            // Who asks is the caller, and has not gone: its replica drops what runs.
+            // The waiter is the caller, so `CallerGone` here means that the replica is dropping its tasks.
             None | Some(End::Finished | End::CallerGone | End::Failed(_) | End::Panicked) => {
                 std::future::pending().await
             }

@@ -10,23 +10,23 @@ use unum_sql::{Digest, KeptLookup, Prepared, QueryMemory, SharedMemory, Statemen
 
 use super::end::{End, EndSignal};
 
-/// The stage of a query that was planned, for somebody who may see what it reads.
+/// The stage of a query after planning and authorization.
 pub const SENDS_ROWS: &str = "sending rows";
 
-/// Who asks.
+/// The client and settings of a query.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// Who asks, as far as he has shown it.
+    /// The authenticated identity.
     pub who: Principal,
-    /// The same as the client says.
+    /// The user name that the client supplied.
     pub user: String,
     /// The client's address.
     pub host: String,
-    /// The schema of names without one.
+    /// The default schema.
     pub schema: String,
-    /// What it may hold.
+    /// The query's memory limit.
     pub memory_bytes_max: usize,
-    /// The connection whose id it has, if that has one.
+    /// The connection whose ID the query shares, if any.
     pub connection: Option<QueryId>,
 }
 
@@ -55,25 +55,25 @@ impl Request {
     }
 }
 
-/// A query that runs. It has no text until its statement was prepared: nobody else knows what of it may be shown.
+/// A running query. Its text is hidden until it is prepared, because only then is it known what to redact.
 #[derive(Debug)]
 pub struct QueryHandle {
-    /// Its id: unique in the group, and what KILL takes.
+    /// The cluster-wide unique ID, as accepted by `KILL`.
     pub id: QueryId,
-    /// What it holds.
+    /// Tracks the query's memory use.
     pub memory: Arc<QueryMemory>,
-    /// Its end.
+    /// Signals completion or cancellation.
     pub end: EndSignal,
     pub(super) request: Request,
     pub(super) started: Instant,
-    /// Whether there was room for a read when it came.
+    /// Whether there was capacity for a read when the query arrived.
     pub(super) may_read: bool,
     has_place: AtomicBool,
     rule_bytes_max: Option<usize>,
     statement: OnceLock<(StatementText, Arc<Digest>)>,
-    /// The same for the audit log, which knows more of the values.
+    /// The text for the audit log, which may show more values.
     audited: Mutex<Option<String>>,
-    /// What is shown in the place of its text, found out when somebody looks.
+    /// The redacted text, computed on first use.
     masked: OnceLock<Option<String>>,
     stage: Mutex<&'static str>,
     rows: AtomicU64,
@@ -122,27 +122,27 @@ impl QueryHandle {
         self.rule_bytes_max
     }
 
-    /// The stage that it is in from now on.
+    /// Sets the stage shown in the process list.
     pub fn set_stage(&self, stage: &'static str) {
         *self.stage.lock() = stage;
     }
 
-    /// How long it waited for the read barrier.
+    /// Records the time spent waiting for the read barrier.
     pub fn set_barrier_time(&self, time: Duration) {
         self.times.lock().barrier = time;
     }
 
-    /// How long it was planned.
+    /// Records the time spent planning.
     pub fn set_plan_time(&self, time: Duration) {
         self.times.lock().plan = time;
     }
 
-    /// It made so many rows more.
+    /// Adds to the count of rows produced.
     pub fn add_rows(&self, rows: usize) {
         self.rows.fetch_add(rows as u64, Ordering::Relaxed);
     }
 
-    /// From now on it is shown as what its statement was found to be.
+    /// Makes the prepared statement's text and digest visible.
     pub fn set_statement(&self, prepared: &Prepared) {
         let _ = self.statement.set((prepared.text.clone(), Arc::clone(&prepared.digest)));
     }
@@ -157,12 +157,12 @@ impl QueryHandle {
         self.set_text(sql, Arc::clone(lookup.digest()));
     }
 
-    /// It asks Raft for a change: however it ends from here on, the change may have been made.
+    /// Marks that a change is being proposed and may commit, however the query ends.
     pub fn set_may_have_changed(&self) {
         self.may_have_changed.store(true, Ordering::Release);
     }
 
-    /// The change that it asked for was refused.
+    /// Marks that the proposed change was rejected.
     pub fn set_has_not_changed(&self) {
         self.may_have_changed.store(false, Ordering::Release);
     }
@@ -172,7 +172,7 @@ impl QueryHandle {
         self.may_have_changed.load(Ordering::Acquire)
     }
 
-    /// Whether it has a place among those that run.
+    /// Whether the query holds an execution slot.
     pub fn has_place(&self) -> bool {
         self.has_place.load(Ordering::Relaxed)
     }
@@ -198,7 +198,7 @@ impl QueryHandle {
         *self.times.lock()
     }
 
-    /// From now on its change is known by this text, which has no secret.
+    /// Sets the text for the audit log. It must contain no secrets.
     pub fn set_audited(&self, statement: &str) {
         *self.audited.lock() = Some(statement.to_owned());
     }
@@ -213,12 +213,12 @@ impl QueryHandle {
         self.is_audit_committed.load(Ordering::Acquire)
     }
 
-    /// What the audit log says of its text.
+    /// The statement text for the audit log.
     pub fn audited(&self) -> String {
         self.audited.lock().clone().unwrap_or_else(|| self.text().to_owned())
     }
 
-    /// What others than its author may see of its text.
+    /// The statement text that other users may see.
     pub fn text(&self) -> &str {
         let Some((text, digest)) = self.statement.get() else { return StatementText::HIDDEN };
         self.masked.get_or_init(|| text.masked(digest)).as_deref().unwrap_or_else(|| text.shown())
@@ -232,12 +232,12 @@ impl QueryHandle {
         }
     }
 
-    /// What it has in common with others, if its statement was understood.
+    /// The statement's digest, once it has been prepared.
     pub(super) fn digest(&self) -> Option<&Arc<Digest>> {
         self.statement.get().map(|(_, digest)| digest)
     }
 
-    /// Why it failed, as far as others than its author may know: an error can quote what is not shown.
+    /// The failure message that other users may see. The full error could quote redacted text.
     pub(super) fn failure(&self, end: &End, redact: bool) -> Option<String> {
         let may_be_quoted = || self.statement.get().is_some_and(|(text, _)| text.may_be_quoted());
         match end {
@@ -251,12 +251,12 @@ impl QueryHandle {
     }
 }
 
-/// An address without its port: each connection has another one.
+/// Strips the port, which differs for each connection.
 fn address(host: &str) -> &str {
     host.rsplit_once(':').map_or(host, |(address, _)| address)
 }
 
-/// How a query went.
+/// The outcome and timing of an ended query.
 #[derive(Debug)]
 pub(super) struct Ended<'a> {
     pub(super) at_us: i64,

@@ -28,17 +28,17 @@ use super::statements_summary::Summaries;
 use super::watches::{OpenWatch, TooManyWatches, Watches};
 use super::{processlist, slow_query, statements_summary};
 
-/// How long a statement may go on whose user is gone.
+/// Minimum age of a statement before it is killed because its login is no longer valid.
 const OUTLIVES: Duration = Duration::from_secs(3);
 
-/// What of the query log is kept.
+/// Query limits and the slow query threshold.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
     /// Queries that run at a time; one more is refused.
     pub queries_max: usize,
-    /// What all of them may hold.
+    /// The memory limit for all queries together.
     pub memory_bytes_max: usize,
-    /// A query that takes as long is slow.
+    /// The duration from which a query counts as slow.
     pub slow_threshold: Duration,
 }
 
@@ -51,7 +51,7 @@ struct Inner {
     replica: ReplicaId,
     options: Tunable<Options>,
     started: Instant,
-    /// Where the ids of this start begin: elsewhere than those of the start before, which somebody may want to KILL.
+    /// The first query ID. It differs between restarts, so that a late `KILL` does not hit a new query.
     first: u64,
     count: AtomicU64,
     slow_count: AtomicU64,
@@ -69,7 +69,7 @@ fn table(name: &str, columns: Columns, rows: Vec<Row>) -> Result<TableSnapshot, 
 }
 
 impl QueryLog {
-    /// The query log of a replica that starts now.
+    /// Creates an empty log.
     pub fn new(replica: ReplicaId, options: Tunable<Options>) -> Self {
         let memory = Arc::new(SharedMemory::new(options.get().memory_bytes_max));
         Self(Arc::new(Inner {
@@ -89,7 +89,7 @@ impl QueryLog {
         }))
     }
 
-    /// A statement begins. It is over when what this returns is dropped.
+    /// Registers a statement until the returned guard is dropped.
     ///
     /// # Errors
     /// When there are too many.
@@ -140,7 +140,7 @@ impl QueryLog {
         if query.may_read { Ok(()) } else { Err(Statements::too_many(self.0.replica)) }
     }
 
-    /// Gives a query a place among those that run, until it is over.
+    /// Gives a query an execution slot until it ends.
     ///
     /// # Errors
     /// When there is none.
@@ -148,28 +148,28 @@ impl QueryLog {
         self.0.statements.lock().run(self.0.replica, query, self.0.options.get().queries_max)
     }
 
-    /// So many threads are held by queries that are over.
+    /// Records how many threads are blocked by ended queries.
     pub fn set_held(&self, threads: usize) {
         self.0.statements.lock().held = threads;
     }
 
-    /// Why no query is run here now, if none is, whoever asks.
+    /// The reason, if this replica currently rejects queries from all clients.
     pub fn runs_nothing(&self) -> Option<TooMany> {
         let held = self.0.statements.lock().held;
         (held >= HELD_MAX).then_some(TooMany::Held { replica: self.0.replica, threads: held })
     }
 
-    /// Whether there is no statement.
+    /// Whether no statement is in progress.
     pub fn is_idle(&self) -> bool {
         self.0.statements.lock().all.is_empty()
     }
 
-    /// What all queries hold and may hold.
+    /// The memory budget shared by all queries.
     pub fn memory(&self) -> &SharedMemory {
         &self.0.memory
     }
 
-    /// A connection that has an id of its own.
+    /// Registers a connection and assigns its ID.
     pub fn connect(&self) -> OpenConnection {
         self.0.connections.open(self.0.replica)
     }
@@ -184,7 +184,7 @@ impl QueryLog {
         &self.0.connections.snapshots
     }
 
-    /// Ends what runs here, and says whether there was something.
+    /// Kills a local query or connection, and returns whether it existed.
     pub fn kill(&self, Kill { id, connection, only_of }: Kill<'_>) -> bool {
         let is_connected = self.0.connections.kill(id, only_of, connection);
         let query = self.0.statements.lock().all.get(&id).cloned();
@@ -199,9 +199,9 @@ impl QueryLog {
         is_killed
     }
 
-    /// Ends the statements of those who are no users any more, or have another password.
+    /// Kills the statements of users who were dropped or whose password changed.
     pub fn end_of_the_gone(&self, state: &State) {
-        // A replica that is behind may not have heard yet of somebody who waits.
+        // Skip waiting queries: a lagging replica may not know their user yet.
         let is_gone = |query: &&Arc<QueryHandle>| {
             query.stage() == SENDS_ROWS
                 && query.started.elapsed() >= OUTLIVES
@@ -213,7 +213,7 @@ impl QueryLog {
         }
     }
 
-    /// The queries that run, and connections on which none does: rows of [`processlist`].
+    /// The [`processlist`] rows for running queries and idle connections.
     pub fn running(&self) -> Vec<Row> {
         let mut idle: BTreeMap<QueryId, _> = self.0.connections.guests().into_iter().collect();
         let running = self.queries();
@@ -232,7 +232,7 @@ impl QueryLog {
         listed.into_values().collect()
     }
 
-    /// What SHOW STATUS shows of it.
+    /// Counters for `SHOW STATUS`.
     pub fn status(&self) -> Vec<(&'static str, String)> {
         let Inner { started, count, slow_count, statements, connections, .. } = self.0.as_ref();
         vec![
@@ -256,8 +256,7 @@ impl QueryLog {
         table("processlist", processlist::COLUMNS, rows.collect())
     }
 
-    /// The queries that are over, as the tables that changed since `since`: what the last call returned with the tables
-    /// that were acknowledged.
+    /// Returns the tables of ended queries that changed after `since`, the mark of the last acknowledged push.
     pub fn history_tables(&self, since: HistoryMark) -> Result<(Vec<TableSnapshot>, HistoryMark), Invalid> {
         let (slow, summaries) = (self.0.slow.lock(), self.0.summaries.lock());
         let redact = self.0.redacts.load(Ordering::Relaxed);
@@ -292,7 +291,7 @@ impl QueryLog {
     }
 }
 
-/// What of the query log an acknowledged push had.
+/// The versions of the query log's tables in an acknowledged push.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HistoryMark {
     redact: bool,
@@ -300,7 +299,7 @@ pub struct HistoryMark {
     summaries: Option<u64>,
 }
 
-/// A query that runs, until it is dropped.
+/// Keeps a query registered until dropped.
 #[derive(Debug)]
 pub struct Tracked {
     log: QueryLog,
@@ -309,17 +308,17 @@ pub struct Tracked {
 }
 
 impl Tracked {
-    /// The query, for others who have to do with it.
+    /// The shared handle to the query.
     pub fn query(&self) -> &Arc<QueryHandle> {
         &self.query
     }
 
-    /// It was none, as it turned out: nothing is kept of it.
+    /// Unregisters the query without recording it.
     pub fn withdraw(mut self) {
         self.is_withdrawn = true;
     }
 
-    /// It is over, with all its rows.
+    /// Marks the query as successful.
     pub fn finish(self) {
         self.query.end.set(End::Finished);
     }
@@ -449,7 +448,7 @@ mod tests {
         assert!(matches!(refused.as_slice(), [why] if why.contains("running 6 queries from 10.0.0.1")), "{refused:?}");
         let other = of("10.0.0.2:1");
         log.let_run(other.query()).unwrap();
-        // A place that is free is anybody's again.
+        // Any client can use a freed slot.
         drop(running.remove(0));
         log.let_run(running[5].query()).unwrap();
         log.set_held(HELD_MAX);

@@ -9,7 +9,7 @@ use unum_proto::typed_rows;
 use super::connections::Guest;
 use super::handle::QueryHandle;
 
-/// What a row says.
+/// The values of one process list row.
 #[derive(Debug)]
 pub(super) struct Shown<'a> {
     id: QueryId,
@@ -44,7 +44,7 @@ impl<'a> Shown<'a> {
         }
     }
 
-    /// A connection on which none runs.
+    /// The row for an idle connection.
     pub(super) fn idle(id: QueryId, Guest { user, host, schema, since }: &'a Guest) -> Self {
         let (stage, info, digest, memory_bytes, rows) = ("", None, None, 0, 0);
         Self { id, user, host, schema, command: "Sleep", since: *since, stage, info, digest, memory_bytes, rows }
@@ -52,7 +52,7 @@ impl<'a> Shown<'a> {
 }
 
 typed_rows! {
-    /// One row a query, by id.
+    /// The table has one row per query, ordered by ID.
     pub const COLUMNS;
     pub(super) fn row(shown: &Shown<'_>) {}
     "id": UInt64, "Query ID, for use with KILL QUERY" => shown.id;
@@ -80,7 +80,7 @@ pub(super) const INFO_BYTES_MAX: usize = 4096;
 /// Bytes of all statements that the pushed table shows: half a push.
 const PUSHED_INFO_BYTES_MAX: usize = limits::PUSH_BYTES_MAX / 2;
 
-/// How much of each statement may be in a push of so many.
+/// The text limit per statement when a push lists `queries` of them.
 pub(super) fn pushed_info_bytes(queries: usize) -> usize {
     INFO_BYTES_MAX.min(PUSHED_INFO_BYTES_MAX / queries.max(1))
 }

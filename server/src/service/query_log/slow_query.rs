@@ -9,7 +9,7 @@ use super::handle::{Ended, QueryHandle};
 use super::processlist::cut;
 
 typed_rows! {
-    /// One row a query, the oldest first.
+    /// The table has one row per query, oldest first.
     pub const COLUMNS;
     fn row(query: &QueryHandle, ended: &Ended<'_>, redact: bool) {
         let request = &query.request;
@@ -39,7 +39,7 @@ const QUERIES_MAX: usize = 100;
 /// Bytes of a statement and of an error.
 const TEXT_BYTES_MAX: usize = 2048;
 
-/// The ring.
+/// A ring buffer of recent slow queries.
 #[derive(Debug, Default)]
 pub struct SlowQueries {
     /// Each row as it is and redacted, so that enabling redaction also covers earlier queries.

@@ -15,7 +15,7 @@ use super::handle::{Ended, QueryHandle};
 use super::processlist::cut;
 
 typed_rows! {
-    /// One row a window and digest.
+    /// The table has one row per window and digest.
     pub const COLUMNS;
     fn row(window: &Window, schema: &str, digest: &str, summary: &Summary, redact: bool) {
         let sample = if redact { &summary.digest_text } else { &summary.sample };
@@ -52,7 +52,7 @@ typed_rows! {
 
 const WINDOW_US: i64 = 30 * 60 * 1_000_000;
 
-/// Digests of one window.
+/// Maximum digests per window.
 const DIGESTS_MAX: usize = 100;
 
 /// Bytes of a sample and of a normalised text.
@@ -90,7 +90,7 @@ struct Spread {
 }
 
 impl Spread {
-    /// Whether none had more before.
+    /// Adds a value and returns whether it is a new maximum.
     fn add(&mut self, value: u64) -> bool {
         let is_most = self.min.is_none() || value > self.max;
         self.sum = self.sum.saturating_add(value);
@@ -100,7 +100,7 @@ impl Spread {
     }
 }
 
-/// The windows.
+/// Statement summaries for the current and previous windows.
 #[derive(Debug, Default)]
 pub struct Summaries {
     current: Window,
@@ -146,7 +146,7 @@ impl Window {
         });
         summary.count += 1;
         summary.errors += u64::from(*ended.end != End::Finished);
-        // To see whether there is a secret in a text takes longer than many a statement.
+        // Sample only on a new maximum: scanning for secrets takes longer than many statements do.
         if summary.latency_ns.add(ns(ended.took)) {
             cut(query.text(), TEXT_BYTES_MAX).clone_into(&mut summary.sample);
             query.request.user.clone_into(&mut summary.user);
