@@ -158,7 +158,7 @@ fn sql(c: &mut Criterion) {
     }
 }
 
-/// A leader that answers at once: what is left is the barrier itself.
+/// A leader that responds immediately, so that only the barrier is measured.
 struct Prompt;
 
 impl RoundSource for Prompt {
@@ -192,7 +192,7 @@ fn storage(c: &mut Criterion) {
                 let mut batch = Batch::default();
                 for part in 0..64_u64 {
                     number += 1;
-                    // Round and round: the log of a replica is purged, too.
+                    // Reuse keys to bound the log, as purging does on a replica.
                     batch.put((number % 4096 + part).to_be_bytes().to_vec(), vec![number as u8; 1024]);
                 }
                 runtime.block_on(store.write_as(Tree::Log, batch, Durability::Synced)).unwrap();

@@ -32,18 +32,19 @@ use unum_server::{check, demo, serve, telemetry, test_alert};
 
 use self::cli::{Cli, Command, Id, RecoverArgs, RestoreArgs};
 
-/// Many small and short-lived values on several threads: the system's allocator takes a third of a small query for them.
+/// Queries make many small, short-lived allocations across threads. With the system allocator, these take a third of a
+/// small query's time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What a restart does not mend: arguments …
+/// Exit code for invalid arguments. Restarting will not help.
 const USAGE: u8 = 64;
-/// … and settings, a directory that is another's, a group that does not want this replica any more.
+/// Exit code for invalid settings, another replica's directory, or removal from the cluster. Restarting will not help.
 const CONFIGURATION: u8 = 78;
-/// What it may mend: an address that is in use or not there yet, a directory that is in use, a group that does not answer.
+/// Exit code for temporary failures: an unavailable address, a locked directory, or an unreachable cluster.
 const TRY_AGAIN: u8 = 75;
 
-/// How long the process waits at its end for whoever reads its log.
+/// How long to wait for the log to drain at exit.
 const LOG_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) fn main() -> ExitCode {
@@ -55,11 +56,11 @@ pub(crate) fn main() -> ExitCode {
     if matches!(cli.command, Command::Serve(_)) {
         allocator::shorten_purge_delay();
     }
-    // A page of 2 MB stays for a few bytes in it: an empty replica had half as much memory again, and one that was emptied never gave it back.
-    // A system that has no such pages refuses, and that is as good.
+    // A few live bytes pin a whole 2 MB huge page: an empty replica used 50% more memory, and freed memory was never
+    // returned. The call fails harmlessly on systems without huge pages.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    // What a replica keeps is its user's alone.
+    // Make new files accessible only to their owner.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let log = match LogLines::to(std::io::stderr()) {
         Ok(log) => log,
@@ -87,7 +88,7 @@ pub(crate) fn main() -> ExitCode {
     code
 }
 
-/// What a process ends with. One that serves is started again, unless that would mend nothing.
+/// Maps an error to an exit code, which tells a service manager whether restarting could help.
 fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
     let of = |cause: &(dyn std::error::Error + 'static)| {
         if cause.is::<Invalid>() {
@@ -97,7 +98,7 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
             return Some(TRY_AGAIN);
         }
         if let Some(Failure::Stopped(stop)) = cause.downcast_ref() {
-            // It would hear the same again.
+            // A restart would be rejected for the same reason.
             return matches!(
                 stop.reason,
                 StopReason::Removed | StopReason::Wiped | StopReason::Duplicate(_) | StopReason::Superseded(_)
@@ -117,7 +118,7 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
         if let Some(client) = cause.downcast_ref::<unum_sdk::Error>() {
             return match client {
                 unum_sdk::Error::Unreachable { .. } | unum_sdk::Error::Deadline { .. } => Some(TRY_AGAIN),
-                // The group does not take it in.
+                // The cluster rejected this replica.
                 unum_sdk::Error::Refused(_) | unum_sdk::Error::NotPermitted(_) if serves => Some(CONFIGURATION),
                 _ => None,
             };
@@ -135,8 +136,8 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
     error.chain().find_map(of).unwrap_or(1)
 }
 
-/// The threads of requests and of Raft: half as many as there are cores. Queries and the store have their own, and a task
-/// that wakes another one on a second thread costs more than most of these tasks do.
+/// The runtime for requests and Raft uses half the cores. Queries and the store have their own threads, and a
+/// cross-thread wakeup costs more than most of these tasks.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     tokio::runtime::Builder::new_multi_thread().worker_threads(cores.div_ceil(2)).enable_all().build()
@@ -170,7 +171,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
         Command::Serve(args) => {
             let id = args.id.or_else(|| args.single.then(|| Id::Fixed(ReplicaId::from(1))));
             let (Some(id), Some(data_dir)) = (id, args.data_dir) else {
-                // They may be missing for something that is wrong with the file.
+                // Report an invalid config file first, since it may be why the options are missing.
                 args.config.as_deref().map(File::read).transpose()?;
                 let remedy = "pass them as flags or set them in [replica] of the config file";
                 return Err(Invalid::new("--id and --data-dir are required", remedy).into());
@@ -203,7 +204,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
                 certs: args.certs,
                 key_file: args.key_file,
                 insecure: args.insecure,
-                // Whatever is wrong with it does not repeat it.
+                // Parse errors do not echo the token.
                 token: args.token.map(|token| token.parse()).transpose()?,
             };
             match id {
@@ -217,7 +218,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let survey = restore::survey(&args.data_dirs, args.key_file.as_deref()).await?;
     writeln!(std::io::stdout(), "{}", survey.told)?;
-    // Arguments see to it that there are all or none.
+    // Argument parsing ensures that all three or none are set.
     if let (Some(data_dir), Some(id), Some(initial_cluster)) = (args.to, args.id, args.initial_cluster) {
         let (key_file, insecure) = (args.key_file, args.insecure);
         let replica = NewReplica { id, data_dir, key_file, initial_cluster, insecure };

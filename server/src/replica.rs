@@ -42,10 +42,10 @@ use crate::service::query_log::QueryLog;
 use crate::service::{alerts, rules};
 use crate::telemetry::Telemetry;
 
-/// How long a replica that cannot go on waits for what still runs.
+/// How long a failed replica waits for its tasks to stop.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A replica whose Raft or store does not answer for this time hangs.
+/// The replica counts as hung if Raft or the store takes longer to respond.
 const RESPONDS_WITHIN: Duration = Duration::from_secs(5);
 
 /// The sockets of a replica, bound before anything else so that an address in use stops the start early.
@@ -58,7 +58,7 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// The same where both sides of clients' and replicas' connections show who they are, if there are certificates.
+    /// Enables mutual TLS if certificates are given.
     #[must_use]
     pub fn secured(self, certificates: &Option<Certificates>) -> Self {
         let secured = |listener: Listener| listener.secured(certificates.clone());
@@ -117,7 +117,7 @@ pub struct Replica {
     _query_threads: QueryThreads,
 }
 
-/// The threads of queries. They may end whenever they like: nothing waits for a query that nobody waits for.
+/// Owns the query threads. Shutdown does not wait for them, since their queries no longer have clients.
 #[derive(Debug)]
 struct QueryThreads(Threads);
 
@@ -127,7 +127,7 @@ impl Drop for QueryThreads {
     }
 }
 
-/// What SQL set of this replica goes before its file.
+/// Applies this replica's `SET CONFIG` overrides on top of its config file.
 async fn with_wanted(options: Options, data_dir: &DataDir) -> anyhow::Result<Options> {
     if options.is_safe {
         tracing::warn!("started with --safe: ignoring SET CONFIG overrides for this run");
@@ -139,8 +139,8 @@ async fn with_wanted(options: Options, data_dir: &DataDir) -> anyhow::Result<Opt
 }
 
 impl Replica {
-    /// Starts a replica; returns when it serves. It may not know a leader yet. While there is no group that it could be in, it waits for
-    /// one, and `waits` hears so.
+    /// Starts a replica and returns once it is serving, possibly before it knows a leader. If the cluster is not yet
+    /// bootstrapped, calls `waits` and waits for it.
     pub async fn start(
         options: Options,
         listeners: Listeners,
@@ -318,17 +318,17 @@ impl Replica {
         &self.group
     }
 
-    /// Returns when the replica cannot go on, with why. The process must end: half a replica is worse than none.
+    /// Waits for a fatal error. The process must then exit, since a partly working replica is worse than none.
     pub async fn failed(&self) -> anyhow::Error {
         tokio::select! {
             biased;
-            // A task that ends with Raft is not the reason.
+            // Prefer Raft's error: other tasks may have died as a consequence.
             failure = self.group.failed() => failure.into(),
             why = self.tasks.died() => anyhow::Error::msg(why),
         }
     }
 
-    /// Takes over a file that was read again, and certificates; says which settings hold from the next start on.
+    /// Applies a reloaded config file and reloads the certificates. Returns the settings that need a restart.
     ///
     /// # Errors
     /// When its values do not go together, or the certificates: nothing has changed then.
@@ -343,7 +343,7 @@ impl Replica {
         Ok(after_restart)
     }
 
-    /// What it does in the group, in a line.
+    /// A one-line description of the replica's Raft role.
     pub fn role(&self) -> String {
         let (members, own) = (self.group.members(), self.group.replica());
         match members.leader {
@@ -353,7 +353,7 @@ impl Replica {
         }
     }
 
-    /// How it is, for people: a line for itself, each member, and what it keeps.
+    /// A human-readable status of the replica, each member and the stored data.
     pub fn described(&self) -> String {
         let (members, state) = (self.group.members(), self.group.state_reader().newest());
         let count = |count: Option<u64>| count.map_or("not known".to_owned(), |count| count.to_string());
@@ -386,7 +386,7 @@ impl Replica {
         [vec![own, members.join("\n"), catalog, disk], alarms].concat().join("\n")
     }
 
-    /// Whether it does anything at all: Raft answers, and the store takes a write.
+    /// Liveness check: Raft responds and the store accepts a write.
     pub async fn responds(&self) -> bool {
         let written = self.data_dir.store.write(Tree::Meta, Batch::default());
         let written = tokio::time::timeout(RESPONDS_WITHIN, written);
@@ -394,8 +394,7 @@ impl Replica {
         answers && matches!(written, Ok(Ok(())))
     }
 
-    /// Stops in order: the lead goes to another replica, no new requests, then Raft, then the store with all that was
-    /// written.
+    /// Shuts down gracefully: transfers leadership, stops serving, stops Raft, then flushes the store.
     pub async fn stop(self) -> anyhow::Result<()> {
         let replica = self.group.replica();
         self.hand_over().await;
@@ -408,8 +407,7 @@ impl Replica {
 }
 
 impl Replica {
-    /// Ends a replica that cannot go on: what still runs is stopped, as far as it lets itself be, and nothing is
-    /// handed over.
+    /// Stops a failed replica on a best-effort basis, without transferring leadership.
     pub async fn abandon(self) {
         let ended = async {
             self.tasks.stop().await;
@@ -420,7 +418,7 @@ impl Replica {
         }
     }
 
-    /// A leader that stops lets another one lead first: nobody waits for an election.
+    /// Transfers leadership before shutdown, so that clients need not wait for an election.
     async fn hand_over(&self) {
         if !self.group.leads() {
             return;

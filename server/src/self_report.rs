@@ -20,14 +20,14 @@ use crate::service::query_log::{HistoryMark, QueryLog};
 /// How long one push may take.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two pushes of the tables that every query changes.
+/// Push interval for the tables that change with every query.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What a replica publishes besides `node_info`.
 #[derive(Debug)]
 pub(crate) struct OwnTables {
     group: Group,
-    /// A replica that is started again over its directory is the same publisher.
+    /// Identifies the publisher across restarts with the same data directory.
     store: StoreId,
     log: QueryLog,
     audit: AuditLog,
@@ -35,7 +35,6 @@ pub(crate) struct OwnTables {
 }
 
 impl OwnTables {
-    /// The tables of a replica.
     pub(crate) fn new(group: Group, store: StoreId, (log, audit): (QueryLog, AuditLog), settings: Settings) -> Self {
         Self { group, store, log, audit, settings }
     }
@@ -91,13 +90,13 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
             }
             Err(invalid) => Err(invalid.into()),
         };
-        // Somebody has its name, or removed it: it is this replica's.
+        // Reclaim the node name if another publisher took it or the node was removed.
         if matches!(pushed, Err(Error::Refused(_))) {
             tell(publisher.register().await.map(drop));
         }
         tell(pushed);
         tell(push_audit(&own.audit, &mut publisher).await);
-        // What says that the replica is there comes first.
+        // Push settings last, so that they cannot delay the heartbeat.
         tell(push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await);
     }
 }
@@ -108,28 +107,28 @@ fn tell(pushed: Result<(), Error>) {
     }
 }
 
-/// What of the queries that are over has been published.
+/// Tracks which ended queries have been published.
 #[derive(Debug, Default)]
 struct History {
     published: HistoryMark,
     at: Option<Instant>,
 }
 
-/// What was noted since the last time: each entry once, so a push is settled before anything else is pushed.
+/// Publishes new audit entries exactly once, by resolving an unknown outcome before any other push.
 async fn push_audit(audit: &AuditLog, publisher: &mut Publisher) -> Result<(), Error> {
     let Some((table, count)) = audit.waiting()? else { return Ok(()) };
     let mut pushed = publisher.push_whole(vec![table]).await.map(Some);
     while matches!(pushed, Err(Error::OutcomeUnknown { .. })) {
         pushed = publisher.settle().await;
     }
-    // Of parts that nobody sees nothing is settled: all of them are pushed again.
+    // An incomplete multipart upload is invisible, so all its entries are pushed again.
     if pushed?.is_some() {
         audit.published(count);
     }
     Ok(())
 }
 
-/// A table, if it is not what was acknowledged last, or was dropped since.
+/// Pushes a table if it changed or was dropped since its last acknowledged push.
 async fn push_changed(
     group: &Group,
     table: Result<TableSnapshot, Invalid>,
@@ -146,8 +145,7 @@ async fn push_changed(
     Ok(())
 }
 
-/// First what says that the replica is there, then a push for each table that could be too much for one: none of them
-/// keeps the others from going out.
+/// Pushes the heartbeat first, then each potentially large table separately, so that one cannot block the others.
 async fn push(
     own: &OwnTables,
     publisher: &mut Publisher,
@@ -167,7 +165,7 @@ async fn push(
     let (tables, published) = own.log.history_tables(history.published)?;
     let mut outcome = running;
     for table in tables {
-        // The first error is the one to tell.
+        // Report the first error.
         outcome = outcome.and(publisher.push_whole(vec![table]).await.map(drop));
     }
     history.at = Some(Instant::now());

@@ -21,16 +21,16 @@ use crate::config::{self, File, Flags, Options};
 use crate::replica::{Listeners, Replica};
 use crate::telemetry::Telemetry;
 
-/// Between two words to the service manager on how the replica is.
+/// Interval between status notifications to the service manager.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Words that wait for it.
+/// Capacity of the notification queue.
 const WORDS_MAX: usize = 8;
 
-/// How long it may take to hear that the replica ends.
+/// Timeout for delivering the shutdown notification.
 const END_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Runs the replica until it is asked to end, or cannot go on.
+/// Runs the replica until it is signalled to stop or fails.
 ///
 /// # Errors
 /// Why it did not start, or did not go on.
@@ -77,7 +77,7 @@ async fn serve(
     program: &Program,
 ) -> anyhow::Result<()> {
     let file = read(config.as_deref())?;
-    // From here on: before, a signal ends the process by itself.
+    // Install the handlers now. Until this point, a signal terminates the process.
     let (mut end, mut hangups, mut questions) = (pin!(signal::end()), signal::hangups(), signal::questions());
     let options = tokio::select! {
         signal = &mut end => {
@@ -90,11 +90,11 @@ async fn serve(
     tracing::info!(files, "open file limit");
     let log = telemetry.log.clone();
     let manager = ServiceManager::new()?;
-    // Whoever waits for others has started, as far as its own system can help.
+    // Report readiness while waiting for other members, since the local service manager can do no more.
     let waits_for = OnceLock::new();
     let waits = |what: String| {
         manager.tell(Word::Ready(what.clone()));
-        // It waits once.
+        // This is called at most once.
         let _ = waits_for.set(what);
     };
     let mut start = pin!(async {
@@ -104,7 +104,7 @@ async fn serve(
     });
     let replica = loop {
         tokio::select! {
-            // What it has written so far is as after a crash: the next start goes on from it.
+            // Interrupting startup is as safe as a crash: the next start recovers.
             signal = &mut end => {
                 tracing::info!(signal, "stopped before startup completed");
                 return Ok(());
@@ -169,20 +169,21 @@ fn describe(replica: &Replica, log: &LogLines) {
     }
 }
 
-/// What the service manager is told.
+/// A notification for the service manager.
 enum Word {
-    /// The replica serves, or waits for its group; what it does.
+    /// The replica is serving or waiting for bootstrap, with this status text.
     Ready(String),
-    /// What it does, and whether it is alive as far as the watchdog is concerned.
+    /// The status text, and whether to reset the watchdog.
     Status(String, bool),
-    /// It ends. Whoever sent this is told when it is said.
+    /// The replica is stopping. The channel acknowledges delivery.
     Stopping(SyncSender<()>),
 }
 
-/// systemd, or whoever else gave this process a socket to tell how it is. A thread does it: who does not read holds up nobody.
+/// Notifies systemd or a compatible service manager from a separate thread, so that a blocked socket cannot stall the
+/// replica.
 struct ServiceManager {
     words: SyncSender<Word>,
-    /// None: nobody asks.
+    /// `None` if there is no service manager.
     interval: Option<Duration>,
     has_watchdog: bool,
 }
@@ -191,7 +192,7 @@ impl ServiceManager {
     fn new() -> std::io::Result<Self> {
         let watchdog = sd_notify::watchdog_enabled();
         let interval = std::env::var_os("NOTIFY_SOCKET").map(|_| {
-            // Twice within the time, as sd_watchdog_enabled(3) has it.
+            // Notify twice per watchdog period, as sd_watchdog_enabled(3) recommends.
             watchdog.map_or(STATUS_INTERVAL, |within| STATUS_INTERVAL.min(within / 2))
         });
         let (words, waiting) = sync_channel(WORDS_MAX);
@@ -201,7 +202,7 @@ impl ServiceManager {
         Ok(Self { words, interval, has_watchdog: watchdog.is_some() })
     }
 
-    /// Returns when it is to hear of the replica again.
+    /// Waits until the next notification is due.
     async fn next(&self) {
         match self.interval {
             Some(interval) => tokio::time::sleep(interval).await,
@@ -210,12 +211,12 @@ impl ServiceManager {
     }
 
     async fn tell_of(&self, replica: &Replica) {
-        // A replica that hangs says nothing, and is started anew.
+        // A hung replica stops resetting the watchdog and is restarted.
         let is_alive = self.has_watchdog && replica.responds().await;
         self.tell(Word::Status(replica.role(), is_alive));
     }
 
-    /// What does not fit is not worth waiting for: the next word is newer.
+    /// Queues a notification, or drops it if the queue is full, since a newer one will follow.
     fn tell(&self, word: Word) {
         let _ = self.words.try_send(word);
     }
@@ -237,6 +238,6 @@ fn say(word: Word) {
     if let Err(error) = said {
         tracing::warn!(%error, "cannot notify the service manager");
     }
-    // Who waits may have waited for long enough.
+    // The waiter may have timed out.
     done.map(|done| done.try_send(()));
 }

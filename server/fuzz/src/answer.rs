@@ -25,19 +25,19 @@ use unum_proto::wire::{
 
 use crate::pieces::{joined, pieces};
 
-/// Whether a reply begins a result, whether it ends one, and whether it is that of a lookup: the first byte of a piece.
+/// Flags in a piece's first byte: the reply starts a result, ends one, or answers a lookup.
 const IS_FIRST: u8 = 1;
 const IS_LAST: u8 = 2;
 const IS_LOOKED_UP: u8 = 4;
 
-/// Answers whatever it was told to.
+/// A mock server that returns preset replies.
 #[derive(Debug, Clone, Default)]
 struct Replies(Arc<Mutex<Said>>);
 
 #[derive(Debug, Clone, Default)]
 struct Said {
     replies: Vec<QueryReply>,
-    /// None: the statement is sent back, and asked again for the others.
+    /// If `None`, the lookup is declined and the client retries it as a normal query.
     looked_up: Option<Outcome>,
 }
 
@@ -99,7 +99,7 @@ pub fn run(input: &[u8]) {
         })
     };
     let mut said: Vec<QueryReply> = pieces(input).filter_map(reply).collect();
-    // One that breaks off is asked for again, which takes its time and finds nothing.
+    // Always end the result: a truncated one causes slow retries that add no coverage.
     if let Some(last) = said.last_mut() {
         last.footer.get_or_insert_default();
     }

@@ -49,7 +49,7 @@ const METHODS: [&str; 31] = [
     "Sessions/ReportKill",
 ];
 
-/// How long the first answer is waited for: some calls wait for what never comes.
+/// Timeout for the first response, since some calls block indefinitely.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 pub fn run(input: &[u8]) {
@@ -75,7 +75,7 @@ async fn answer(channel: Channel, method: &str, messages: Vec<Vec<u8>>) -> Resul
     Ok(())
 }
 
-/// Messages as they are.
+/// A codec that passes bytes through unchanged.
 #[derive(Debug, Clone, Copy)]
 struct Raw;
 

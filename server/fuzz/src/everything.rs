@@ -12,10 +12,10 @@ use unum_proto::model::{
     Registration, TableSnapshot, Value,
 };
 
-/// A wall clock.
+/// A fixed wall-clock time.
 const AT_US: i64 = 1_700_000_000_000_000;
 
-/// A catalog with rows, a log, a table whose last part has not come, settings, a change on its way, and publishers.
+/// A catalog with rows, an append-only table, an unfinished upload, settings, a pending change and publishers.
 pub fn state() -> State {
     static STATE: LazyLock<State> = LazyLock::new(|| {
         let mut state = State::default();
@@ -93,7 +93,7 @@ fn made() -> Vec<Command> {
                 statement: "SET CONFIG tikv limit = 2".into(),
                 wish: ConfigWish::Set {
                     assignments: vec![assignment],
-                    // Two nodes have pushed theirs.
+                    // Two nodes have pushed their settings.
                     seen: 2,
                     canaries: Some(1),
                     if_revision: None,

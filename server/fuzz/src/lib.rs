@@ -25,18 +25,18 @@ mod store_record;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Something that reads what comes from outside.
+/// A fuzz target: code that handles untrusted input.
 #[derive(Debug)]
 pub struct Target {
-    /// What it is called.
+    /// The name that selects the target.
     pub name: &'static str,
-    /// Hands it an input.
+    /// Processes one input.
     run: fn(&[u8]),
-    /// Inputs to begin with: what honest others send.
+    /// Generates the initial corpus of valid inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
+/// Every fuzz target.
 pub const TARGETS: [Target; 14] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
@@ -54,7 +54,7 @@ pub const TARGETS: [Target; 14] = [
     Target { name: "mysql_parameters", run: mysql::parameters, seeds: mysql::parameter_seeds },
 ];
 
-/// Panics of any thread so far: those of tasks end nobody else.
+/// Counts panics on all threads, because a task's panic does not propagate.
 static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
     static PANICS: AtomicUsize = AtomicUsize::new(0);
     let before = std::panic::take_hook();
@@ -66,7 +66,6 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 });
 
 impl Target {
-    /// The target of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
         static ALL: [Target; 14] = TARGETS;
         ALL.iter().find(|target| target.name == name)

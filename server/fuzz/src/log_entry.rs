@@ -6,7 +6,7 @@ use unum_catalog::{Record, State};
 use crate::everything;
 use crate::pieces::{joined, pieces};
 
-/// A state as a raft snapshot has it.
+/// Encodes a state as Raft snapshot records.
 fn records(state: &State) -> Vec<(Vec<u8>, Vec<u8>)> {
     state.records().map(|(key, record)| (key.bytes(), record.bytes(&key))).collect()
 }
@@ -14,7 +14,7 @@ fn records(state: &State) -> Vec<(Vec<u8>, Vec<u8>)> {
 pub fn run(input: &[u8]) {
     let mut state = everything::state();
     for entry in pieces(input) {
-        // What a newer version wrote does not come into the log.
+        // Ignore entries in a newer format, which would never reach the log.
         let _ = state.apply_entry(state.revision + 1, entry);
     }
     let kept = records(&state);

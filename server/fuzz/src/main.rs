@@ -18,7 +18,7 @@ mod fuzzer {
 
     use super::*;
 
-    /// libFuzzer has the arguments: the target and the directory of its first inputs come by variables.
+    /// libFuzzer owns the command line, so the target and seed directory come from environment variables.
     static TARGET: LazyLock<&Target> = LazyLock::new(|| {
         let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
         let target = named(&variable("UNUM_FUZZ_TARGET"));

@@ -15,7 +15,7 @@ use crate::served::{self, Served};
 /// How long all answers of a connection are waited for: a statement may sleep.
 const PATIENCE: Duration = Duration::from_millis(200);
 
-/// What a client can do, of which the protocol has bits.
+/// Client capability flags.
 const COMPRESS: u32 = 0x20;
 const PLAIN: u32 = 0x0109_8200;
 
@@ -28,7 +28,7 @@ const SEND_LONG_DATA: u8 = 0x18;
 /// The first statement that a connection has prepared.
 const FIRST: [u8; 4] = 1_u32.to_le_bytes();
 
-/// An honest client that can do so much.
+/// A valid handshake response with capabilities `can`.
 fn hello(can: u32) -> Vec<u8> {
     let mut packet = Vec::new();
     packet.put_u32_le(can);
@@ -39,7 +39,7 @@ fn hello(can: u32) -> Vec<u8> {
     packet
 }
 
-/// A packet of that number.
+/// Frames a packet with the given sequence number.
 fn framed(packet: &[u8], number: u8) -> Vec<u8> {
     let mut framed = Vec::new();
     framed.put_uint_le(packet.len() as u64, 3);
@@ -48,7 +48,7 @@ fn framed(packet: &[u8], number: u8) -> Vec<u8> {
     framed
 }
 
-/// Says these, and reads until the other side has ended.
+/// Sends the handshake and commands, then reads until the server closes the connection.
 async fn say(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(served.mysql).await?;
     stream.write_all(&framed(hello, 1)).await?;
@@ -56,7 +56,7 @@ async fn say(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u
     for command in commands.chain([QUIT.to_vec()]) {
         let packet = framed(&command, 0);
         if is_compressed {
-            // As it is, in a packet of the other kind.
+            // Wrap the packet in a compression frame without compressing it.
             let mut head = Vec::new();
             head.put_uint_le(packet.len() as u64, 3);
             head.put_slice(&[0; 4]);
@@ -71,7 +71,7 @@ async fn say(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u
 
 fn try_it(hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) {
     served::asked(async |served| {
-        // Who breaks off, or says nothing for long, has answered.
+        // A disconnect or timeout is an acceptable outcome.
         if let Ok(Ok(answers)) = tokio::time::timeout(PATIENCE, say(served, hello, commands)).await {
             let is_ours = answers.windows(14).any(|part| part == b"internal error");
             assert!(!is_ours, "{}", String::from_utf8_lossy(&answers));
@@ -79,14 +79,14 @@ fn try_it(hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) {
     });
 }
 
-/// The first piece is who comes, and each other one a command.
+/// Uses the first piece as the handshake response and the rest as commands.
 pub fn packets(input: &[u8]) {
     let mut pieces = pieces(input);
     let Some(hello) = pieces.next() else { return };
     try_it(hello, pieces.map(<[u8]>::to_vec));
 }
 
-/// Each piece has the values of a statement that wants three, or a part of one that is sent ahead.
+/// Uses each piece as the parameters of a three-parameter statement, or as long data.
 pub fn parameters(input: &[u8]) {
     let prepare = [&[PREPARE], &b"SELECT ?, ? + 1, CONCAT(?)"[..]].concat();
     let values = pieces(input).map(|piece| match piece.split_first() {
@@ -104,7 +104,7 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
     vec![
         joined([hello(PLAIN), query("SELECT 1; SELECT 'a', 2.5, NULL"), prepare, execute]),
         joined([hello(PLAIN | COMPRESS), query("SELECT REPEAT('x', 300)"), vec![0x0e]]),
-        // Another schema, a ping, the columns of a table, numbers, other users, a session from the start.
+        // Change schema, ping, list fields, read statistics, change user and reset the session.
         joined([
             hello(PLAIN),
             b"\x02information_schema".to_vec(),
@@ -118,7 +118,7 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
 }
 
 pub fn parameter_seeds() -> Vec<Vec<u8>> {
-    // A number, a text and a time; then the same types, a NULL, and a value that came ahead.
+    // An integer, a string and a date; then the same types with a NULL and long data.
     let types = [0, 1, 0x08, 0, 0xfd, 0, 0x0c, 0];
     let values = [&7_u64.to_le_bytes()[..], b"\x01a", &[4, 0xe8, 0x07, 2, 29]].concat();
     let first = [&[0], &types[..], &values].concat();

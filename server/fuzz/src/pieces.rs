@@ -1,9 +1,9 @@
 //! Framing of several items in one fuzz input. Each has a two-byte little-endian length prefix.
 
-/// Pieces that are looked at: a fuzzer likes long inputs, and learns little of them.
+/// Maximum pieces per input. Fuzzers tend toward long inputs, which add little coverage.
 const PIECES_MAX: usize = 64;
 
-/// The pieces of an input. The last one ends where the input does.
+/// Splits an input into length-prefixed pieces. The last may be truncated.
 pub fn pieces(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     let next = move || {
         let (length, rest) = input.split_first_chunk()?;
@@ -14,7 +14,7 @@ pub fn pieces(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(next).take(PIECES_MAX)
 }
 
-/// An input of these pieces, none of which has 64 KiB.
+/// Joins pieces into one input. Each must be smaller than 64 KiB.
 pub fn joined<P: AsRef<[u8]>>(pieces: impl IntoIterator<Item = P>) -> Vec<u8> {
     let mut input = Vec::new();
     for piece in pieces {

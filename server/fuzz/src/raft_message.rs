@@ -8,10 +8,10 @@ use crate::everything;
 use crate::pieces::{joined, pieces};
 use crate::replica::{OTHERS, Replica, block_on, encoded, message};
 
-/// How long an answer is waited for: some ask others, who are not there.
+/// Response timeout, since some handlers contact peers that do not exist.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What a message begins with: which it is, and whose.
+/// Message kinds. A piece's first byte encodes the kind and the sender.
 const APPEND: u8 = 0;
 const VOTE: u8 = 1;
 const PRE_VOTE: u8 = 2;
@@ -46,7 +46,7 @@ async fn say(replica: &Replica, kind: u8, message: RaftMessage) {
     };
 }
 
-/// Term, whose, and whether it was elected.
+/// Term, candidate, and whether the candidate was elected.
 type Vote = (u64, Option<u64>, bool);
 /// Term and index.
 type LogId = (u64, u64);
@@ -60,7 +60,7 @@ enum Payload {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let said = |kind: u8, body: Vec<u8>| [vec![kind], body].concat();
-    // The replica has made the group, which is its first entry.
+    // The replica's first entry is the bootstrap membership.
     let first: LogId = (0, 0);
     let candidacy: (Vote, Option<LogId>, bool) = ((2, Some(2), false), Some((1, 1)), false);
     let leads: Vote = (2, Some(2), true);

@@ -13,19 +13,19 @@ use unum_storage::{Batch, Durability, Identity, MemoryEngine, Store, StoreId, Tr
 
 const CLUSTER: u64 = 7;
 
-/// The replica …
+/// The replica under test.
 const ME: u64 = 1;
 
-/// … and the others, each with a data directory of its own number.
+/// Its peers. Each one's store ID equals its replica ID.
 pub const OTHERS: [u64; 2] = [2, 3];
 
 /// The version of the encoding of Raft's messages.
 const VERSION: u8 = 2;
 
-/// Longer than any input: nobody stands for election but who is told to.
+/// Longer than any run, so that only the input can trigger an election.
 const NEVER: Duration = Duration::from_secs(3_600);
 
-/// A replica that hears what the others say.
+/// A replica that receives fuzzed peer messages.
 pub struct Replica {
     pub group: Group,
     store: Store,
@@ -70,9 +70,9 @@ impl Replica {
         Self { group, store }
     }
 
-    /// Whether it goes on, which it must; then it ends.
+    /// Asserts that the replica has not failed, then stops it.
     pub async fn end(self) {
-        // What ends Raft is known when it has answered, and told by its task after.
+        // Raft's task reports a fatal error only after the response, so let it run.
         for _ in 0..8 {
             tokio::task::yield_now().await;
         }
@@ -84,7 +84,7 @@ impl Replica {
     }
 }
 
-/// A message of one of the others.
+/// Builds a message from peer `from`.
 pub fn message(from: u64, body: Vec<u8>) -> RaftMessage {
     RaftMessage { cluster_id: CLUSTER, to: ME, body, from, from_store: from, to_store: ME, fingerprints: Vec::new() }
 }
@@ -94,7 +94,7 @@ pub fn encoded(message: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(message, vec![VERSION]).expect("it encodes")
 }
 
-/// Runs what waits, and ends all that it started.
+/// Runs a future on a new runtime, then drops all tasks that it spawned.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(future)
 }

@@ -35,16 +35,16 @@ use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 
 pub const CLUSTER: u64 = 7;
 
-/// A replica that serves, in this process and in memory.
+/// An in-process replica with an in-memory store.
 pub struct Served {
     group: Group,
     threads: Threads,
     stop: CancellationToken,
-    /// Its port of clients …
+    /// A channel to the client port.
     pub clients: Channel,
-    /// … of the other replicas …
+    /// A channel to the peer port.
     pub peers: Channel,
-    /// … and of MySQL's clients.
+    /// The address of the MySQL port.
     pub mysql: SocketAddr,
 }
 
@@ -136,13 +136,13 @@ impl Served {
     }
 }
 
-/// Has the replica asked, which goes on from one input to the next.
+/// Runs `ask` against a replica that is reused across inputs.
 pub fn asked(ask: impl AsyncFnOnce(&Served)) {
     static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("a runtime"));
     static SERVED: Mutex<Option<Served>> = Mutex::new(None);
     let mut served = SERVED.lock();
     RUNTIME.block_on(async {
-        // Whoever may change the group may leave it without a majority: then there is a new one.
+        // A fuzzed membership change can lose quorum. Replace the replica in that case.
         if let Some(lost) = served.take_if(|served| !served.group.leads()) {
             lost.end().await;
         }

@@ -19,7 +19,7 @@ use crate::everything;
 
 const LIMITS: Limits = Limits { memory_bytes: 64 << 20, rows: 10_000, bytes: 16 << 20 };
 
-/// A statement's time. One that is over ends soon after.
+/// The statement timeout. A statement must stop soon after it expires.
 const TIME: Duration = Duration::from_secs(1);
 
 const OWN: &str = "tikv/a";

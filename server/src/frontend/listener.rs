@@ -9,13 +9,13 @@ use unum_proto::pki::tls::Certificates;
 
 use super::connections::{Bounds, Connections, MemberAddresses};
 
-/// Connections that may wait until they are accepted; the system may allow fewer (`net.core.somaxconn`). A client that finds no room believes that it
-/// is connected: where the server speaks first, as MySQL's does, it would wait for that for ever.
+/// The listen backlog, capped by `net.core.somaxconn`. On overflow a client can consider itself connected, and a MySQL
+/// client would then wait forever for the server's greeting.
 const WAITING_MAX: u32 = 4096;
 
 fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
     let socket = if addr.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Those of a replica that has just ended linger.
+    // A previous process's connections may still be in `TIME_WAIT`.
     socket.set_reuseaddr(true)?;
     socket.bind(addr)?;
     socket.listen(WAITING_MAX)
@@ -26,7 +26,7 @@ fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
 pub struct Listener {
     socket: TcpListener,
     addr: SocketAddr,
-    /// Both sides of its connections show who they are, if there are any.
+    /// Enables mutual TLS if set.
     certificates: Option<Certificates>,
 }
 
@@ -43,13 +43,13 @@ impl Listener {
         Ok(Self { socket, addr, certificates: None })
     }
 
-    /// The same where both sides show who they are, if there are certificates.
+    /// Enables mutual TLS if certificates are given.
     #[must_use]
     pub fn secured(self, certificates: Option<Certificates>) -> Self {
         Self { certificates, ..self }
     }
 
-    /// The same socket once more: what comes while nobody accepts at either waits for whoever does next.
+    /// Duplicates the socket. Both handles share one backlog, so no connection is lost when another server takes over.
     ///
     /// # Errors
     /// When no further file can be opened.
@@ -63,12 +63,12 @@ impl Listener {
         self.addr
     }
 
-    /// What its side shows.
+    /// The server's TLS certificates.
     pub(super) fn certificates(&self) -> Option<Certificates> {
         self.certificates.clone()
     }
 
-    /// What comes to it.
+    /// Starts accepting connections within `bounds`.
     pub(super) fn connections(self, bounds: Bounds, members: MemberAddresses) -> Connections {
         Connections::new(self.socket, bounds, members)
     }

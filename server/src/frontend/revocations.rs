@@ -10,18 +10,18 @@ use unum_raft::Group;
 
 use super::connections::Ender;
 
-/// Between two looks at what was revoked.
+/// How often connections are checked for revoked certificates.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Who is connected, and what was revoked. Clones share it.
+/// Tracks the certificates of open connections to enforce revocation. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct Revocations {
-    /// None before there is a group: nothing is revoked then.
+    /// `None` before bootstrap, when nothing can be revoked.
     group: Option<Group>,
     shown: Arc<Mutex<Vec<Shown>>>,
 }
 
-/// A certificate that somebody has shown.
+/// A certificate presented on a connection.
 #[derive(Debug)]
 struct Shown {
     who: Who,
@@ -31,7 +31,7 @@ struct Shown {
 }
 
 impl Revocations {
-    /// Those of a group.
+    /// Enforces the revocations in the cluster's catalog.
     pub fn of(group: Group) -> Self {
         Self { group: Some(group), shown: Arc::default() }
     }
@@ -40,7 +40,7 @@ impl Revocations {
         self.shown.lock()
     }
 
-    /// Somebody has shown a certificate that was made then; says whether it counts.
+    /// Returns false if the certificate is revoked. Otherwise tracks its connection for later revocation.
     pub(super) fn believes(&self, who: &Who, made_at_us: i64, validity: Option<Validity>, connection: Ender) -> bool {
         let Some(group) = &self.group else { return true };
         if group.state_reader().newest().is_revoked(who, made_at_us) {

@@ -22,16 +22,16 @@ use unum_proto::pki::tls::{Callers, Certificates, IdentityMap, Shown};
 use super::connections::Connection;
 use super::revocations::Revocations;
 
-/// How long somebody stays whose certificate was revoked: long enough to hear it.
+/// How long a connection with a revoked certificate stays open, so that the client can read the error.
 const REVOKED_STAYS: Duration = Duration::from_secs(5);
 
-/// How long somebody may take to show who it is.
+/// The TLS handshake timeout.
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
 
 /// A connection, encrypted or not.
 pub(super) type Stream = Either<Connection, Box<TlsStream<Connection>>>;
 
-/// A connection.
+/// A connection that performs its TLS handshake, if any, on first use.
 #[derive(Debug)]
 pub struct Secured {
     state: State,
@@ -39,7 +39,7 @@ pub struct Secured {
 }
 
 enum State {
-    /// Nothing is read or written before both sides have shown who they are.
+    /// The TLS handshake is in progress, so no application data can pass.
     Shows(Box<Shows>),
     Open(Stream),
     Refused,
@@ -48,7 +48,7 @@ enum State {
 struct Shows {
     accept: Accept<Connection>,
     until: Pin<Box<Sleep>>,
-    /// By what the other side's certificate is its own.
+    /// Maps the peer's certificate to an identity.
     naming: Arc<IdentityMap>,
 }
 
@@ -62,7 +62,7 @@ impl std::fmt::Debug for State {
     }
 }
 
-/// When the certificate of whoever sent a request was made, in microseconds since the epoch.
+/// The issue time of the caller's certificate, in microseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
 pub struct MadeAt(pub i64);
 
@@ -70,17 +70,17 @@ pub struct MadeAt(pub i64);
 #[derive(Debug, Clone)]
 pub struct Caller {
     at: TcpConnectInfo,
-    /// Set before the first request comes, unless somebody shows it by a password.
+    /// Set before the first request, unless the client authenticates by password.
     shown: Arc<OnceLock<Principal>>,
-    /// Of a certificate that was shown.
+    /// The issue time of the client's certificate.
     made_at: Arc<OnceLock<MadeAt>>,
-    /// Where only replicas speak, nobody else gets so far.
+    /// The kinds of caller allowed. The peer port admits only replicas.
     callers: Callers,
     revocations: Revocations,
 }
 
 impl Caller {
-    /// The request with what is known of who sent it: where it is, and who. One without the second is nobody's.
+    /// Attaches the caller's address and principal to a request. A request without a principal is unauthenticated.
     pub fn introduced<B>(mut request: Request<B>) -> Request<B> {
         let extensions = request.extensions_mut();
         if let Some(Self { at, shown, made_at, .. }) = extensions.remove::<Self>() {
@@ -97,7 +97,7 @@ impl Caller {
 }
 
 impl Secured {
-    /// That connection of somebody who may be one of these.
+    /// Wraps a connection that is restricted to `callers`.
     pub fn new(
         connection: Connection,
         certificates: Option<&Certificates>,
@@ -116,14 +116,14 @@ impl Secured {
                     let until = Box::pin(tokio::time::sleep(SHOWN_WITHIN));
                     State::Shows(Box::new(Shows { accept, until, naming: certificates.naming() }))
                 }
-                // A replica's own certificates are a replica's.
+                // Not expected: a replica's certificates can always serve connections.
                 None => State::Refused,
             },
         };
         Self { state, caller }
     }
 
-    /// The stream, when both sides have shown who they are.
+    /// Drives the handshake and returns the stream once it completes.
     fn open(&mut self, context: &mut Context<'_>) -> Poll<Result<Pin<&mut Stream>>> {
         if let State::Shows(shows) = &mut self.state {
             let Shows { accept, until, naming } = shows.as_mut();
@@ -150,7 +150,7 @@ impl Secured {
     }
 }
 
-/// The same of a connection that MySQL or HTTP/1.1 is spoken on; and who its other side is, if it shows a certificate.
+/// Performs the TLS handshake for MySQL or HTTP/1.1. Also returns the client certificate's identity, if any.
 pub(super) async fn secure(
     connection: Connection,
     certificates: &Certificates,
@@ -166,16 +166,16 @@ pub(super) async fn secure(
 }
 
 impl Caller {
-    /// Takes over what the other side has shown.
+    /// Records the identity from the peer's certificate chain.
     fn take(&self, stream: &TlsStream<Connection>, naming: &IdentityMap) -> Result<()> {
-        // Somebody who has a password shows none. Where replicas speak he does not get so far.
+        // Password clients present no certificate. On the peer port, the handshake has already rejected them.
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let shown = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
         let Some(Shown { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
         let validity = naming.validity(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
         let believes =
             |one: &Shown| self.revocations.believes(&one.who, one.made_at_us, validity, stream.get_ref().0.ender());
-        // All are looked at: each may be revoked later.
+        // Do not short-circuit: each certificate must be tracked for later revocation.
         let is_believed = !shown.iter().map(believes).collect::<Vec<_>>().contains(&false);
         if is_believed {
             // It is set once.
@@ -184,8 +184,8 @@ impl Caller {
         } else if self.callers == Callers::Replicas {
             return Err(Error::other(format!("the certificate of {who} was revoked")));
         } else if !matches!(who, Who::User(_)) {
-            // Whoever shows one that was revoked has shown nothing, and hears so when he asks. He may have another one by now: that is read for a
-            // new connection. A user may have a password besides, by which he stays.
+            // A revoked certificate leaves the client unauthenticated, which its requests report. Close the connection
+            // soon, so that it reconnects with any renewed certificate. Users stay, since they may have a password.
             let connection = stream.get_ref().0.ender();
             tokio::spawn(async move {
                 tokio::time::sleep(REVOKED_STAYS).await;
@@ -202,7 +202,7 @@ impl Caller {
 
     fn refused(&self, error: &Error) {
         static LOG: LogThrottle = LogThrottle::new();
-        // Who only looks whether somebody listens says nothing.
+        // Ignore port probes, which close without sending data.
         if error.kind() == ErrorKind::UnexpectedEof {
             return;
         }
@@ -234,7 +234,7 @@ impl AsyncWrite for Secured {
     }
 
     fn is_write_vectored(&self) -> bool {
-        // Both kinds of streams are.
+        // Both stream types support vectored writes.
         true
     }
 
@@ -245,7 +245,7 @@ impl AsyncWrite for Secured {
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
         match &mut self.state {
             State::Open(stream) => Pin::new(stream).poll_shutdown(context),
-            // Dropping it ends it.
+            // Dropping the connection closes it.
             State::Shows(_) | State::Refused => Poll::Ready(Ok(())),
         }
     }

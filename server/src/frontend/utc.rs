@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
-/// The same columns: all times are of UTC, and say so. Rows are written as they are, for only a schema says types.
+/// Marks timestamp columns as UTC. Rows need no conversion, because only the schema carries types.
 pub(super) fn in_utc(schema: &Schema) -> SchemaRef {
     let field = |field: &Arc<Field>| match field.data_type() {
         DataType::Timestamp(unit, None) => {

@@ -75,10 +75,10 @@ pub(crate) struct Fixture {
     pub store: Option<unum_history::Store>,
     engine: Engine,
     session: SqlSession,
-    /// Who asks, and what he may do.
+    /// The current user, whose permissions are in `rights`.
     user: String,
     rights: Rights,
-    /// Statements that were looked up.
+    /// The number of statements executed as lookups.
     pub lookups: usize,
 }
 
@@ -114,7 +114,7 @@ impl Fixture {
         }
     }
 
-    /// Changes the catalog as a statement does that nobody forbids.
+    /// Applies a statement to the catalog with full permissions.
     pub(crate) fn change(&mut self, sql: &str) {
         let own = "unum/unum_1";
         let request = Request { sql, parameters: &[], session: &self.session, own, user: "root", query_id: 7.into() };
@@ -129,14 +129,14 @@ impl Fixture {
         self.state = Arc::new(state);
     }
 
-    /// From now on it is this user who asks, and with these roles of his.
+    /// Runs later statements as `user` with the given active roles.
     pub(crate) fn ask_as(&mut self, user: &str, roles: &ActiveRoles) {
         let who = Principal::Known(Who::User(user.parse().unwrap()));
         self.rights = self.state.rights(&who, roles).unwrap();
         user.clone_into(&mut self.user);
     }
 
-    /// A node falls silent.
+    /// Marks a node as down.
     pub(crate) fn silence(&mut self, node_type: &str, id: &str) {
         let node = NodeKey::parse(node_type, id).unwrap();
         let silences = vec![Silence { node, epoch: EPOCH, sequence: 1, status: NodeStatus::Down }];
@@ -145,13 +145,13 @@ impl Fixture {
         self.state = Arc::new(state);
     }
 
-    /// A node that is new has a column more in a table.
+    /// Adds a column to a table by pushing it from a new node.
     pub(crate) fn grow(&mut self, table: &str, column: &str) {
         let rows = Table::new(table, &[(column, DataType::Int64, "")]).unwrap().row([1i64.into()]).snapshot();
         self.push("tikv", "tikv_new", rows);
     }
 
-    /// A node that is new has a setting.
+    /// Publishes a setting from a new node.
     pub(crate) fn configure(&mut self, node_type: &str, key: &str, value: &str) {
         let row = [key.into(), value.into(), "text".into(), Value::Null, true.into(), false.into(), "".into()];
         self.push(node_type, "configured", Table::new(CONFIG_TABLE, CONFIG_COLUMNS).unwrap().row(row).snapshot());
@@ -172,13 +172,13 @@ impl Fixture {
         self.state = Arc::new(state);
     }
 
-    /// The answer of one statement; none for one that has no rows. What is answered by a new plan is asked again: the plan
-    /// that was kept must answer the same.
+    /// Executes a statement, returning `None` if it has no result set. A newly planned statement runs again to check
+    /// that its cached plan gives the same result.
     pub(crate) async fn answer(&mut self, sql: &str) -> Result<Option<Answer>, Error> {
         self.answer_with(sql, &[]).await
     }
 
-    /// The same with values for its parameters.
+    /// Like `answer`, with bound parameters.
     pub(crate) async fn answer_with(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
         let Some(answer) = self.answer_once(sql, parameters).await? else { return Ok(None) };
         if !answer.was_kept
@@ -225,7 +225,7 @@ impl Fixture {
         Ok(rows)
     }
 
-    /// What SET has evaluated.
+    /// Evaluates the expressions of a `SET` statement.
     async fn values(&self, read: Read) -> Result<Vec<RecordBatch>, Error> {
         let memory = &QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new());
         let Rows::Stream(mut rows) = self.engine.execute(&read, self.view(), memory).await?.rows else {
@@ -238,7 +238,7 @@ impl Fixture {
         Ok(batches)
     }
 
-    /// The answer, prepared and executed once. What can be looked up is: it must be the same.
+    /// Prepares and executes a statement once. If it qualifies as a lookup, checks that the lookup agrees.
     pub(crate) async fn answer_once(&mut self, sql: &str, parameters: &[Value]) -> Result<Option<Answer>, Error> {
         let own = "unum/unum_1";
         let request = Request { sql, parameters, session: &self.session, own, user: &self.user, query_id: 7.into() };
@@ -328,16 +328,16 @@ impl Fixture {
     }
 }
 
-/// What a statement is answered with.
+/// A statement's result.
 #[derive(Clone)]
 pub(crate) struct Answer {
     /// Its rows, in one batch at least.
     pub batches: Vec<RecordBatch>,
     /// Nodes that are up, of how many.
     pub nodes: (u32, u32),
-    /// Whether its plan was there before.
+    /// Whether the plan came from the cache.
     pub was_kept: bool,
-    /// What the statement has in common with others.
+    /// Identifies statements that differ only in their values.
     pub digest: Arc<Digest>,
 }
 

@@ -10,7 +10,7 @@ use unum_sql::{Error, SYSTEM_TABLES};
 use super::fixture::{Fixture, LIMITS};
 use crate::statements::show;
 
-/// Statements that read a table, in every place where one can stand.
+/// Statements that reference a table in every possible position.
 const WAYS: [&str; 12] = [
     "SELECT * FROM {t}",
     "SELECT count(*) FROM {t}",
@@ -35,7 +35,7 @@ async fn tables_without_a_grant_are_hidden() {
         "CREATE USER bob",
         "GRANT reader TO bob",
     ] {
-        // A plan that was kept for somebody else is no way in.
+        // A plan cached for another user must not bypass authorization.
         fixture.change(sql);
     }
     fixture.configure("tidb", "log.level", "info");
@@ -54,7 +54,7 @@ async fn tables_without_a_grant_are_hidden() {
             }
         }
     }
-    // No table tells of others that he may not read, nor does a suggestion.
+    // Neither system tables nor suggestions may reveal tables that the user cannot read.
     for table in SYSTEM_TABLES {
         let sql = format!("SELECT * FROM {}.{}", table.schema, table.name);
         let answer = show(fixture.answer(&sql).await);
@@ -77,7 +77,7 @@ async fn tables_without_a_grant_are_hidden() {
     assert!(matches!(fixture.answer("SELECT * FROM cluster_load").await, Err(Error::Denied(_))));
 }
 
-/// What has the statements of others is not for who reads all tables. A source that tells of them in a new one has to be thought of.
+/// The reader role must not expose other users' statements. This also catches new tables with statement text.
 #[tokio::test]
 async fn reader_role_cannot_read_tables_with_statement_text() {
     let mut fixture = Fixture::new(LIMITS);
@@ -92,7 +92,7 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
         });
         with_statements += usize::from(has_statements);
         let read = fixture.answer(&format!("SELECT * FROM cluster_{}", table.name)).await;
-        // There is no such table yet, or there is.
+        // Check only for denial, since the table may not exist yet.
         assert_eq!(matches!(read, Err(Error::Denied(_))), has_statements, "{}", table.name);
     }
     assert!(with_statements >= 7);
@@ -144,7 +144,7 @@ async fn show_grants_returns_valid_sql() {
         fixture.change(sql);
     }
     let all = show(fixture.answer("SHOW GRANTS FOR ann").await);
-    // As tools for MySQL look for them, and only for whoever makes users.
+    // MySQL tools list users this way. It requires permission to manage users.
     let of_tools = "SELECT user, host, plugin FROM mysql.user WHERE account_locked = 'N' AND user < 'b'";
     let users = show(fixture.answer(of_tools).await);
     assert_eq!(users, "user,host,plugin\nann,%,caching_sha2_password\n(0 of 0 nodes up)\n");

@@ -17,7 +17,7 @@ use unum_client::{NodeDescription, NodeKey, TableSnapshot};
 
 /// Where the SQL tests are.
 pub(crate) fn dir() -> PathBuf {
-    // Not where it was built: checkouts may share a target directory.
+    // Read the variable at run time, because checkouts may share a target directory.
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it")).join(match env!("CARGO_PKG_NAME") {
         "unum-server" => "tests/slt",
         _ => "../server/tests/slt",

@@ -36,7 +36,7 @@ const STATEMENTS: &[&str] = &[
     // Plans.
     "EXPLAIN SELECT id FROM nodes WHERE status = 'up'",
     "EXPLAIN SELECT 7 / 2, CAST(id AS SIGNED) FROM nodes WHERE id REGEXP '^t'",
-    // Warnings: of the statement before, and SHOW WARNINGS does not forget them.
+    // SHOW WARNINGS reports the previous statement's warnings without clearing them.
     "SELECT count(*) FROM cluster_slow_query",
     "SHOW WARNINGS",
     "SHOW WARNINGS",
@@ -153,7 +153,7 @@ const OTHER_VALUES: &[(&str, &str, bool)] = &[
         "SELECT id FROM nodes WHERE id = 'pd_1' UNION SELECT 'x'",
         true,
     ),
-    // Another value makes another plan.
+    // These values affect the plan, so it cannot be reused.
     ("SELECT id FROM nodes ORDER BY id LIMIT 1", "SELECT id FROM nodes ORDER BY id LIMIT 2", false),
     ("SELECT id, node_type FROM nodes ORDER BY 1", "SELECT id, node_type FROM nodes ORDER BY 2", false),
     ("SELECT id = 'pd_1' FROM nodes ORDER BY 1", "SELECT id = 'tikv_1' FROM nodes ORDER BY 1", false),
@@ -176,7 +176,7 @@ const OTHER_VALUES: &[(&str, &str, bool)] = &[
         "SELECT count(*) FROM nodes WHERE received_at > '2030-01-01'",
         false,
     ),
-    // What a subquery found is not kept.
+    // Subquery results must not be cached.
     (
         "SELECT id FROM nodes WHERE id = (SELECT max(id) FROM nodes WHERE id < 'q') ORDER BY 1",
         "SELECT id FROM nodes WHERE id = (SELECT max(id) FROM nodes WHERE id < 'z') ORDER BY 1",
@@ -197,7 +197,7 @@ async fn cached_plan_with_new_values_matches_a_fresh_plan() {
     }
 }
 
-/// Statements, and whether their plans are lookups. The fixture holds what was looked up against what the plan gives.
+/// Statements, and whether each is a lookup. The fixture compares lookup results with those of the full plan.
 const LOOKUPS: &[(&str, bool)] = &[
     ("SELECT * FROM cluster_node_infos WHERE id = 'tikv_2'", true),
     ("SELECT * FROM cluster_node_infos WHERE id = 'no such'", true),
@@ -241,7 +241,7 @@ async fn cached_plan_uses_current_rows_columns_and_session() {
     fixture.silence("tikv", "tikv_2");
     let answer = fixture.answer_once(status, &[]).await.unwrap().unwrap();
     assert!(answer.was_kept && answer.lines() == "down\n", "{}", answer.lines());
-    // The same words in another schema, and what asks for the session.
+    // The same SQL in another schema, and a function that reads the session.
     for (sql, in_unum, in_information_schema) in
         [("SELECT count(*) > 5 FROM tables", "1\n", "1\n"), ("SELECT DATABASE()", "unum\n", "information_schema\n")]
     {
@@ -250,7 +250,7 @@ async fn cached_plan_uses_current_rows_columns_and_session() {
         assert_eq!(fixture.answer(sql).await.unwrap().unwrap().lines(), in_information_schema, "{sql}");
         fixture.answer("USE unum").await.unwrap();
     }
-    // A column more.
+    // Add a column.
     let all = "SELECT * FROM cluster_load";
     let before = fixture.answer(all).await.unwrap().unwrap().batches[0].num_columns();
     fixture.grow("load", "one_more");
@@ -278,7 +278,7 @@ fn bound() -> Vec<(&'static str, Vec<Value>, &'static str)> {
             vec![text("pd_1"), text("tikv_1")],
             "SELECT id FROM nodes WHERE id IN ('pd_1', 'tikv_1') ORDER BY id",
         ),
-        // What is bound is a value, whatever is in it.
+        // A bound value is never parsed as SQL.
         (
             "SELECT count(*) FROM nodes WHERE id = ?",
             vec![text("x' OR '1' = '1")],

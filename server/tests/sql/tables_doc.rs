@@ -140,5 +140,5 @@ fn the_table_of_statements_is_up_to_date() {
     assert!(written[start..end] == made, "docs/SQL.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
 }
 
-/// What is true of several statements.
+/// A note printed below the table of statements.
 const NOTE: &str = "\n`SHOW` statements accept `LIKE 'pattern'` or `WHERE condition`. Other statements that write data, such as `INSERT` and `DELETE`, are not supported.\n";

@@ -72,7 +72,7 @@ impl Format {
         best.map(|(format, ..)| format).or(matches[0].is_none().then_some(Self::Json))
     }
 
-    /// What it is called in a header, where a text says its characters: some clients take it for Latin-1 otherwise.
+    /// The media type. CSV includes the charset, because some clients otherwise assume Latin-1.
     pub(super) fn media(self) -> &'static str {
         if matches!(self, Self::Csv | Self::CsvSafe) {
             return "text/csv; charset=utf-8";
@@ -88,11 +88,11 @@ pub(super) enum BigInt {
     /// As numbers.
     #[default]
     Number,
-    /// All BIGINT and DECIMAL as texts.
+    /// All BIGINT and DECIMAL values as strings.
     String,
 }
 
-/// A result that is being written.
+/// Encodes a result into a buffer.
 pub(super) struct Written {
     format: Format,
     bigint: BigInt,
@@ -106,7 +106,7 @@ fn of_arrow(error: arrow::error::ArrowError) -> unum_sql::Error {
     unum_sql::Error::Internal(format!("cannot encode the rows: {error}"))
 }
 
-/// Rows on their way.
+/// A batch with the range of rows that remain to be encoded.
 pub(super) struct Rows {
     batch: RecordBatch,
     values: BatchValues,
@@ -114,7 +114,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Those of a batch.
+    /// Prepares a batch for encoding.
     ///
     /// # Errors
     /// When a column is of a type that no result has.
@@ -124,7 +124,7 @@ impl Rows {
 }
 
 impl Written {
-    /// Begins with what is known before the first row.
+    /// Starts a response by writing the result's metadata.
     ///
     /// # Errors
     /// When a column is of a type that the format does not have.
@@ -159,14 +159,13 @@ impl Written {
         Ok(this)
     }
 
-    /// Writes the next rows, until there are enough bytes for a piece; says whether some are left. Whoever writes on a thread that others need lets
-    /// them have it in between.
+    /// Encodes up to one chunk of rows and returns whether more remain. On a shared thread, yield between calls.
     ///
     /// # Errors
     /// When a column is of a type that no result has.
     pub(super) fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
-            // It copies what is there.
+            // Arrow only copies buffers, so write the whole batch.
             rows.left = 0..0;
             return arrow.write(&rows.batch).map_err(of_arrow).map(|()| false);
         }
@@ -180,7 +179,7 @@ impl Written {
         Ok(!rows.left.is_empty())
     }
 
-    /// Writes what is known at the end.
+    /// Writes the footer.
     ///
     /// # Errors
     /// When Arrow does not take it.
@@ -200,7 +199,7 @@ impl Written {
         Ok(())
     }
 
-    /// Says why there is no more: behind that nobody takes it for a whole result.
+    /// Appends an error, so that a partial result is not mistaken for a complete one.
     pub(super) fn break_off(&mut self, why: &Problem) {
         match self.format {
             Format::Json => {
@@ -211,7 +210,7 @@ impl Written {
         }
     }
 
-    /// What was written since the last time.
+    /// Takes the buffered output.
     pub(super) fn take(&mut self) -> Vec<u8> {
         match &mut self.arrow {
             Some(arrow) => std::mem::take(arrow.get_mut()),
@@ -219,7 +218,7 @@ impl Written {
         }
     }
 
-    /// Bytes that were not taken yet.
+    /// The number of buffered bytes.
     pub(super) fn len(&self) -> usize {
         self.arrow.as_ref().map_or(self.out.len(), |arrow| arrow.get_ref().len())
     }
@@ -237,7 +236,7 @@ impl Written {
             };
             let field = match (&value, text.as_deref()) {
                 (_, None) => Field::Null,
-                // JSON has no such numbers.
+                // JSON has no NaN or infinity.
                 (Value::Double(number), _) if !number.is_finite() => Field::Null,
                 (Value::Double(_), Some(text)) => Field::Literal(text),
                 (Value::Int(_) | Value::UInt(_) | Value::Decimal(_), Some(text))

@@ -8,25 +8,25 @@ use flate2::write::{ZlibDecoder, ZlibEncoder};
 
 use super::packet::{Broken, HEAD_BYTES, PACKET_BYTES_MAX, PAYLOAD_BYTES_MAX, length};
 
-/// Bytes before each: how long it is, its number, and how long it was.
+/// Header size: compressed length, sequence number and uncompressed length.
 const COMPRESSED_HEAD_BYTES: usize = 7;
 
-/// What is shorter is not worth it.
+/// Shorter payloads are not worth compressing.
 const COMPRESSED_FROM: usize = 50;
 
-/// For zstd: answers are compressed while somebody waits for them.
+/// A fast zstd level, since compression adds to query latency.
 const FAST: i32 = 1;
 
-/// What both sides compress by.
+/// The negotiated compression algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
-    /// That of all clients.
+    /// Supported by all clients.
     Zlib,
-    /// That of MySQL's own since 8.0.18, if they are told so.
+    /// Optional in official MySQL clients since 8.0.18.
     Zstd,
 }
 
-/// One side's packets.
+/// The compression state of a connection.
 #[derive(Debug)]
 pub(super) struct Compressed {
     method: Method,
@@ -35,27 +35,26 @@ pub(super) struct Compressed {
 }
 
 impl Compressed {
-    /// Before the first one.
     pub(super) fn new(method: Method) -> Self {
         Self { method, number: 0, input: BytesMut::new() }
     }
 
-    /// A command begins: they are counted from 0.
+    /// Resets the sequence number for a new command.
     pub(super) fn begin(&mut self) {
         self.number = 0;
     }
 
-    /// What came and is not unwrapped yet.
+    /// Received bytes that are not yet decompressed.
     pub(super) fn input(&mut self) -> &mut BytesMut {
         &mut self.input
     }
 
-    /// How much that is.
+    /// The number of buffered input bytes.
     pub(super) fn waiting(&self) -> usize {
         self.input.len()
     }
 
-    /// Takes out the next one, if it is whole; says whether it was.
+    /// Decompresses the next packet into `plain`. Returns false if it is incomplete.
     pub(super) fn unwrap_one(&mut self, plain: &mut BytesMut) -> Result<bool, Broken> {
         if self.input.len() < COMPRESSED_HEAD_BYTES {
             return Ok(false);
@@ -81,7 +80,7 @@ impl Compressed {
         Ok(true)
     }
 
-    /// Those that have all of `plain`, which is empty then.
+    /// Drains `plain` into compressed packets.
     pub(super) fn wrapped(&mut self, plain: &mut BytesMut) -> Result<BytesMut, Broken> {
         let mut wrapped = BytesMut::new();
         while !plain.is_empty() {
@@ -116,7 +115,7 @@ impl Method {
         }
     }
 
-    /// What was compressed, if it is as long as it says.
+    /// Decompresses a payload and checks its declared length.
     fn unpacked(self, body: &[u8], length: usize) -> Result<Vec<u8>, Broken> {
         let malformed = |why: String| Broken::Malformed(format!("decompression failed: {why}"));
         let plain = match self {
@@ -131,7 +130,7 @@ impl Method {
 }
 
 fn inflated(body: &[u8], length: usize) -> io::Result<Vec<u8>> {
-    /// Takes no more than was promised, whatever is in it.
+    /// A decompression buffer that rejects output beyond the declared length.
     struct Bounded {
         plain: Vec<u8>,
         length: usize,

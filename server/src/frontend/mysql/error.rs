@@ -14,14 +14,14 @@ use super::wire::Broken;
 use crate::service::auth::login::LogInError;
 use crate::service::{query, watch};
 
-/// What a client is told that something failed by.
+/// An error in MySQL's format.
 #[derive(Debug, Clone)]
 pub struct Failure {
-    /// The number.
+    /// The MySQL error number.
     pub code: u16,
     /// SQLSTATE.
     pub state: &'static [u8; 5],
-    /// The words.
+    /// The human-readable description.
     pub message: String,
 }
 
@@ -37,43 +37,43 @@ impl Failure {
         Self { code, state, message }
     }
 
-    /// There is no place for another connection.
+    /// The connection limit was reached.
     pub fn too_many_connections(why: &str) -> Self {
         Self::new(1040, b"08004", format!("too many connections: {why}; try another replica"))
     }
 
-    /// The replica ends.
+    /// The replica is shutting down.
     pub fn stopping() -> Self {
         Self::new(1053, CONNECTION, "the replica is stopping; connect to another one".to_owned())
     }
 
-    /// Somebody has ended the connection.
+    /// The connection was closed by `KILL`.
     pub fn killed() -> Self {
         Self::new(1317, b"70100", "the connection was killed".to_owned())
     }
 
-    /// Nobody comes in so.
+    /// Authentication failed.
     pub fn denied(user: &str, host: IpAddr, why: impl std::fmt::Display) -> Self {
         Self::new(1045, b"28000", format!("access denied for user '{user}'@'{host}': {why}"))
     }
 
-    /// What is said could be read by others.
+    /// The client did not use TLS, which the cluster requires.
     pub fn insecure() -> Self {
         let why = "this cluster requires TLS; connect with --ssl-mode=REQUIRED (mysql) or --ssl (mariadb)";
         Self::new(3159, GENERAL, why.to_owned())
     }
 
-    /// A replica that waits for its group.
+    /// The replica is waiting for bootstrap.
     pub fn waits(why: String) -> Self {
         Self::new(3032, GENERAL, why)
     }
 
-    /// A command that is not there.
+    /// The command is unsupported.
     pub fn unknown_command(command: u8) -> Self {
         Self::new(1047, CONNECTION, format!("unknown command {command:#04x}"))
     }
 
-    /// A prepared statement that is not there.
+    /// The prepared statement does not exist.
     pub fn unknown_statement(id: u32) -> Self {
         Self::new(1243, GENERAL, format!("unknown prepared statement {id}; prepare it on this connection"))
     }
@@ -92,7 +92,7 @@ impl Failure {
         Self::new(1041, GENERAL, why)
     }
 
-    /// One prepared statement more than there may be.
+    /// The prepared statement limit was reached.
     pub fn too_many_statements(max: usize) -> Self {
         let why = format!(
             "a connection is limited to {max} prepared statements and 8 MiB in total; close some or open another \
@@ -101,12 +101,12 @@ impl Failure {
         Self::new(1461, SYNTAX, why)
     }
 
-    /// The values of a prepared statement are not what they say.
+    /// The parameters of a prepared statement are malformed.
     pub fn wrong_arguments(why: impl std::fmt::Display) -> Self {
         Self::new(1210, GENERAL, format!("invalid prepared statement parameters: {why}"))
     }
 
-    /// As a packet.
+    /// Encodes an ERR packet.
     pub fn packet(&self) -> Vec<u8> {
         let state = SqlState::new(*self.state);
         let mut packet = Vec::new();

@@ -21,10 +21,10 @@ use crate::frontend::revocations::Revocations;
 use crate::service::auth::login::{LogInError, LogInService, NATIVE, SHA2};
 use crate::service::auth::mysql_scramble::{SALT_BYTES, Scramble};
 
-/// How long somebody may take to come in.
+/// Timeout for the handshake and authentication.
 pub(super) const COMES_IN_WITHIN: Duration = Duration::from_secs(10);
 
-/// What this side can do. Not `CLIENT_QUERY_ATTRIBUTES`: clients of MariaDB fail over it.
+/// The server's capabilities. `CLIENT_QUERY_ATTRIBUTES` is omitted because it breaks MariaDB clients.
 const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
     .union(CapabilityFlags::CLIENT_LONG_FLAG)
     .union(CapabilityFlags::CLIENT_CONNECT_WITH_DB)
@@ -45,29 +45,29 @@ const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
 /// `utf8mb4_general_ci`: all text is UTF-8.
 const CHARACTERS: u8 = 45;
 
-/// In the other side's words: what was shown is enough, …
+/// The `caching_sha2_password` reply for successful fast authentication.
 const ENOUGH: [u8; 2] = [1, 3];
-/// … or the password itself is wanted.
+/// The `caching_sha2_password` request for full authentication.
 const SAY_IT: [u8; 2] = [1, 4];
 
-/// Who has come.
+/// A client that has completed the handshake.
 #[derive(Debug)]
 pub struct Guest {
-    /// His name.
+    /// The user name that the client supplied.
     pub user: String,
-    /// Who he is, as far as he has shown it.
+    /// The authenticated identity.
     pub who: Principal,
-    /// What he wants to be in.
+    /// The requested default schema.
     pub schema: Option<String>,
 }
 
-/// Why somebody does not come in.
+/// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// Nothing more is said.
+    /// A transport or protocol failure.
     #[error(transparent)]
     Broken(#[from] Broken),
-    /// He is told so.
+    /// A rejection to send to the client.
     #[error("refused")]
     Told(Failure),
 }
@@ -78,18 +78,18 @@ impl From<LogInError> for Refused {
     }
 }
 
-/// Who looks whether somebody may come in.
+/// Authenticates MySQL clients.
 #[derive(Debug, Clone)]
 pub struct Authenticator {
-    /// What this side shows of itself.
+    /// The server's TLS certificates.
     pub certificates: Option<Certificates>,
-    /// Whose certificates count no more.
+    /// Revoked certificates.
     pub revocations: Revocations,
-    /// Users with a password.
+    /// Password authentication.
     pub log_ins: LogInService,
 }
 
-/// What somebody says of himself.
+/// A client's unverified credentials.
 struct Claim<'a> {
     user: &'a str,
     plugin: &'a [u8],
@@ -108,7 +108,7 @@ fn take<'a, T: BytesRepr<Ctx = ()>>(packet: &mut &'a [u8]) -> Result<Cow<'a, [u8
     Ok(taken.0)
 }
 
-/// The name of a user, as long as it may be elsewhere.
+/// Decodes a user name, with the same length limit as other protocols.
 fn name(bytes: &[u8]) -> Result<String, Broken> {
     let name = text(bytes)?;
     match name.chars().count() {
@@ -124,33 +124,33 @@ fn text(bytes: &[u8]) -> Result<String, Broken> {
 }
 
 fn salt() -> [u8; SALT_BYTES] {
-    // No client wants a 0 or a dollar sign in it.
+    // Clients expect no NUL or dollar sign in the salt.
     std::array::from_fn(|_| rand::rng().random_range(b'0'..=b'z'))
 }
 
-/// What was said first, on both sides.
+/// The server's challenge and the client's first packet.
 #[derive(Debug)]
 pub struct Hello {
     salt: [u8; SALT_BYTES],
-    /// What the client said.
+    /// The client's handshake response or TLS request.
     packet: Vec<u8>,
 }
 
 impl Hello {
-    /// Whether the client wants to go on encrypted before it says more.
+    /// Whether the client requested a TLS upgrade.
     pub fn wants_tls(&self) -> bool {
-        // It is the beginning of what it says otherwise.
+        // A TLS request is a truncated handshake response.
         self.packet.len() == SslRequest::SIZE.unwrap_or_default()
     }
 
-    /// The same with what the client said then.
+    /// Replaces the TLS request with the handshake response that followed it.
     pub fn again(self, packet: Vec<u8>) -> Self {
         Self { packet, ..self }
     }
 }
 
 impl Authenticator {
-    /// Says what this replica is, and hears what comes first; `id` is that of the connection.
+    /// Sends the greeting for connection `id` and reads the client's first packet.
     pub async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, Broken> {
         let salt = salt();
         let own = if self.certificates.is_some() { OWN | CapabilityFlags::CLIENT_SSL } else { OWN };
@@ -174,7 +174,7 @@ impl Authenticator {
         Ok(Hello { salt, packet: wire.read_greeting().await? })
     }
 
-    /// Lets somebody in who says who he is, and has perhaps `shown` it by a certificate; and what both sides can do.
+    /// Authenticates a client and negotiates capabilities. `shown` is its certificate's identity, if any.
     pub async fn admit(
         &self,
         wire: &mut Wire,
@@ -194,7 +194,7 @@ impl Authenticator {
         Ok((Guest { user, who, schema }, both))
     }
 
-    /// Lets somebody else in on the same connection.
+    /// Authenticates a `COM_CHANGE_USER` request.
     pub async fn admit_other(
         &self,
         wire: &mut Wire,
@@ -204,7 +204,7 @@ impl Authenticator {
         let user = name(&take::<NullBytes>(&mut said)?)?;
         let answer = take::<U8Bytes>(&mut said)?;
         let schema = text(&take::<NullBytes>(&mut said)?)?;
-        // Nothing that was made of the salt before counts.
+        // Use a new salt, so that an earlier response cannot be replayed.
         let claim = Claim { user: &user, plugin: b"", answer: &answer };
         let who = self.known(wire, &salt(), claim, (host, shown)).await?;
         Ok(Guest { user, who, schema: Some(schema).filter(|schema| !schema.is_empty()) })
@@ -219,7 +219,7 @@ impl Authenticator {
     ) -> Result<Principal, Refused> {
         let Claim { user, plugin, answer } = claim;
         if !self.log_ins.is_needed() {
-            // Nobody may believe that his password was looked at.
+            // Reject a password rather than let the client assume that it was verified.
             return match answer.is_empty() {
                 true => Ok(Principal::Anybody),
                 false => Err(Refused::Told(Failure::denied(user, host, LogInError::NotNeeded))),

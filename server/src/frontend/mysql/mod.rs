@@ -32,14 +32,14 @@ use super::connections::{Came, Connection, MemberAddresses};
 use super::listener::Listener;
 use crate::service::cluster::init::Founder;
 
-/// Serves clients until `stop`; then finishes what runs.
+/// Serves MySQL clients until `stop`, then drains requests in progress.
 pub async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
         let came = tokio::select! {
             came = connections.accept() => came,
-            // Those that have ended are forgotten.
+            // Reap finished connection tasks.
             Some(_) = served.join_next() => continue,
             () = stop.cancelled() => break,
         };
@@ -55,7 +55,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
             Came::Turned(stream, why) => {
                 let packet = Failure::too_many_connections(&why).packet();
                 let length = u8::try_from(packet.len()).unwrap_or(u8::MAX);
-                // Who does not take it at once does not hear why.
+                // Best effort: send the error only if the write does not block.
                 let told = [&[length, 0, 0, 0], &packet[..length.into()]].concat();
                 let _ = stream.into_std().and_then(|mut stream| stream.write(&told));
             }
@@ -64,7 +64,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
     while served.join_next().await.is_some() {}
 }
 
-/// Tells those who come to a replica that waits for its group so, until `stop`.
+/// Rejects clients with a waiting-for-bootstrap error until `stop`.
 pub async fn serve_founder(listener: Listener, founder: Founder, stop: CancellationToken) {
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     loop {
@@ -75,7 +75,7 @@ pub async fn serve_founder(listener: Listener, founder: Founder, stop: Cancellat
         if let Came::Taken(connection) = came {
             let mut wire = Wire::new(connection);
             wire.put(&Failure::waits(founder.told()).packet());
-            // It goes into an empty socket, and who has gone need not hear it.
+            // The send buffer is empty, so this cannot block. A disconnected client needs no error.
             let _ = wire.flush().await;
             wire.close().await;
         }

@@ -18,28 +18,28 @@ use crate::service::query;
 /// Statements that one connection may have prepared.
 const STATEMENTS_MAX: usize = 1_024;
 
-/// Bytes that all of them may have, with the values that came ahead.
+/// Total size limit of a connection's prepared statements, including long data.
 const BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// What a connection has prepared.
+/// A connection's prepared statements.
 #[derive(Debug, Default)]
 pub(super) struct Prepared {
     last: u32,
     all: BTreeMap<u32, Statement>,
 }
 
-/// One of them.
+/// A prepared statement and its parameter state.
 #[derive(Debug)]
 struct Statement {
     sql: String,
-    /// A type for each `?`, as it came last: clients say it once.
+    /// The latest type of each parameter. Clients may send the types only once.
     types: Vec<(ColumnType, bool)>,
     /// For each `?`, whether it stands for an integer.
     integers: Vec<bool>,
     cursor: Option<Cursor>,
-    /// Values that came ahead, in pieces.
+    /// Parameter values received through `COM_STMT_SEND_LONG_DATA`.
     ahead: BTreeMap<usize, Vec<u8>>,
-    /// Whether more came ahead than there may be.
+    /// Whether the long data exceeded its limit.
     is_too_long: bool,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Execution {
     pub cursor_of: Option<u32>,
 }
 
-/// Bytes of a packet, taken one after the other.
+/// Consumes `bytes` bytes from the front of a packet.
 fn take<'a>(packet: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], Failure> {
     let (taken, rest) =
         packet.split_at_checked(bytes).ok_or_else(|| Failure::wrong_arguments("the packet is too short"))?;
@@ -83,7 +83,7 @@ impl Prepared {
         self.all.values().map(|statement| statement.sql.len() + ahead(statement)).sum()
     }
 
-    /// Forgets one. Nobody answers.
+    /// Handles `COM_STMT_CLOSE`, which has no response.
     pub(super) fn close(&mut self, mut packet: &[u8]) {
         if let Ok(id) = take(&mut packet, 4) {
             self.all.remove(&id_of(id));
@@ -99,7 +99,7 @@ impl Prepared {
         Ok(())
     }
 
-    /// Takes a piece of a value ahead. Nobody answers: what is wrong is told when the statement is executed.
+    /// Handles `COM_STMT_SEND_LONG_DATA`. It has no response, so errors are reported at execution.
     pub(super) fn take_ahead(&mut self, mut packet: &[u8]) {
         let is_too_much = self.bytes() + packet.len() > BYTES_MAX;
         let Ok(statement) = self.get(&mut packet) else { return };
@@ -188,7 +188,7 @@ fn id_of(mut bytes: &[u8]) -> u32 {
     bytes.get_u32_le()
 }
 
-/// A type that a value may have, and whether it is UNSIGNED.
+/// Decodes a supported parameter type and its UNSIGNED flag.
 fn type_of(number: u8, flags: u8) -> Result<(ColumnType, bool), Failure> {
     use ColumnType as T;
     let known = T::try_from(number).ok().filter(|known| {
@@ -206,12 +206,12 @@ fn type_of(number: u8, flags: u8) -> Result<(ColumnType, bool), Failure> {
         .ok_or_else(|| Failure::wrong_arguments(format!("unknown type {number}")))
 }
 
-/// What is no UTF-8 is no text.
+/// Treats invalid UTF-8 as binary data.
 fn text_or_bytes(bytes: Vec<u8>) -> Value {
     String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
 }
 
-/// Doubles below this are what they say.
+/// Doubles represent every integer below this exactly.
 const EXACT_BELOW: f64 = (1_u64 << 53) as f64;
 
 fn value_of(value: Binary, column_type: ColumnType, is_unsigned: bool) -> Bound {
@@ -228,7 +228,7 @@ fn value_of(value: Binary, column_type: ColumnType, is_unsigned: bool) -> Bound 
         Binary::Int(value) if is_unsigned => Value::UInt64(value.cast_unsigned()),
         Binary::Int(value) => Value::Int64(value),
         Binary::UInt(value) => Value::UInt64(value),
-        // As it is written: 0.1 and no more digits.
+        // Widen through the decimal form, so that 0.1 gains no spurious digits.
         Binary::Float(value) => Value::Float64(value.to_string().parse().unwrap_or_else(|_| value.into())),
         Binary::Double(value) => Value::Float64(value),
         Binary::Date(year, month, day, ..) if column_type == ColumnType::MYSQL_TYPE_DATE => {

@@ -17,30 +17,30 @@ use super::wire::Wire;
 
 /// `utf8mb4_bin`: texts are equal if their bytes are.
 const TEXT: u16 = 46;
-/// What is no text.
+/// The `binary` collation, for non-text columns.
 const BINARY: u16 = 63;
 
-/// Digits behind the point, where there is no fixed number of them.
+/// The `decimals` value for a column without a fixed scale.
 const NOT_FIXED: u8 = 31;
 
-/// Characters of a text column, as far as anybody has to plan for them.
+/// The length reported for text columns, in characters.
 const TEXT_CHARS: u32 = 65_535;
 
 /// How values are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// As text: of a statement that is sent as it is.
+    /// The text protocol, for unprepared statements.
     Text,
-    /// Of a prepared one.
+    /// The binary protocol, for prepared statements.
     Binary,
 }
 
-/// What is said at the end of a result, or in the place of one.
+/// The contents of an OK or EOF packet.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct End {
-    /// How the session is.
+    /// The session's status flags.
     pub status: StatusFlags,
-    /// What SHOW WARNINGS has.
+    /// The number of rows in `SHOW WARNINGS`.
     pub warnings: usize,
 }
 
@@ -50,19 +50,19 @@ impl End {
     }
 
     fn ok(self, head: u8) -> Vec<u8> {
-        // No rows were changed, and none has a number of its own.
+        // Zero affected rows and no last insert ID.
         let mut packet = vec![head, 0, 0];
         packet.put_u16_le(self.status.bits());
         packet.put_u16_le(self.warnings());
         packet
     }
 
-    /// What is said of a statement without rows.
+    /// The OK packet for a statement without rows.
     pub(super) fn done(self) -> Vec<u8> {
         self.ok(0x00)
     }
 
-    /// What ends columns or rows, as those know it who know no other way.
+    /// The legacy EOF packet that ends columns or rows.
     pub(super) fn old(self) -> Vec<u8> {
         let mut packet = vec![0xfe];
         packet.put_u16_le(self.warnings());
@@ -70,20 +70,20 @@ impl End {
         packet
     }
 
-    /// What ends rows.
+    /// The packet that ends a result's rows.
     pub(super) fn of_rows(self, is_old: bool) -> Vec<u8> {
         if is_old { self.old() } else { self.ok(0xfe) }
     }
 }
 
-/// Columns, as they are described before their rows.
+/// Encodes the column definition packets.
 pub(super) fn definitions(schema: &Schema, origins: &[Origin]) -> impl Iterator<Item = Vec<u8>> {
     schema.fields().iter().enumerate().map(|(at, field)| definition(field, origins.get(at)))
 }
 
 fn definition(field: &Field, origin: Option<&Origin>) -> Vec<u8> {
     let (column_type, characters, chars, digits, flags) = of_type(Type::from(field.data_type()).plain());
-    // What a table has is an instant; what a statement makes of it is a date with a time.
+    // Table columns are TIMESTAMP, while computed values are DATETIME.
     let column_type = match (column_type, origin) {
         (ColumnType::MYSQL_TYPE_DATETIME, Some(of)) if !of.own_name.is_empty() => ColumnType::MYSQL_TYPE_TIMESTAMP,
         _ => column_type,
@@ -92,7 +92,7 @@ fn definition(field: &Field, origin: Option<&Origin>) -> Vec<u8> {
     described(field.name(), origin, (column_type, characters, chars, digits, flags))
 }
 
-/// The place of a value that is not known yet.
+/// The column definition of a parameter placeholder.
 pub(super) fn parameter() -> Vec<u8> {
     described("?", None, (ColumnType::MYSQL_TYPE_VAR_STRING, BINARY, 0, 0, ColumnFlags::empty()))
 }
@@ -121,7 +121,7 @@ fn described(
     packet
 }
 
-/// MySQL's type, its characters, how long it is as text, its digits behind the point, and what else is to be said.
+/// Returns the MySQL type, collation, display length, scale and flags.
 fn of_type(of: Type) -> Described {
     // Not BINARY_FLAG: Java takes a BOOLEAN for bytes then.
     let number = ColumnFlags::NUM_FLAG;
@@ -150,7 +150,7 @@ fn of_type(of: Type) -> Described {
     }
 }
 
-/// The columns of a result, and where they are from.
+/// Writes a result's column count and definitions.
 pub(super) fn put_columns(wire: &mut Wire, (schema, origins): (&Schema, &[Origin]), end: Option<End>) {
     let mut count = Vec::new();
     count.put_lenenc_int(schema.fields().len() as u64);
@@ -161,14 +161,14 @@ pub(super) fn put_columns(wire: &mut Wire, (schema, origins): (&Schema, &[Origin
     }
 }
 
-/// A statement that was prepared: its number, what is said of each value that it wants, and of each column that it will have.
+/// Writes the `COM_STMT_PREPARE` response: statement ID, parameter definitions and column definitions.
 pub(super) fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2], end: Option<End>) {
     let [values, columns] = described.each_ref().map(|all| u16::try_from(all.len()).unwrap_or(u16::MAX));
     let mut packet = vec![0];
     packet.put_u32_le(id);
     packet.put_u16_le(columns);
     packet.put_u16_le(values);
-    // One byte that nobody uses, and no warnings.
+    // A reserved byte and a warning count of zero.
     packet.put_slice(&[0, 0, 0]);
     wire.put(&packet);
     for all in described.iter().filter(|all| !all.is_empty()) {
@@ -179,7 +179,7 @@ pub(super) fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2
     }
 }
 
-/// Rows on their way, in the form that values are read from.
+/// A batch with the range of rows that remain to be encoded.
 #[derive(Debug)]
 pub(super) struct Rows {
     values: BatchValues,
@@ -187,7 +187,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Those of a batch.
+    /// Prepares a batch for encoding.
     ///
     /// # Errors
     /// When a column is of a type that no result has.
@@ -195,7 +195,7 @@ impl Rows {
         Ok(Self { values: BatchValues::of(batch)?, left: 0..batch.num_rows() })
     }
 
-    /// Whether some are not put yet.
+    /// Whether any rows remain to be encoded.
     pub(super) fn are_left(&self) -> bool {
         !self.left.is_empty()
     }
@@ -246,7 +246,7 @@ enum Sent<'a> {
 }
 
 fn put_binary<'a>(packet: &mut Vec<u8>, values: impl ExactSizeIterator<Item = Sent<'a>>) {
-    /// Bits that nobody uses before the first column's.
+    /// Reserved bits at the start of the NULL bitmap.
     const UNUSED: usize = 2;
     packet.put_u8(0);
     let nulls = packet.len();
@@ -313,7 +313,7 @@ mod tests {
 
     use super::*;
 
-    /// A client's own parser is the judge.
+    /// Decodes the definitions with a MySQL client library.
     #[test]
     fn column_definition_has_the_expected_type_and_charset() {
         for (data_type, characters, column_type) in [

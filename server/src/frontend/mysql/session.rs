@@ -39,35 +39,35 @@ const STMT_FETCH: u8 = Command::COM_STMT_FETCH as u8;
 const SET_OPTION: u8 = Command::COM_SET_OPTION as u8;
 const RESET_CONNECTION: u8 = Command::COM_RESET_CONNECTION as u8;
 
-/// Who serves a connection.
+/// The services that a MySQL connection uses.
 #[derive(Debug, Clone)]
 pub struct Services {
     /// Queries.
     pub queries: Arc<QueryService>,
-    /// Who may come in.
+    /// Authenticates MySQL clients.
     pub doorkeeper: Authenticator,
 }
 
-/// A connection of somebody who came in.
+/// A connection that has completed the handshake.
 #[derive(Debug)]
 pub(super) struct Session<'a> {
     services: &'a Services,
     connection: &'a OpenConnection,
     wire: Wire,
     host: IpAddr,
-    /// Who the other side is by its certificate.
+    /// The identity in the client's certificate, if any.
     shown: Option<Principal>,
     both: CapabilityFlags,
     asker: Asker,
     user: String,
-    /// What he SET.
+    /// The session's SQL settings.
     sql: SqlSession,
-    /// What he has seen is there in what he sees next.
+    /// The highest revision read so far, which keeps the session's reads monotonic.
     seen: u64,
     prepared: Prepared,
 }
 
-/// Why a statement has no result: the client hears of it, or there is none any more.
+/// Why a statement failed: an error for the client, or a broken connection.
 enum Ended {
     Told(Failure),
     Broken(Broken),
@@ -98,7 +98,7 @@ impl From<unum_sql::Error> for Ended {
 }
 
 impl<'a> Session<'a> {
-    /// The session of a guest, who and his client can do so much.
+    /// Creates a session. `both` holds the negotiated capabilities.
     pub(super) fn new(
         (services, connection): (&'a Services, &'a OpenConnection),
         mut wire: Wire,
@@ -123,7 +123,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Answers until the client goes, or has to.
+    /// Serves commands until either side closes the connection.
     pub(super) async fn run(mut self, schema: Option<String>, stop: &CancellationToken) -> Result<(), Broken> {
         if let Some(schema) = schema {
             match self.use_schema(&schema).await {
@@ -135,7 +135,7 @@ impl<'a> Session<'a> {
             self.done(0);
         }
         self.wire.flush().await?;
-        // As MySQL decides where a client has both.
+        // Like MySQL, prefer zlib if the client supports both.
         if self.both.contains(CapabilityFlags::CLIENT_COMPRESS) {
             self.wire.compress(Method::Zlib);
         } else if self.both.contains(CapabilityFlags::CLIENT_ZSTD_COMPRESSION_ALGORITHM) {
@@ -162,7 +162,7 @@ impl<'a> Session<'a> {
                         self.wire.pass_over().await;
                     }
                     let failure = Failure::from(&broken);
-                    // Whoever hears it may have gone.
+                    // The client may already have disconnected.
                     let _ = self.end(&failure).await;
                     return Err(broken);
                 }
@@ -218,7 +218,7 @@ impl<'a> Session<'a> {
                 self.done(0);
             }
             SET_OPTION => {
-                // 0 switches it on.
+                // Option 0 enables multiple statements.
                 self.both.set(CapabilityFlags::CLIENT_MULTI_STATEMENTS, packet.first() == Some(&0));
                 let end = self.status(0, false);
                 self.wire.put(&end.old());
@@ -228,7 +228,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Says why the connection ends, and ends it.
+    /// Sends an error and closes the connection.
     async fn end(mut self, failure: &Failure) -> Result<(), Broken> {
         self.wire.put(&failure.packet());
         self.wire.flush().await?;
@@ -236,7 +236,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// A statement without rows is done.
+    /// Writes the OK packet for a statement without rows.
     fn done(&mut self, warnings: usize) {
         let end = self.status(warnings, false);
         self.wire.put(&end.done());
@@ -246,21 +246,21 @@ impl<'a> Session<'a> {
         let set = |name: &str| self.sql.variables.get(name).map(String::as_str);
         let mut status = StatusFlags::empty();
         status.set(StatusFlags::SERVER_STATUS_AUTOCOMMIT, set(unum_sql::AUTOCOMMIT) != Some("0"));
-        // PHP's PDO commits only what has begun by this.
+        // PHP's PDO commits only if this flag is set.
         status.set(StatusFlags::SERVER_STATUS_IN_TRANS, set(unum_sql::IN_TRANSACTION) == Some("1"));
         status.set(StatusFlags::SERVER_MORE_RESULTS_EXISTS, more);
-        // Clients escape by it.
+        // Clients choose their string escaping by this flag.
         status.set(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES, unum_sql::has_no_escapes(&self.sql));
         End { status, warnings }
     }
 
-    /// How long the client may say nothing.
+    /// The idle timeout.
     fn wait_timeout(&self) -> Duration {
         let set = self.sql.variables.get(unum_sql::WAIT_TIMEOUT).and_then(|seconds| seconds.parse().ok());
         Duration::from_secs(set.unwrap_or(unum_sql::WAIT_S))
     }
 
-    /// Whether columns, and rows, end as they did before 2013.
+    /// Whether the client expects legacy EOF packets.
     fn is_old(&self) -> bool {
         !self.both.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF)
     }
@@ -272,7 +272,7 @@ impl<'a> Session<'a> {
         let guest = match tokio::time::timeout(COMES_IN_WITHIN, admitted).await.map_err(late)? {
             Ok(guest) => guest,
             Err(Refused::Broken(broken)) => return Err(broken.into()),
-            // Who was there before is not there any more, and nobody else is.
+            // A failed user change leaves no authenticated user, so close the connection.
             Err(Refused::Told(failure)) => {
                 self.wire.put(&failure.packet());
                 self.wire.flush().await?;
@@ -294,7 +294,7 @@ impl<'a> Session<'a> {
                 self.connection.set_user(&self.user, &self.asker.host);
                 self.prepared = Prepared::default();
             }
-            // Where he cannot be, he does not come.
+            // Undo the user change if the schema cannot be selected.
             Err(_) => (self.asker.who, self.user, self.sql) = before,
         }
         came
@@ -304,7 +304,7 @@ impl<'a> Session<'a> {
         self.statement(&format!("USE `{}`", schema.replace('`', "``")), Vec::new(), Form::Text, false).await
     }
 
-    /// The columns of a table, for clients that complete names.
+    /// Handles `COM_FIELD_LIST`, which clients use for name completion.
     async fn fields(&mut self, packet: &[u8]) -> Result<(), Ended> {
         let mut arguments = packet.split(|byte| *byte == 0);
         let (table, pattern) =
@@ -322,7 +322,7 @@ impl<'a> Session<'a> {
             if matches.as_ref().is_some_and(|matches| !matches.contains_key(field.name())) {
                 continue;
             }
-            // With the default value of each, which is none.
+            // Append the column's default value, which is always NULL.
             self.wire.put(&[definition.as_slice(), &[0xfb]].concat());
         }
         let end = self.status(0, false);
@@ -340,7 +340,7 @@ impl<'a> Session<'a> {
         Ok(pairs)
     }
 
-    /// A line that clients read numbers out of.
+    /// Handles `COM_STATISTICS`. Clients parse the numbers in its response.
     async fn statistics(&mut self) -> Result<(), Ended> {
         const SQL: &str = "SELECT variable_name, variable_value FROM information_schema.session_status";
         let status = self.pairs(SQL, Vec::new()).await?;
@@ -374,15 +374,15 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// All statements of a text, up to the first that fails.
+    /// Executes a query's statements in order, stopping at the first failure.
     async fn script(&mut self, packet: &[u8]) -> Result<(), Ended> {
-        // All of it is read as the session is when it comes.
+        // Parse the whole text with the session settings in effect on arrival.
         let text = text(packet)?;
-        // Some editors mark that a file is UTF-8.
+        // Some editors add a byte order mark.
         let text = unum_sql::plain(text.strip_prefix('\u{feff}').unwrap_or(text), &self.sql)?.into_owned();
         let statements = unum_sql::statements(&text);
         let last = statements.len() - 1;
-        // Who did not say that he sends several may have been made to.
+        // Multiple statements from a client that did not enable them may be SQL injection.
         if last > 0 && !self.both.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS) {
             let why =
                 "the query contains several statements; enable multi statements in the client, or send them separately";
@@ -400,7 +400,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// A statement of this session.
+    /// Builds a query with this session's settings.
     fn query(&self, sql: String, values: Vec<Value>) -> Result<Query, Ended> {
         let set =
             self.sql.variables.get(unum_sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
@@ -413,7 +413,7 @@ impl<'a> Session<'a> {
         Ok(query)
     }
 
-    /// The same, which is being answered.
+    /// Starts executing a statement.
     async fn begun(&mut self, sql: String, values: Vec<Value>) -> Result<ResultStream, Ended> {
         let query = self.query(sql, values)?;
         let begun = self.services.queries.execute(query, self.asker.clone());
@@ -446,13 +446,13 @@ impl<'a> Session<'a> {
     }
 
     async fn rows(&mut self, parts: &mut Parts, form: Form) -> Result<ResultFooter, Ended> {
-        // Who has the columns believes that all is well: they go with the first rows.
+        // Clients treat column definitions as success, so hold them until the first rows are ready.
         let mut have_begun = false;
         loop {
             let part = match parts.ready() {
                 Some(part) => part,
                 None => {
-                    // What is there goes before anything is waited for.
+                    // Flush buffered output before waiting.
                     if have_begun {
                         self.flush(parts).await?;
                     }
@@ -542,17 +542,18 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Sends what waits, for no longer than the query may last.
+    /// Flushes output unless the query is cancelled or times out first.
     async fn flush(&mut self, parts: &Parts) -> Result<(), Ended> {
         tokio::select! {
             sent = self.wire.flush() => Ok(sent?),
-            // It is told behind what is on its way.
+            // The error is sent after the buffered output.
             error = parts.cut_short() => Err(error.into()),
         }
     }
 }
 
-/// A statement, or several: no more of them than one may be, for they are split where other connections wait.
+/// Decodes SQL text. The single-statement size limit covers all of it, because splitting runs on a thread shared with
+/// other connections.
 fn text(packet: &[u8]) -> Result<&str, Ended> {
     if packet.len() > SQL_BYTES_MAX {
         let why = format!(

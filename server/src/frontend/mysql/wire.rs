@@ -19,10 +19,10 @@ use crate::frontend::revocations::Revocations;
 use crate::frontend::tls;
 use crate::frontend::tls::Stream;
 
-/// Bytes of the packets before somebody has shown who he is.
+/// Packet size limit before authentication.
 const GREETING_BYTES_MAX: usize = 64 * 1024;
 
-/// How long a packet that is refused may take to come.
+/// Timeout for discarding an oversized packet.
 const PASSED_OVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Bytes that are read at a time.
@@ -31,19 +31,19 @@ const READ_BYTES: usize = 16 * 1024;
 /// Bytes that are written at a time, about.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// A connection in packets.
+/// MySQL packet framing over a connection.
 pub struct Wire {
     stream: Stream,
-    /// The number of the next packet, whoever sends it.
+    /// The next sequence number, shared by both directions.
     number: u8,
     input: BytesMut,
-    /// Packets that are not sent yet, …
+    /// Packets waiting for a flush.
     output: BytesMut,
-    /// … and those that are being sent: what is left of them goes first.
+    /// The unsent remainder of the current flush, which precedes `output`.
     leaving: BytesMut,
-    /// Bytes that a packet may have.
+    /// The current size limit for incoming packets.
     packet_max: usize,
-    /// If what is sent is compressed.
+    /// Set once compression is enabled.
     compressed: Option<Compressed>,
 }
 
@@ -54,14 +54,14 @@ impl std::fmt::Debug for Wire {
 }
 
 impl Wire {
-    /// A connection on which nothing was said yet.
+    /// Wraps a newly accepted connection.
     pub fn new(connection: Connection) -> Self {
         let stream = Stream::Left(connection);
         let (input, output, leaving) = (BytesMut::new(), BytesMut::new(), BytesMut::new());
         Self { stream, number: 0, input, output, leaving, packet_max: GREETING_BYTES_MAX, compressed: None }
     }
 
-    /// The first packets of a client, and not a byte more: TLS may begin behind one.
+    /// Reads a handshake packet without reading ahead, since TLS may start right after it.
     pub async fn read_greeting(&mut self) -> Result<Vec<u8>, Broken> {
         let mut head = [0; HEAD_BYTES];
         self.stream.read_exact(&mut head).await?;
@@ -75,7 +75,7 @@ impl Wire {
         Ok(packet)
     }
 
-    /// The same connection, encrypted; and who the other side is, if it shows a certificate.
+    /// Upgrades to TLS. Also returns the identity in the client's certificate, if any.
     pub async fn secured(
         self,
         certificates: &Certificates,
@@ -88,22 +88,22 @@ impl Wire {
         Ok((Self { stream: Stream::Right(Box::new(stream)), ..self }, shown))
     }
 
-    /// Whether nobody else can read it.
+    /// Whether the connection uses TLS.
     pub fn is_secured(&self) -> bool {
         matches!(self.stream, Stream::Right(_))
     }
 
-    /// Somebody has shown who he is, and may say more at a time.
+    /// Raises the packet size limit after authentication.
     pub fn admit(&mut self) {
         self.packet_max = PACKET_BYTES_MAX;
     }
 
-    /// From now on both sides compress so.
+    /// Enables compression in both directions.
     pub fn compress(&mut self, method: Method) {
         self.compressed = Some(Compressed::new(method));
     }
 
-    /// A command begins: packets are counted from 0.
+    /// Resets the sequence number for a new command.
     pub fn begin(&mut self) {
         self.number = 0;
         if let Some(compressed) = &mut self.compressed {
@@ -111,13 +111,13 @@ impl Wire {
         }
     }
 
-    /// The next packet; none if the other side has ended. Dropped while it waits, it loses nothing.
+    /// Reads the next packet, or `None` if the client closed the connection. Cancel safe.
     pub async fn read(&mut self) -> Result<Option<BytesMut>, Broken> {
         loop {
             if let Some(packet) = self.take_packet()? {
                 return Ok(Some(packet));
             }
-            // One at a time, and only when it is wanted: what is in it may be a thousand times as much.
+            // Decompress one packet at a time, on demand: it may expand a thousandfold.
             if let Some(compressed) = &mut self.compressed
                 && compressed.unwrap_one(&mut self.input)?
             {
@@ -132,12 +132,12 @@ impl Wire {
         }
     }
 
-    /// Bytes that came and are not read yet.
+    /// The number of buffered input bytes.
     fn waiting(&self) -> usize {
         self.input.len() + self.compressed.as_ref().map_or(0, Compressed::waiting)
     }
 
-    /// Comes back when the other side has gone. What it says meanwhile is kept, up to a packet.
+    /// Waits for the client to disconnect, buffering up to one packet's worth of input.
     pub async fn gone(&mut self) -> io::Error {
         loop {
             if self.waiting() >= PACKET_BYTES_MAX {
@@ -172,7 +172,7 @@ impl Wire {
         self.input.advance(HEAD_BYTES);
         let packet = self.input.split_to(length);
         match self.compressed {
-            // Those in another packet are in the order of that one.
+            // With compression, only the outer packets' sequence numbers are checked.
             Some(_) => self.number = number.wrapping_add(1),
             None => self.take_number(number)?,
         }
@@ -187,11 +187,11 @@ impl Wire {
         Ok(())
     }
 
-    /// Reads the packet that is larger than it may be, and throws it away, for a moment: while the other side sends, it hears nothing. One that is
-    /// compressed is left where it is, for there is no telling where it ends.
+    /// Briefly discards an oversized packet, since clients do not read the error while sending. Does nothing with
+    /// compression, where the packet's end is unknown.
     pub async fn pass_over(&mut self) {
         if self.compressed.is_none() {
-            // Whoever sends for longer does not hear why.
+            // A client that sends for longer may miss the error.
             let _ = tokio::time::timeout(PASSED_OVER_WITHIN, self.pass_parts()).await;
         }
     }
@@ -214,7 +214,7 @@ impl Wire {
                 }
                 self.more().await?;
             }
-            // One that is full goes on in the next.
+            // A maximum-size packet is always followed by another, which may be empty.
             if length < PAYLOAD_BYTES_MAX {
                 return Ok(());
             }
@@ -228,7 +228,7 @@ impl Wire {
         }
     }
 
-    /// Adds a packet to what is sent next.
+    /// Buffers a packet for the next flush.
     pub fn put(&mut self, mut packet: &[u8]) {
         loop {
             let (part, rest) = packet.split_at(packet.len().min(PAYLOAD_BYTES_MAX));
@@ -237,19 +237,19 @@ impl Wire {
             self.output.put_slice(part);
             self.number = self.number.wrapping_add(1);
             packet = rest;
-            // One that is full is followed by another one, if only by an empty one.
+            // A maximum-size packet is always followed by another, which may be empty.
             if part.len() < PAYLOAD_BYTES_MAX {
                 return;
             }
         }
     }
 
-    /// Whether enough waits to be sent.
+    /// Whether enough output is buffered to flush.
     pub fn is_full(&self) -> bool {
         self.output.len() >= WRITE_BYTES
     }
 
-    /// Sends what waits. Dropped before its end, it goes on with the next one.
+    /// Sends buffered output. If cancelled, the next call resumes where it stopped.
     pub async fn flush(&mut self) -> Result<(), Broken> {
         loop {
             while !self.leaving.is_empty() {
@@ -267,9 +267,9 @@ impl Wire {
         }
     }
 
-    /// Says that nothing more comes.
+    /// Shuts down the write side and closes the connection.
     pub async fn close(mut self) {
-        // However it ends, it has ended.
+        // Errors do not matter on a closing connection.
         let _ = self.stream.shutdown().await;
     }
 }
