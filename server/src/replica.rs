@@ -331,7 +331,7 @@ impl Replica {
     /// Applies a reloaded config file and reloads the certificates. Returns the settings that need a restart.
     ///
     /// # Errors
-    /// When its values do not go together, or the certificates: nothing has changed then.
+    /// If the certificates are invalid or the settings conflict. The settings then stay unchanged.
     pub fn reload(&self, file: File) -> Result<Vec<&'static str>, Invalid> {
         self.certificates.iter().try_for_each(Certificates::read_again)?;
         let state = self.group.state_reader().newest();

@@ -33,7 +33,7 @@ const END_TIMEOUT: Duration = Duration::from_millis(200);
 /// Runs the replica until it is signalled to stop or fails.
 ///
 /// # Errors
-/// Why it did not start, or did not go on.
+/// If startup fails or the replica has a fatal error.
 pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
     crate::bootstrap::restore::reject_format_1(&flags)?;
     serve(flags, None, config, telemetry, program).await

@@ -66,6 +66,7 @@ static PANICS: LazyLock<&'static AtomicUsize> = LazyLock::new(|| {
 });
 
 impl Target {
+    /// Looks up a target by name.
     pub fn named(name: &str) -> Option<&'static Self> {
         static ALL: [Target; 14] = TARGETS;
         ALL.iter().find(|target| target.name == name)

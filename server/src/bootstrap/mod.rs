@@ -48,7 +48,7 @@ pub struct Waiting<'a> {
 /// the known members.
 ///
 /// # Errors
-/// When the directory is another replica's, and when there is no way into a group.
+/// If the directory belongs to another replica, or no cluster can be joined.
 pub async fn admit(
     options: &Options,
     data_dir: &mut DataDir,

@@ -49,7 +49,7 @@ pub struct NewReplica {
 /// Creates the first replica of a new cluster from a backup, and returns a summary. The file `-` is standard input.
 ///
 /// # Errors
-/// When the backup is not whole, or the directory is not new.
+/// If the backup is incomplete or the directory is not empty.
 pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
@@ -198,7 +198,7 @@ impl Survey {
     /// Creates the first replica of a new cluster from the best directory, and returns a summary.
     ///
     /// # Errors
-    /// When there is no best, or the directory is not new.
+    /// If the sources belong to different clusters, or the target directory is not empty.
     pub async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
         let addr = replica.addr()?;
         let best = self.best.context("cannot create a new cluster: the directories belong to different clusters")?;

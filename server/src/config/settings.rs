@@ -58,7 +58,7 @@ fn replaced(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
 /// Whether a replica that has these settings, or will at its next start, would take these values.
 ///
 /// # Errors
-/// Why not.
+/// If the replica is not ready.
 pub fn would_take(published: &BTreeMap<&str, &str>, wanted: &[(&str, &str)]) -> Result<(), Invalid> {
     // What this version does not know is left to that replica.
     let known = |file: File, (key, value): (&&str, &&str)| replaced(&file, key, value).unwrap_or(file);
@@ -184,7 +184,7 @@ impl Settings {
     /// Takes over a file that was read again; what SQL wants goes before it, as at a start. Says which settings hold from the next start on.
     ///
     /// # Errors
-    /// When its values do not go together: nothing has changed then.
+    /// If the settings conflict. Nothing is changed in that case.
     pub fn reload(&self, file: &File, wanted: &[(String, String)]) -> Result<Vec<&'static str>, Invalid> {
         file.check()?;
         let mut running = self.0.lock();

@@ -29,7 +29,7 @@ impl Claim {
     /// Reads the value of the header `Authorization`, if there is one.
     ///
     /// # Errors
-    /// When it says neither.
+    /// If the header has no valid Basic or Bearer credentials.
     pub(super) fn of(header: Option<&[u8]>) -> Result<Self, Unknown> {
         let Some(header) = header else { return Ok(Self::Nothing) };
         let (scheme, said) = str::from_utf8(header).ok().and_then(|header| header.split_once(' ')).ok_or(Unknown)?;

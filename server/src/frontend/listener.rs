@@ -34,7 +34,7 @@ impl Listener {
     /// Binds the address of a flag; port 0 picks one.
     ///
     /// # Errors
-    /// Says what to do when the address cannot be had.
+    /// If the address cannot be bound. The message gives the remedy.
     pub fn bind(flag: &str, addr: SocketAddr) -> anyhow::Result<Self> {
         let socket = listen(addr).with_context(|| {
             format!("cannot listen on {addr}; stop the process that is using it, or choose another {flag}")

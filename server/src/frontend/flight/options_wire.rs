@@ -56,6 +56,7 @@ pub(super) struct NotSet {
     pub why: i32,
 }
 
+/// Flight's error codes for session options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Why {

@@ -124,7 +124,7 @@ pub(super) async fn send(schema: &Schema, mut parts: Parts, outbox: &Outbox<Flig
 /// Reads a statement's parameters, one row per execution. Returns `None` if no columns were sent.
 ///
 /// # Errors
-/// When they are no Arrow, or too many.
+/// If the parameters are not valid Arrow data or exceed the limits.
 pub(super) async fn bound(first: FlightData, more: Streaming<FlightData>) -> Result<Option<Vec<Vec<Bound>>>, Status> {
     let wrong = |error: FlightError| Status::invalid_argument(format!("cannot read the parameters: {error}"));
     let all = stream::once(std::future::ready(Ok(first))).chain(more);

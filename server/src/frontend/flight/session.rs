@@ -79,7 +79,7 @@ impl Options {
     /// Sets an option, or resets it if `value` is empty.
     ///
     /// # Errors
-    /// When there is none, or it cannot have that value.
+    /// If the option is unknown or the value is invalid.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), Wrong> {
         if !NAMES.contains(&name) {
             return Err(Wrong::Name(name.to_owned()));

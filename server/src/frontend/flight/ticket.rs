@@ -55,7 +55,7 @@ pub(super) fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
 /// A prepared statement as it was before values were bound to it.
 ///
 /// # Errors
-/// As of [`opened`].
+/// See [`opened`].
 pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     let mut query = opened(bytes, asker)?;
     let before = Carried::decode(bytes).map(|carried| carried.prepared).unwrap_or_default();
@@ -68,7 +68,7 @@ pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 /// Decodes a ticket or handle, checking its owner and expiry.
 ///
 /// # Errors
-/// When it is another one's, too old, or no such thing.
+/// If it is malformed, has expired or belongs to another principal.
 pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
     let (query, until_us) = of_any_age(bytes, asker)?;
     match until_us != 0 && until_us < clock::now_us() {
@@ -80,7 +80,7 @@ pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 /// Decodes a ticket and returns its expiry without enforcing it, since a statement can outlive its ticket.
 ///
 /// # Errors
-/// When it is another one's, or no such thing.
+/// If it is malformed or belongs to another principal.
 pub(super) fn of_any_age(bytes: &[u8], asker: &Asker) -> Result<(Query, i64), Status> {
     let strange = || Status::invalid_argument("not a valid ticket or prepared statement handle for this cluster");
     let Carried { request, of, until_us, .. } = Carried::decode(bytes).map_err(|_| strange())?;

@@ -67,7 +67,7 @@ impl Asked {
     /// Reads a client's request.
     ///
     /// # Errors
-    /// When it is too large, or asks for what there is not.
+    /// If the request is too large or invalid.
     pub(super) async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
         let body = String::from_utf8(body).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;

@@ -117,7 +117,7 @@ impl Rows {
     /// Prepares a batch for encoding.
     ///
     /// # Errors
-    /// When a column is of a type that no result has.
+    /// If a column has an unsupported type.
     pub(super) fn of(batch: RecordBatch) -> Result<Self, unum_sql::Error> {
         Ok(Self { values: BatchValues::of(&batch)?, left: 0..batch.num_rows(), batch })
     }
@@ -162,7 +162,7 @@ impl Written {
     /// Encodes up to one chunk of rows and returns whether more remain. On a shared thread, yield between calls.
     ///
     /// # Errors
-    /// When a column is of a type that no result has.
+    /// If a column has an unsupported type.
     pub(super) fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             // Arrow only copies buffers, so write the whole batch.
@@ -182,7 +182,7 @@ impl Written {
     /// Writes the footer.
     ///
     /// # Errors
-    /// When Arrow does not take it.
+    /// If the Arrow stream cannot be finished.
     pub(super) fn end(&mut self, footer: &ResultFooter) -> Result<(), unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             return arrow.finish().map_err(of_arrow);

@@ -190,7 +190,7 @@ impl Rows {
     /// Prepares a batch for encoding.
     ///
     /// # Errors
-    /// When a column is of a type that no result has.
+    /// If a column has an unsupported type.
     pub(super) fn new(batch: &RecordBatch) -> Result<Self, unum_sql::Error> {
         Ok(Self { values: BatchValues::of(batch)?, left: 0..batch.num_rows() })
     }
@@ -203,7 +203,7 @@ impl Rows {
     /// Passes the packets of the next rows to `sink`, until it returns `false`.
     ///
     /// # Errors
-    /// As of [`Rows::new`].
+    /// See [`Rows::new`].
     pub(super) fn encode(&mut self, form: Form, mut sink: impl FnMut(&[u8]) -> bool) -> Result<(), unum_sql::Error> {
         let (columns, types) = (self.values.columns()?, self.values.types().collect::<Vec<_>>());
         let (mut packet, mut left) = (Vec::new(), self.left.clone());

@@ -213,7 +213,7 @@ impl LogInService {
     /// Verifies a login token and returns its principal.
     ///
     /// # Errors
-    /// Why it is good for nothing.
+    /// If the token is invalid or has expired.
     pub fn whose(&self, token: &str) -> Result<Principal, String> {
         let this = &self.0;
         let known = this.known.lock().get(token).cloned();

@@ -73,7 +73,7 @@ pub async fn granted<T>(
 /// Checks that `who` may act as a node: push, register and read its desired settings.
 ///
 /// # Errors
-/// Says that he may not, or that nobody can say it here now: a replica that is behind may not have heard of him yet.
+/// If permission is denied, or if this replica cannot tell because its grants may be stale.
 pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
     let says = |state: &State| state.rights(who, &ActiveRoles::All)?.speaks_for(node);
     // Pushes are frequent, so only a denial is rechecked against fresh state, in case the grant is recent.

@@ -132,7 +132,7 @@ impl Founder {
     /// Bootstraps the cluster and describes the result.
     ///
     /// # Errors
-    /// When there is one, when the founders do not know the same ones, and when too few are there.
+    /// If the cluster exists, the initial member lists differ, or too few members are reachable.
     pub async fn init(&self) -> Result<String, Error> {
         let _one_at_a_time = self.0.founds.lock().await;
         let began = Instant::now();
@@ -221,7 +221,7 @@ impl Founder {
     /// Returns the group that this replica is in, as soon as there is one.
     ///
     /// # Errors
-    /// When there is one without it.
+    /// If a cluster was bootstrapped without this replica.
     pub async fn group(&self) -> Result<Group, Error> {
         let mut found = self.0.found.subscribe();
         let told = async {

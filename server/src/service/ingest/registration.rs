@@ -35,7 +35,7 @@ impl PublisherService {
     /// Checks that `who` may act as the node.
     ///
     /// # Errors
-    /// Says that he may not.
+    /// If permission is denied or cannot be checked.
     pub async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
         speaks_for(&self.group, who, node).await
     }

@@ -85,7 +85,7 @@ fn check(group: &Group, change: &CatalogChange) -> Result<(), Error> {
 /// Whether a node may leave: one that is a replica of the group may not.
 ///
 /// # Errors
-/// Says what to do instead.
+/// If the node is a cluster member. The message gives the remedy.
 pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     match replica_named(node).filter(|replica| group.has_member(*replica)) {
         Some(replica) => {

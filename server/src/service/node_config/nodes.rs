@@ -34,7 +34,7 @@ impl ConfigService {
     /// Checks that `who` may act as the node.
     ///
     /// # Errors
-    /// Says that he may not.
+    /// If permission is denied or cannot be checked.
     pub async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
         speaks_for(&self.group, who, node).await
     }

@@ -193,7 +193,7 @@ impl QueryService {
     /// Whether a linearizable query can be answered within `timeout`.
     ///
     /// # Errors
-    /// Why not.
+    /// If the replica is not ready.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
         if let Some(held) = self.replica.log.runs_nothing() {
             return Err(held.into());

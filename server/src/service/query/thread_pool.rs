@@ -45,7 +45,7 @@ impl Threads {
     /// Creates the pools. Threads start on demand.
     ///
     /// # Errors
-    /// When the system gives none.
+    /// If a thread cannot be spawned.
     pub fn new() -> std::io::Result<Self> {
         Ok(Self {
             reads: ThreadPool::new("unum-query", READS)?,

@@ -135,7 +135,7 @@ impl QueryLog {
     /// Whether a query may wait for the state that it reads.
     ///
     /// # Errors
-    /// When too many do.
+    /// If too many statements are waiting.
     pub fn let_wait(&self, query: &QueryHandle) -> Result<(), TooMany> {
         if query.may_read { Ok(()) } else { Err(Statements::too_many(self.0.replica)) }
     }
@@ -143,7 +143,7 @@ impl QueryLog {
     /// Gives a query an execution slot until it ends.
     ///
     /// # Errors
-    /// When there is none.
+    /// If no slot is available.
     pub fn let_run(&self, query: &QueryHandle) -> Result<(), TooMany> {
         self.0.statements.lock().run(self.0.replica, query, self.0.options.get().queries_max)
     }
